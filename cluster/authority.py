@@ -87,7 +87,7 @@ class Authority:
         ends_at = min(now + timedelta(days=days), self.certificate.not_valid_after_utc)
         issuer_key = x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())
         certificate = (
-            _builder(key.public_key(), now, ends_at)
+            _certificate_builder(key.public_key(), now, ends_at)
             .subject_name(_common_name(str(names[0].value)[:64]))
             .issuer_name(self.certificate.subject)
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
@@ -108,7 +108,9 @@ class Authority:
         """Return the next authority; this one stays trusted for now."""
         successor = create(now)
         builder = (
-            _builder(successor.key.public_key(), now, self.certificate.not_valid_after_utc)
+            _certificate_builder(
+                successor.key.public_key(), now, self.certificate.not_valid_after_utc
+            )
             .subject_name(successor.certificate.subject)
             .issuer_name(self.certificate.subject)
         )
@@ -129,7 +131,7 @@ def create(now: datetime) -> Authority:
     key = ec.generate_private_key(ec.SECP256R1())
     # Each authority needs a unique name: issuers are looked up by name.
     name = _common_name(f"rs3gw authority {x509.random_serial_number():x}"[:32])
-    builder = _builder(key.public_key(), now, now + timedelta(days=AUTHORITY_DAYS))
+    builder = _certificate_builder(key.public_key(), now, now + timedelta(days=AUTHORITY_DAYS))
     return Authority(
         key, _sign_ca_certificate(builder.subject_name(name).issuer_name(name), key, depth=1)
     )
@@ -167,7 +169,7 @@ def _sign_ca_certificate(
     )
 
 
-def _builder(
+def _certificate_builder(
     key: ec.EllipticCurvePublicKey, now: datetime, ends_at: datetime
 ) -> x509.CertificateBuilder:
     return (

@@ -34,13 +34,13 @@ class TlsMode(StrEnum):
     REQUIRE = "require"
 
 
-def mode() -> TlsMode:
+def tls_mode() -> TlsMode:
     return TlsMode(settings.RS3GW_CLUSTER_TLS)
 
 
 def address_for_regions(address: str) -> str:
     """Return the address of a member for other regions, which must know whether it speaks TLS."""
-    return f"https://{address}" if mode() is TlsMode.REQUIRE else address
+    return f"https://{address}" if tls_mode() is TlsMode.REQUIRE else address
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ def region_tls_context() -> ReloadingValue[ssl.SSLContext]:
     path = settings.RS3GW_REGION_CA
 
     def make() -> ssl.SSLContext:
-        context = trust.context()
+        context = trust.client_ssl_context()
         if path:
             _load_trusted_cas(context, Path(path), REGION_SETTING)
         return context
@@ -84,21 +84,21 @@ def region_tls_context() -> ReloadingValue[ssl.SSLContext]:
 
 def validate_certificates() -> None:
     """Read the certificate, so that a bad one stops the start with a `SettingError`."""
-    if mode() is not TlsMode.OFF:
+    if tls_mode() is not TlsMode.OFF:
         node_tls().reload()
     region_tls_context().reload()
 
 
 def expiry_seconds() -> float:
     """Return when this node's certificate expires, in seconds since 1970; 0 without one."""
-    if mode() is TlsMode.OFF:
+    if tls_mode() is TlsMode.OFF:
         return 0.0
     return node_tls().get().expires_at.timestamp()
 
 
 def expiry_warning() -> str:
     """Return a warning if this node's certificate expires soon, else ""."""
-    if mode() is TlsMode.OFF:
+    if tls_mode() is TlsMode.OFF:
         return ""
     left_days = (node_tls().get().expires_at - clock.utcnow()).total_seconds() / 86_400
     if left_days >= WARNING_DAYS:

@@ -104,7 +104,7 @@ def shared_settings() -> dict[str, str]:
     return {name: str(value).removesuffix(".0") for name, value in values.items()}
 
 
-def metadata() -> Mapping[str, str]:
+def configured_labels() -> Mapping[str, str]:
     labels = {"zone": settings.RS3GW_ZONE} if settings.RS3GW_ZONE else {}
     if settings.RS3GW_NODE_WEIGHT != 1.0:
         labels["weight"] = f"{settings.RS3GW_NODE_WEIGHT:g}"
@@ -112,8 +112,8 @@ def metadata() -> Mapping[str, str]:
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:
         labels[LABEL_SECRETS] = keys.label
-    if protocol_versions.advertised():
-        labels[LABEL_PROTOCOL] = protocol_versions.advertised()
+    if protocol_versions.advertised_range():
+        labels[LABEL_PROTOCOL] = protocol_versions.advertised_range()
     if commit():
         labels[LABEL_COMMIT] = commit()
     labels[LABEL_FEATURES] = (

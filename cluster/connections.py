@@ -146,7 +146,7 @@ def _connect_tls_to_member(
     address: str, host: str, port: int, timeout_seconds: float
 ) -> TlsConnection | None:
     """Return a TLS connection to a member, None if it is called without TLS."""
-    mode = certificates.mode()
+    mode = certificates.tls_mode()
     has_failed_lately = clock.monotonic() < _plain_until.get(address, 0.0)
     if mode is TlsMode.OFF or (mode is TlsMode.OPTIONAL and has_failed_lately):
         return None
@@ -164,7 +164,7 @@ def _connect_tls_to_member(
 
 def fall_back_to_plain(address: str, error: ssl.SSLError) -> None:
     """Call a node without TLS for a while, if that is allowed, because TLS has failed."""
-    if certificates.mode() is TlsMode.OPTIONAL:
+    if certificates.tls_mode() is TlsMode.OPTIONAL:
         _plain_until[address] = clock.monotonic() + PLAIN_SECONDS
         logger.warning("connecting to %s without TLS for a minute: %s", address, error)
 
@@ -174,7 +174,7 @@ def has_member_certificate(connection: http.client.HTTPConnection, node_id: str)
 
     Without RS3GW_CLUSTER_TLS=require, this is not checked.
     """
-    if certificates.mode() is not TlsMode.REQUIRE:
+    if certificates.tls_mode() is not TlsMode.REQUIRE:
         return True
     certified_id = getattr(connection, "node_id", "")
     return bool(certified_id) and node_id in {"", certified_id}

@@ -171,7 +171,7 @@ _cache = _Cache()
 snapshot = _cache.get
 
 
-def read() -> Snapshot:
+def read_fresh_snapshot() -> Snapshot:
     """Return the table as it is now, and refresh the snapshot of the other selectors."""
     _cache.expire()
     return _cache.get()
@@ -200,7 +200,7 @@ def peers() -> list[NodeInfo]:
     return snapshot().peers
 
 
-def registered() -> list[NodeInfo]:
+def registered_members() -> list[NodeInfo]:
     """Return the members that count for a majority: active, leaving, restarting and failed."""
     return list(snapshot().registered)
 
@@ -251,7 +251,7 @@ def has_vote() -> bool:
     return snapshot().has_vote
 
 
-def own_removal() -> Removal | None:
+def own_removal_record() -> Removal | None:
     """Return this node's removal record under its current writer id, or None."""
     return snapshot().own_removal
 
@@ -267,7 +267,7 @@ def peer_views() -> list[PeerView]:
 
 def nodes_without(feature: str) -> list[str]:
     """Return the other nodes whose release is too old for a feature."""
-    others = [node for node in registered() if not node.is_self]
+    others = [node for node in registered_members() if not node.is_self]
     return [n.node_id for n in others if feature not in n.metadata.get(LABEL_FEATURES, "").split()]
 
 
@@ -283,7 +283,7 @@ def transitions(node_id: str, limit: int = 50) -> list[NodeTransition]:
     return list(NodeTransition.objects.filter(node__node_id=node_id).select_related("node")[:limit])
 
 
-def info_of(row: Node) -> NodeInfo:
+def node_info_from_row(row: Node) -> NodeInfo:
     lifecycle = Lifecycle(row.state)
     liveness = Liveness.ALIVE if row.is_self else Liveness(row.liveness)
     copied = ("node_id", "incarnation", "is_self", "disk_free_bytes", "disk_total_bytes")
@@ -296,7 +296,7 @@ def info_of(row: Node) -> NodeInfo:
     )
 
 
-def record_of(row: Node) -> MemberRecord:
+def member_record_from_row(row: Node) -> MemberRecord:
     """Return a row as this node reports it to others."""
     liveness = Liveness.ALIVE if row.is_self else row.liveness
     return MemberRecord(
@@ -309,7 +309,7 @@ def record_of(row: Node) -> MemberRecord:
     )
 
 
-def removal_of(row: RemovedNode) -> Removal:
+def removal_from_row(row: RemovedNode) -> Removal:
     return Removal(
         node_id=row.node_id,
         actor=row.actor,
@@ -336,7 +336,7 @@ def own_attributes(
         version=settings.RS3GW_VERSION,
         s3_url=s3_url,
         admin_url=f"{s3_url}/admin/",
-        metadata={**conf.metadata(), **(labels or {})},
+        metadata={**conf.configured_labels(), **(labels or {})},
     )
 
 
@@ -347,12 +347,12 @@ def _read_snapshot(now: float) -> Snapshot:
     others: list[NodeInfo] = []
     if conf.is_enabled() and own.lifecycle != Lifecycle.LEFT:
         others = [
-            info_of(row)
+            node_info_from_row(row)
             for row in rows.values()
             if row.node_id != own.node_id and row.state != Lifecycle.LEFT
         ]
     present = tuple(sorted([own, *others], key=lambda node: node.node_id))
-    removed = Removals(map(removal_of, _removed()))
+    removed = Removals(map(removal_from_row, _removed()))
     conf.epoch.known = removed.epoch
     registered_now = tuple(n for n in present if n.is_member and n.lifecycle != Lifecycle.LEFT)
     return Snapshot(
@@ -361,7 +361,7 @@ def _read_snapshot(now: float) -> Snapshot:
         registered=registered_now,
         routable=tuple(node for node in registered_now if node.is_routable),
         electorate=_electorate(own, others, rows),
-        table=Membership(record_of(row) for row in rows.values()),
+        table=Membership(member_record_from_row(row) for row in rows.values()),
         removals=removed,
         rows=rows,
         read_at=now,
@@ -369,7 +369,7 @@ def _read_snapshot(now: float) -> Snapshot:
 
 
 def _is_isolated() -> bool:
-    mark = confirmation.current_mark()
+    mark = confirmation.unconfirmed_mark()
     return conf.is_enabled() and mark is not None and bool(mark.obstacle)
 
 
@@ -389,11 +389,11 @@ def _isolated_snapshot(whole: Snapshot) -> Snapshot:
 
 def _own_info(row: Node | None) -> NodeInfo:
     if row is not None:
-        return info_of(row)
+        return node_info_from_row(row)
     # Not started yet: a node without a cluster is complete by itself, any other is starting.
     lifecycle = Lifecycle.STARTING if conf.is_enabled() else Lifecycle.ACTIVE
     facts = own_attributes(lifecycle, is_member=not conf.is_enabled())
-    return info_of(
+    return node_info_from_row(
         Node(
             node_id=identity.load().node_id,
             state=lifecycle.value,

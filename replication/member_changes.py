@@ -13,7 +13,7 @@ from rs3gw.common import identity
 
 def renew_writer_id() -> None:
     version_status.store_own_progress()
-    writer_ids.renew_actor()
+    writer_ids.renew_writer_id()
 
 
 def on_state_changed(node_id: str, new: str) -> None:

@@ -51,14 +51,14 @@ def sweep(**_: object) -> bool:
 
 def _update_lanes() -> None:
     lanes.free_abandoned_lanes()
-    cluster_selectors.read()
+    cluster_selectors.read_fresh_snapshot()
     lanes.ensure_lanes()
     link_breakers.ensure_rows()
 
 
 def _start_lanes() -> bool:
     """Start the lanes whose wake-up message was lost; return whether any events wait."""
-    if not lanes.is_anything_waiting():
+    if not lanes.has_pending_events():
         return False
     for lane_id in lanes.due_lane_ids():
         drain_lane.apply_async(
@@ -129,7 +129,7 @@ def sum_index(**_: object) -> bool:
 @background_task("replication.tasks.forget", Every(TRIM_SECONDS, "forget"))
 def delete_old_tombstones(**_: object) -> None:
     """Give hidden buckets their names back, and remove old records of deletes."""
-    run_steps(bucket_state.restore_displaced_buckets, log_and_tombstone_cleanup.purge_tombstones)
+    run_steps(bucket_state.restore_bucket_names, log_and_tombstone_cleanup.purge_tombstones)
 
 
 @background_task("replication.tasks.tidy", Every(10 * TRIM_SECONDS, "tidy"))

@@ -9,7 +9,7 @@ import sys
 from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.environment import offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError, SettingError
-from rs3gw.remote.operations import ALSO_LOCAL, is_remote
+from rs3gw.remote.operations import ALSO_LOCAL, is_remote_command
 from rs3gw.server.devcluster import demo_node
 
 
@@ -17,7 +17,7 @@ def main() -> None:
     """Run a command for another node, or a management command of this one."""
     is_demo_shell = demo_node.is_active()
     demo_node.use_node_settings(sys.argv[1:])
-    if is_remote(sys.argv[1:], os.environ):
+    if is_remote_command(sys.argv[1:], os.environ):
         from rs3gw.remote.commands import run
 
         run(sys.argv[1:])

@@ -89,7 +89,7 @@ def _configuration() -> dict[str, object]:
         "task_ignore_result": True,
         "task_default_queue": Queue.MAINTAIN.value,
         "task_queues": [BrokerQueue(queue.value) for queue in Queue if queue is not Queue.PULSE],
-        "task_routes": [_route],
+        "task_routes": [_route_task],
         "imports": settings.TASK_MODULES,
         "task_publish_retry": False,
         "worker_pool": "threads",
@@ -100,7 +100,7 @@ def _configuration() -> dict[str, object]:
         "enable_utc": True,
         "timezone": "UTC",
         # Lazy, because the modules of the tasks can be imported only after Django's setup.
-        "beat_schedule": SimpleLazyObject(_schedule),
+        "beat_schedule": SimpleLazyObject(_beat_schedule),
         "beat_scheduler": "rs3gw.server.beat:NodeScheduler",
     }
 
@@ -111,7 +111,7 @@ def _declared_tasks() -> list[Declaration]:
     return declarations.load_all()
 
 
-def _schedule() -> dict[str, object]:
+def _beat_schedule() -> dict[str, object]:
     """Return the scheduled tasks of a node, in the format of Celery beat."""
     return {
         entry.entry_name: {
@@ -128,7 +128,7 @@ def _schedule() -> dict[str, object]:
     }
 
 
-def _route(
+def _route_task(
     name: str, args: object, kwargs: object, options: dict[str, Any], **_: object
 ) -> dict[str, str] | None:
     """Send a message that names no queue to the declared queue of its task."""

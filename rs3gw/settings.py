@@ -30,14 +30,14 @@ from rs3gw.common.environment.env import (
     is_set,
     require_both,
     secrets_with_bom,
-    use_region_values,
+    set_region_defaults,
 )
 from rs3gw.common.environment.join_grant import load as load_grant
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.environment.offline_commands import is_offline
 from rs3gw.common.errors import SettingError
 from rs3gw.common.installation import HOME, IS_INSTALLED
-from rs3gw.common.web.forwarded import THIS_MACHINE, networks
+from rs3gw.common.web.forwarded import THIS_MACHINE, parse_networks
 from rs3gw.django_settings import *  # noqa: F403  (Django reads them here)
 from rs3gw.django_settings import logging_config, oidc_provider_settings
 from rs3gw.people.core.roles import Role
@@ -67,8 +67,8 @@ RS3GW_PUBLIC_URL = urls.public_url("RS3GW_PUBLIC_URL", envstr("RS3GW_PUBLIC_URL"
 _is_https_public = RS3GW_PUBLIC_URL.startswith("https://")
 # A proxy terminates TLS then, most often on this machine.
 _usual_proxies = THIS_MACHINE if _is_https_public and not RS3GW_TLS_CERT else ()
-RS3GW_NAMED_PROXIES = networks("RS3GW_TRUSTED_PROXIES", envlist("RS3GW_TRUSTED_PROXIES"))
-RS3GW_TRUSTED_PROXIES = RS3GW_NAMED_PROXIES or networks("", _usual_proxies)
+RS3GW_NAMED_PROXIES = parse_networks("RS3GW_TRUSTED_PROXIES", envlist("RS3GW_TRUSTED_PROXIES"))
+RS3GW_TRUSTED_PROXIES = RS3GW_NAMED_PROXIES or parse_networks("", _usual_proxies)
 RS3GW_SIGNATURE_V2_URLS = envbool("RS3GW_SIGNATURE_V2_URLS", default=True)
 RS3GW_SSE_C_OVER_HTTP = envbool("RS3GW_SSE_C_OVER_HTTP", default=False)
 RS3GW_DRAIN_SECONDS = envduration("RS3GW_DRAIN_SECONDS", 3, minimum=0, maximum=300)
@@ -132,7 +132,7 @@ RS3GW_ACCESS_LOG = envchoice("RS3GW_ACCESS_LOG", "writes", {"errors", "writes", 
 RS3GW_JOIN_TOKEN = envsecret("RS3GW_JOIN_TOKEN")
 # The secret and settings that this node received when it joined by token.
 _grant = load_grant(RS3GW_DATA_DIR)
-use_region_values(_grant.settings if _grant else {})
+set_region_defaults(_grant.settings if _grant else {})
 RS3GW_CLUSTER_ENABLED = envbool("RS3GW_CLUSTER_ENABLED", default=bool(RS3GW_JOIN_TOKEN or _grant))
 RS3GW_CLUSTER_NODE_ID = envstr("RS3GW_CLUSTER_NODE_ID", "", pattern=_NAME, allowed=_NAME_ALLOWED)
 RS3GW_CLUSTER_PORT = envint("RS3GW_CLUSTER_PORT", 9001, minimum=1, maximum=65_535)

@@ -43,7 +43,11 @@ from replication.regions import (
 from replication.regions.connections import pairing
 from replication.regions.copying import copy_removal, single_object
 from replication.regions.copying.compare_and_copy import copy_or_compare
-from replication.regions.copying.job_scheduler import require_rule, start_resync, with_connection
+from replication.regions.copying.job_scheduler import (
+    require_rule,
+    start_resync,
+    with_region_connection,
+)
 from replication.regions.failover import drills, main_sites, report_exchange
 from replication.regions.gate import s3_rules, shared_settings
 from replication.regions.gate.batches import Gate
@@ -102,7 +106,7 @@ def _connect_membership() -> None:
     hooks.copy_from.connect(backfill.copy_from)
     hooks.catch_up_from.connect(gaps.fetch_missing)
     hooks.review_old_data.connect(returned_members.reconcile_after_eviction)
-    hooks.is_old_copy.connect(writer_ids.is_old_copy)
+    hooks.is_old_copy.connect(writer_ids.is_local_data_rolled_back)
     hooks.renew_writer_id.connect(member_changes.renew_writer_id)
     hooks.may_shrink.connect(gaps.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
@@ -151,9 +155,9 @@ def _connect_log() -> None:
     region_hooks.shared_event_filter.connect(pairing_keys.shared_event_filter)
     region_hooks.start_resync.connect(partial(start_resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
-    region_hooks.mirror_holds.connect(held_changes.mirror_holds)
+    region_hooks.mirror_holds.connect(held_changes.write_hold_lookup)
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
-    report_exchange.count_unreturned_writes.connect(bucket_copies.unreturned_counts)
+    report_exchange.count_unreturned_writes.connect(bucket_copies.counts_missing_at_source)
     region_hooks.gate.connect(Gate)
     region_hooks.bucket_created.connect(outgoing_settings.reset_earlier_settings)
     lane_routes.region_route.connect(region_routes.region_route)
@@ -184,7 +188,7 @@ def _overview_metrics() -> Iterable[Metric]:
 def _connect_s3() -> None:
     s3_rules.current_rules.connect(arriving_changes.BucketRules)
     fetched_objects.apply_s3_defaults.connect(_apply_s3_defaults)
-    rule_draft.s3_call.connect(_s3_call)
+    rule_draft.s3_call.connect(_aws_command_for_rule)
     grant_rows.account_of.connect(users.account_of)
     quota_usage.account_quotas.connect(quota_checks.account_quotas)
     moved_bodies.read.connect(tier_reading.read_moved_body)
@@ -193,7 +197,7 @@ def _connect_s3() -> None:
 
 def _connect_notifications() -> None:
     notification_hooks.attach.connect(capture.attach_notifications)
-    notification_hooks.receive.connect(capture.queue_attached)
+    notification_hooks.receive.connect(capture.queue_attached_notifications)
     notification_hooks.rules_saved.connect(recovery.on_rules_saved)
     notification_hooks.unscanned_rows.connect(recovery.unscanned_rows)
     notification_hooks.wake.connect(delivery.start_due_deliveries)
@@ -204,11 +208,11 @@ def _connect_shared_settings() -> None:
     people.publish_revocation.connect(token_registers.publish_revocation)
     one_time_codes.claim_time_step.connect(used_codes.claim_time_step)
     share_agreements.mark_shared_people.connect(people_registers.publish_changes)
-    share_agreements.mark_shared_targets.connect(shared_targets.mark_shared)
-    shared_settings.admit_person.connect(arriving_people.admit_person)
-    shared_settings.admit_token.connect(token_registers.admit_token)
-    shared_settings.admit_used_code.connect(used_codes.admit_used_code)
-    shared_settings.admit_target.connect(shared_targets.admit_target)
+    share_agreements.mark_shared_targets.connect(shared_targets.assign_owning_region)
+    shared_settings.admit_person.connect(arriving_people.validate_remote_person)
+    shared_settings.admit_token.connect(token_registers.validate_remote_token)
+    shared_settings.admit_used_code.connect(used_codes.validate_remote_used_code)
+    shared_settings.admit_target.connect(shared_targets.validate_remote_target)
 
 
 def _define_registers() -> None:
@@ -236,17 +240,17 @@ def _define_registers() -> None:
 
 
 def _define_jobs() -> None:
-    copying = JobHandler(work=with_connection(copy_or_compare), check=require_rule)
+    copying = JobHandler(work=with_region_connection(copy_or_compare), check=require_rule)
     region_jobs: dict[str, JobHandler] = {
         CopyKind.BACKFILL: copying,
         CopyKind.RESYNC: copying,
         CopyKind.VERIFY: copying,
         CopyKind.LEAVE: JobHandler(
-            work=with_connection(copy_removal.remove_copies),
+            work=with_region_connection(copy_removal.remove_copies),
             started_by='Edit the rule with "left": "remove"; that starts such a job.',
         ),
         CopyKind.OBJECT: JobHandler(
-            work=with_connection(single_object.copy_object),
+            work=with_region_connection(single_object.copy_object),
             started_by="Use POST /api/trace/copy/ for one object.",
         ),
         CopyKind.IMPORT: JobHandler(
@@ -254,10 +258,10 @@ def _define_jobs() -> None:
             is_due=import_jobs.is_due,
             started_by="Use POST /api/imports/ for a bucket.",
         ),
-        CopyKind.EMPTY: bulk_jobs.define_kind(emptying.empty_bucket, "empty"),
-        CopyKind.RESTORE: bulk_jobs.define_kind(restoring.restore_objects, "restore"),
-        CopyKind.MOVE: bulk_jobs.define_kind(moving.move_objects, "move"),
-        CopyKind.DELETE: bulk_jobs.define_kind(moving.delete_objects, "delete-objects"),
+        CopyKind.EMPTY: bulk_jobs.define_job_kind(emptying.empty_bucket, "empty"),
+        CopyKind.RESTORE: bulk_jobs.define_job_kind(restoring.restore_objects, "restore"),
+        CopyKind.MOVE: bulk_jobs.define_job_kind(moving.move_objects, "move"),
+        CopyKind.DELETE: bulk_jobs.define_job_kind(moving.delete_objects, "delete-objects"),
     }
     node_jobs: dict[str, JobHandler] = {
         JobKind.AUDIT: JobHandler(work=body_checks.check_all),
@@ -274,7 +278,7 @@ def _define_jobs() -> None:
 # These two import at the first call, because not every process serves S3.
 
 
-def _s3_call(rule: Rule) -> rule_draft.S3Call:
+def _aws_command_for_rule(rule: Rule) -> rule_draft.S3Call:
     from rs3gw.s3.replication_rules import operations
 
     return operations.aws_command_of(rule)

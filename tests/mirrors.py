@@ -19,10 +19,10 @@ def activate_mirror(region: str, *, origin: str, **terms: Any) -> Mirror:
 
 def fail_over(region: str, *, main: str) -> None:
     """Record on this node that a fail-over of the mirror with `region` has made `main` main."""
-    mirror = mirror_terms.active_with(region)
+    mirror = mirror_terms.active_mirror_with(region)
     assert mirror is not None
     name = mirror_terms.decision_name(mirror)
-    known = main_sites.find(region, name)
+    known = main_sites.find_decision(region, name)
     at_ms = known.at_ms + 1 if known else clock.now_ms()
     decision = Decision(bucket=name, other_bucket=name, main=main, at_ms=at_ms, phase=Phase.DONE)
     main_sites.record_decisions(region, [decision])

@@ -18,11 +18,11 @@ from cluster.core.protocol_versions import VERSION_1_ONLY
 from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
 from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
-from cluster.services.member_table import history_state
+from cluster.services.member_table import state_for_history
 from rs3gw.common.build_info import format_release
 from rs3gw.common.units import parse_count
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, titled
-from rs3gw.common.web.search import Hit, finder
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, titled_filter
+from rs3gw.common.web.search import Hit, register_finder
 
 HISTORY_ROWS = 20
 
@@ -115,8 +115,8 @@ class NodeAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="state", ordering="state")
     def shown_state(self, row: Node) -> SafeString:
-        node = selectors.info_of(row)
-        return state_badge_of(node.state_label if node.is_stopping else history_state(row))
+        node = selectors.node_info_from_row(row)
+        return state_badge_of(node.state_label if node.is_stopping else state_for_history(row))
 
     @admin.display(description="version", ordering="version")
     def release(self, row: Node) -> str:
@@ -124,7 +124,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Why it is not a member yet")
     def waits_because(self, row: Node) -> str:
-        return selectors.info_of(row).waits_because or "–"
+        return selectors.node_info_from_row(row).waits_because or "–"
 
     @admin.display(description="protocol versions")
     def protocol(self, row: Node) -> str:
@@ -157,7 +157,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
     ) -> HttpResponse:
         if request.method == "GET":
             for reason in filter(
-                None, [selectors.write_refusal_reason(), *foreign_seeds.problems()]
+                None, [selectors.write_refusal_reason(), *foreign_seeds.seed_warnings()]
             ):
                 self.message_user(request, reason, messages.WARNING)
             if news := secret_rotation.status_text():
@@ -172,7 +172,7 @@ class PeerViewAdmin(ReadOnlyModelAdmin):
     ) -> HttpResponse:
         if not self.has_view_permission(request):
             raise PermissionDenied
-        names, views = reachability.matrix()
+        names, views = reachability.reachability_matrix()
         known = {(row.observer, row.node_id): row for row in views}
         rows = [(a, [_reachability_badge(a, b, known.get((a, b))) for b in names]) for a in names]
         context = {
@@ -240,13 +240,13 @@ class RemovedNodeAdmin(ReadOnlyModelAdmin):
 class NodeTransitionAdmin(TransitionColumns, ReadOnlyModelAdmin):
     list_title = "state history"
     list_display = ["created_at", "node", "from_state", "to_state", "reason"]
-    list_filter = [titled("new", "New state"), "created_at"]
+    list_filter = [titled_filter("new", "New state"), "created_at"]
     search_fields = ["node__node_id", "reason"]
     list_select_related = ["node"]
     fields = ["created_at", "node", "from_state", "to_state", "reason", "incarnation"]
 
 
-@finder("Nodes", icon="node", right="cluster.view_node", rank=30)
+@register_finder("Nodes", icon="node", right="cluster.view_node", rank=30)
 def find_nodes(text: str) -> Iterator[Hit]:
     """Find nodes for the search of the top bar."""
     wanted, page = text.casefold(), reverse("admin:cluster_node_changelist")

@@ -62,7 +62,7 @@ class JoinTokenAdmin(ServiceModelAdmin):
 
     @admin.display(description="state", ordering="state")
     def status(self, row: JoinToken) -> SafeString:
-        state = join_tokens.shown_state(row)
+        state = join_tokens.display_state(row)
         shown = "Waiting for approval" if state == "waiting" else state.capitalize()
         return badge(shown, TONES.get(state, "off"))
 

@@ -40,7 +40,7 @@ class JoinTokenSerializer(serializers.ModelSerializer[JoinToken]):
         ]
 
     def get_state(self, row: JoinToken) -> str:
-        return join_tokens.shown_state(row)
+        return join_tokens.display_state(row)
 
 
 class JoinTokensSerializer(serializers.Serializer[object]):

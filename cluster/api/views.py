@@ -41,7 +41,7 @@ class MatrixView(APIView):
     @operation("cluster_matrix_retrieve", answer=MatrixSerializer)
     def get(self, request: Request) -> object:
         """Return which nodes hear and reach each other, as reported to the answering node."""
-        names, rows = reachability.matrix()
+        names, rows = reachability.reachability_matrix()
         return {"nodes": names, "views": rows, "one_way": reachability.one_way_links(rows)}
 
 

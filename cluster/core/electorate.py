@@ -55,17 +55,17 @@ class Electorate:
         return ";".join(parts)
 
 
-def sets_from_header(text: str) -> tuple[frozenset[str], ...]:
+def member_sets_from_header(text: str) -> tuple[frozenset[str], ...]:
     """Read the sets that `to_header` wrote; too long or empty ones are left out."""
-    sets = [_node_ids_at(text, place) for place in (0, 1)]
+    sets = [_node_ids_in_field(text, place) for place in (0, 1)]
     return tuple(members for members in sets if 0 < len(members) <= MEMBERS_MAX)
 
 
-def joining_from_header(text: str) -> frozenset[str]:
-    return _node_ids_at(text, 2)
+def joining_ids_from_header(text: str) -> frozenset[str]:
+    return _node_ids_in_field(text, 2)
 
 
-def _node_ids_at(text: str, place: int) -> frozenset[str]:
+def _node_ids_in_field(text: str, place: int) -> frozenset[str]:
     parts = text.split(";")
     return frozenset(filter(None, parts[place].split(","))) if place < len(parts) else frozenset()
 

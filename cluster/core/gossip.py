@@ -79,7 +79,7 @@ def choose_peers(
 
 def build_request(own_id: str, table: Membership, sections: Mapping[str, object]) -> GossipMessage:
     return GossipMessage(
-        incarnation=incarnation_in(table, own_id), digest=table.digest(), sections=sections
+        incarnation=known_incarnation(table, own_id), digest=table.digest(), sections=sections
     )
 
 
@@ -88,7 +88,7 @@ def build_reply(own_id: str, table: Membership, message: GossipMessage) -> Gossi
     wants_table = bool(message.digest) and message.digest != table.digest()
     return GossipReply(
         node_id=own_id,
-        incarnation=incarnation_in(table, own_id),
+        incarnation=known_incarnation(table, own_id),
         digest=table.digest(),
         records=tuple(table) if wants_table else (),
     )
@@ -101,10 +101,10 @@ def build_follow_up(own_id: str, table: Membership, reply: GossipReply) -> Gossi
     lacking = table.newer_than(Membership(reply.records))
     if not lacking:
         return None
-    return GossipMessage(incarnation=incarnation_in(table, own_id), records=lacking)
+    return GossipMessage(incarnation=known_incarnation(table, own_id), records=lacking)
 
 
-def incarnation_in(table: Membership, node_id: str) -> int:
+def known_incarnation(table: Membership, node_id: str) -> int:
     record = table.get(node_id)
     return record.incarnation if record else 0
 

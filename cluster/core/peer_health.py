@@ -47,7 +47,7 @@ class PeerHealth:
         return now - self.failed_at < back_off_seconds
 
 
-def reading_order(
+def order_for_reading(
     node_ids: Iterable[str],
     *,
     preferred: Sequence[str],

@@ -12,7 +12,9 @@ FLAP_PENALTY = timedelta(seconds=15)
 FLAP_PENALTY_MAX = timedelta(minutes=5)
 
 
-def choose_helpers(peers: Sequence[NodeInfo], silent: str, rng: random.Random) -> list[NodeInfo]:
+def choose_indirect_probers(
+    peers: Sequence[NodeInfo], silent: str, rng: random.Random
+) -> list[NodeInfo]:
     alive = [p for p in peers if p.node_id != silent and p.liveness == Liveness.ALIVE]
     return rng.sample(alive, min(HELPERS, len(alive)))
 

@@ -17,7 +17,7 @@ def supported_range() -> str:
     return f"{OLDEST}-{NEWEST}"
 
 
-def advertised() -> str:
+def advertised_range() -> str:
     """Return the versions that this node reports; "" for version 1 only."""
     return "" if supported_range() == VERSION_1_ONLY else supported_range()
 

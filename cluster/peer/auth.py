@@ -115,7 +115,7 @@ def signed(
                 _require_certificate(request, peer)
                 if needs_confirmation and not confirmation.is_confirmed():
                     return error_response(503, confirmation.NodeUnconfirmed(UNCONFIRMED))
-                removal = _sender_removal(peer)
+                removal = _sender_removal_record(peer)
                 if removal is not None:
                     return _removed_response(removal)
                 content = _read_body(request, peer, is_stream=body == "stream")
@@ -133,8 +133,8 @@ def signed(
                 if not error.retryable:
                     raise
                 response = error_response(503, error)
-            if protocol_versions.advertised():
-                response.headers[protocol_versions.HEADER] = protocol_versions.advertised()
+            if protocol_versions.advertised_range():
+                response.headers[protocol_versions.HEADER] = protocol_versions.advertised_range()
             return response
 
         return wrapper
@@ -146,7 +146,7 @@ def error_response(status: int, error: Rs3gwError) -> JsonResponse:
     return JsonResponse({"code": error.code, "message": error.message}, status=status)
 
 
-def _sender_removal(peer: PeerRequest) -> Removal | None:
+def _sender_removal_record(peer: PeerRequest) -> Removal | None:
     """Return the sender's removal record; None if it was not removed."""
     if peer.scope != conf.cluster_id() or not conf.is_enabled():
         return None
@@ -177,7 +177,7 @@ def _verify(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
             raise
     # Another process of this node may have stored a new secret a moment ago.
     if clock.monotonic() - selectors.snapshot().read_at >= REREAD_SECONDS:
-        selectors.read()
+        selectors.read_fresh_snapshot()
     try:
         return _verify_with_any_secret(request, scopes)
     except SignatureError:
@@ -213,7 +213,7 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
         return
     certificate = request.META.get(PEER_CERTIFICATE)
     certified_id = certificate_names.certified_node_id(certificate, str(settings.RS3GW_REGION))
-    is_needed = certificates.mode() is certificates.TlsMode.REQUIRE
+    is_needed = certificates.tls_mode() is certificates.TlsMode.REQUIRE
     if certified_id != peer.node_id and (certificate or is_needed):
         presented = (
             f"the certificate of {certified_id}" if certified_id else "no certificate of a node"

@@ -68,7 +68,7 @@ class Handler(Generic[Request, Answer]):
         caller = Caller(request.peer.node_id, request.peer.scope, path_argument)
         expected, answer = self.endpoint.request, self.endpoint.answer
         try:
-            with parsing_request(self.malformed):
+            with reject_parse_errors(self.malformed):
                 if isinstance(expected, Query):
                     decoded = expected.decode(request.GET)
                 else:
@@ -104,7 +104,7 @@ def serve(
 
 
 @contextlib.contextmanager
-def parsing_request(malformed: type[Rs3gwError] = MalformedRequest) -> Iterator[None]:
+def reject_parse_errors(malformed: type[Rs3gwError] = MalformedRequest) -> Iterator[None]:
     """Refuse the request with 400 if the code inside fails to parse it."""
     try:
         yield
@@ -119,10 +119,10 @@ def routes(*handlers: Handler[Any, Any]) -> list[URLPattern]:
     by_path: dict[str, dict[str, Handler[Any, Any]]] = defaultdict(dict)
     for handler in handlers:
         by_path[handler.endpoint.path][handler.endpoint.method] = handler
-    return [path(name.removeprefix(PATH_PREFIX), _view(one)) for name, one in by_path.items()]
+    return [path(name.removeprefix(PATH_PREFIX), _build_view(one)) for name, one in by_path.items()]
 
 
-def _view(by_method: Mapping[str, Handler[Any, Any]]) -> PeerView:
+def _build_view(by_method: Mapping[str, Handler[Any, Any]]) -> PeerView:
     scopes = {handler.endpoint.scopes for handler in by_method.values()}
     assert len(scopes) == 1, "The endpoints of one path need the same scopes."
 

@@ -71,12 +71,12 @@ def receive_gossip(caller: Caller, message: GossipMessage) -> GossipReply:
             consume(sender, value)
     if message.records:
         member_table.merge_peer_records(message.records)
-    snapshot = selectors.read() if message.records else selectors.snapshot()
+    snapshot = selectors.read_fresh_snapshot() if message.records else selectors.snapshot()
     last_seen.record_contact(sender, message.incarnation, snapshot.rows.get(sender))
     reply = build_reply(snapshot.own.node_id, snapshot.table, message)
     if reply.records:
         # The snapshot may be half a second old: read it again before sending the whole table.
-        snapshot = selectors.read()
+        snapshot = selectors.read_fresh_snapshot()
         reply = build_reply(snapshot.own.node_id, snapshot.table, message)
     return reply
 
@@ -85,7 +85,7 @@ def receive_gossip(caller: Caller, message: GossipMessage) -> GossipReply:
 def receive_join(caller: Caller, record: MemberRecord) -> MemberTable:
     """Add a joining node; respond with the whole table."""
     require_enabled()
-    snapshot = selectors.read()
+    snapshot = selectors.read_fresh_snapshot()
     if snapshot.own.lifecycle == Lifecycle.LEFT:
         raise ClusterConflict(f"{snapshot.own.node_id} has left the cluster.")
     sender = caller.node_id
@@ -134,9 +134,9 @@ def _require_own_record(sender: str, record: MemberRecord) -> None:
 def _merge_record(record: MemberRecord) -> MemberTable:
     if record.node_id != identity.load().node_id:
         member_table.merge_peer_records([record])
-    snapshot = selectors.read()
+    snapshot = selectors.read_fresh_snapshot()
     last_seen.record_contact(record.node_id, record.incarnation, snapshot.rows.get(record.node_id))
-    return snapshot.own.node_id, tuple(selectors.read().table)
+    return snapshot.own.node_id, tuple(selectors.read_fresh_snapshot().table)
 
 
 @serve(VOTE, STATUSES, malformed=MalformedMessage)
@@ -148,7 +148,7 @@ def receive_vote(caller: Caller, request: VoteRequest) -> VoteAnswer:
 @require_GET
 def ping(request: HttpRequest) -> HttpResponse:
     """Return this node's identity; paired regions also use it to test an endpoint."""
-    answer, mark = NodeIdentity(node_id=identity.load().node_id), confirmation.current_mark()
+    answer, mark = NodeIdentity(node_id=identity.load().node_id), confirmation.unconfirmed_mark()
     if mark is None:
         return JsonResponse(answer)
     # Senders must choose another endpoint, and members must not consider the original alive.

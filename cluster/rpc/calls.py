@@ -169,7 +169,7 @@ def start_calls(
 ) -> PendingCalls[Answer]:
     """Send each peer its own request without waiting. `on_answer` also gets late responses."""
     timeout = endpoint.timeout_seconds if timeout_seconds is None else timeout_seconds
-    by_name = {_name_of(peer): (peer, request) for peer, request in requests}
+    by_name = {_peer_name(peer): (peer, request) for peer, request in requests}
     pending: PendingCalls[Answer] = PendingCalls(by_name, timeout)
 
     def run(name: str, peer: Peer, encoded: _Encoded) -> None:
@@ -199,14 +199,14 @@ def start_calls(
     return pending
 
 
-def _name_of(peer: Peer) -> str:
+def _peer_name(peer: Peer) -> str:
     return peer.node_id if isinstance(peer, NodeInfo) else peer.name
 
 
 def _call(peer: Peer, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float) -> Answer:
     if isinstance(peer, PeerGroup):
         return _call_any(peer, endpoint, encoded, timeout)
-    name, client = _name_of(peer), transport.client(peer) if isinstance(peer, NodeInfo) else peer
+    name, client = _peer_name(peer), transport.client(peer) if isinstance(peer, NodeInfo) else peer
     return _decode(name, endpoint, _send(client, name, endpoint.method, encoded, timeout).body)
 
 

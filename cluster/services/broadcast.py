@@ -17,9 +17,9 @@ Request = TypeVar("Request")
 Answer = TypeVar("Answer")
 
 
-def announce(node_id: str = "") -> None:
+def broadcast_record(node_id: str = "") -> None:
     """Send a node's record, by default this node's own, to all peers; failures do not matter."""
-    snapshot = selectors.read()
+    snapshot = selectors.read_fresh_snapshot()
     record = snapshot.table.get(node_id or snapshot.own.node_id)
     assert record is not None
     _gossip_to_all(
@@ -27,13 +27,13 @@ def announce(node_id: str = "") -> None:
     )
 
 
-def send_section(section: str, value: object) -> None:
+def send_gossip_section(section: str, value: object) -> None:
     """Send a section of the gossip now. Peers that are down get it in a later round."""
     _gossip_to_all((), {section: value})
 
 
 def _gossip_to_all(records: tuple[MemberRecord, ...], sections: Mapping[str, object]) -> None:
-    snapshot = selectors.read()
+    snapshot = selectors.read_fresh_snapshot()
     message = GossipMessage(
         incarnation=snapshot.own.incarnation, records=records, sections=sections
     )

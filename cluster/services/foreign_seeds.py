@@ -46,7 +46,7 @@ def _record_foreign_seed(address: str) -> None:
     logger.error("%s", text)
 
 
-def problems() -> list[str]:
+def seed_warnings() -> list[str]:
     """Return the problems of this node's seeds, as sentences for the operator."""
     if not conf.is_enabled():
         return []

@@ -45,7 +45,7 @@ SECTION_RESEND_SECONDS = 10.0
 def heartbeat_tick(now: float) -> None:
     if not conf.is_enabled():
         return
-    memory, before = worker_memory(), selectors.read()
+    memory, before = worker_memory(), selectors.read_fresh_snapshot()
     memory.begin_tick(now, before.rows)
     peers = before.peers
     if not peers or before.own.lifecycle == Lifecycle.LEFT:
@@ -66,13 +66,13 @@ def heartbeat_tick(now: float) -> None:
         if not _handle_heartbeat_response(memory, p, answers[p.address], before, now)
     ]
     if seen:
-        last_seen.touch([before.own.node_id, *(peer.node_id for peer in seen)])
+        last_seen.update_last_seen([before.own.node_id, *(peer.node_id for peer in seen)])
     if behind:
         _gossip_with(memory, behind, now)
     _finish_membership_change(before, answers, seen)
     _probe_silent_peers(memory, peers, now)
-    memory.store_liveness(selectors.read().rows, now)
-    reachability.store_own_view(selectors.peers(), replies.round_trip_seconds)
+    memory.store_liveness(selectors.read_fresh_snapshot().rows, now)
+    reachability.store_local_reachability(selectors.peers(), replies.round_trip_seconds)
 
 
 def _probe_silent_peers(memory: WorkerMemory, peers: list[NodeInfo], now: float) -> None:
@@ -142,20 +142,20 @@ def gossip_tick(now: float, rng: random.Random) -> None:
     if not confirmation.is_confirmed():
         readmission.request_confirmation()
         return
-    memory, before = worker_memory(), selectors.read()
+    memory, before = worker_memory(), selectors.read_fresh_snapshot()
     if before.own.node_id not in before.rows:
         start()
-        before = selectors.read()
+        before = selectors.read_fresh_snapshot()
     memory.begin_tick(now, before.rows)
     if before.own.lifecycle == Lifecycle.LEFT:
         if before.own_removal is not None and settings.RS3GW_REJOIN_REMOVED:
             join()
         return
     leaving.resume(memory)
-    secret_rotation.tick()
+    secret_rotation.run_rotation_step()
     if before.own.lifecycle in NOT_ACTIVE_YET:
         advance_startup()
-        before = selectors.read()
+        before = selectors.read_fresh_snapshot()
     if before.peers and before.own.lifecycle != Lifecycle.STARTING:
         _gossip_with(memory, choose_peers(before.peers, other_seeds(before), rng), now)
     memory.store_liveness(selectors.snapshot().rows, now)
@@ -211,7 +211,7 @@ def _send_missing_records(replies: Mapping[str, GossipReply]) -> None:
     digest = selectors.snapshot().table.digest()
     if all(reply.digest == digest for reply in replies.values()):
         return
-    snapshot = selectors.read()
+    snapshot = selectors.read_fresh_snapshot()
     lacking = [
         (PeerClient(address), message)
         for address, reply in replies.items()

@@ -12,7 +12,7 @@ from django.conf import settings
 from cluster import selectors
 from cluster.core.copy_sources import PendingSources, pending_sources
 from cluster.core.discovery import copy_sources
-from cluster.core.electorate import joining_from_header, sets_from_header
+from cluster.core.electorate import joining_ids_from_header, member_sets_from_header
 from cluster.core.node import LABEL_AWAITS, LABEL_COUNTED, LABEL_SET, SAME_DISK, Lifecycle, NodeInfo
 from cluster.rpc.membership_endpoints import HEARTBEAT, Heartbeat
 from cluster.selectors import Snapshot
@@ -32,25 +32,27 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     """
     # Members that know this node's current state no longer count confirmations by its old disk, and
     # wait for the members that it counts. So a copy made after this announcement is complete.
-    broadcast.announce()
-    snapshot = selectors.read()
+    broadcast.broadcast_record()
+    snapshot = selectors.read_fresh_snapshot()
     own, headers = snapshot.own, _fetch_peer_electorates(snapshot)
-    member_sets = _member_sets(snapshot, headers).union(before)
+    member_sets = _quorum_member_sets(snapshot, headers).union(before)
     if own.is_member:
         # This node has just begun to count. Other nodes have the writes confirmed before.
         member_sets = {members for members in member_sets if own.node_id not in members}
     own_disk = {own.node_id} if own.metadata.get(LABEL_COUNTED) == SAME_DISK else set[str]()
     missing = pending_sources(own.node_id, member_sets, own_disk.union(memory.copied))
-    for source in _sources(memory, snapshot, headers):
+    for source in _copy_sources(memory, snapshot, headers):
         if memory.copied and missing is None:
             break
-        _copy(memory, source)
+        _copy_from_member(memory, source)
         missing = pending_sources(own.node_id, member_sets, own_disk.union(memory.copied))
     if missing is not None:
         _publish_pending_sources(own, missing)
     if missing is not None or not memory.copied:
         return False
-    if own.metadata.get(LABEL_COUNTED) == LABEL_SET and _may_count_old_acks(memory, member_sets):
+    if own.metadata.get(LABEL_COUNTED) == LABEL_SET and _may_old_disk_acks_count(
+        memory, member_sets
+    ):
         return False
     if not own.is_counted:
         # While it copied, writes were confirmed without it; from now on it is asked too.
@@ -61,7 +63,7 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
     return True
 
 
-def _may_count_old_acks(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> bool:
+def _may_old_disk_acks_count(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> bool:
     """Return whether a write may still count confirmations of this node's old disk.
 
     Members that confirm it now report this node as joining, so its old confirmation does not count;
@@ -90,21 +92,21 @@ def _fetch_peer_electorates(snapshot: Snapshot) -> dict[str, str]:
     for node_id, answer in answers.items():
         if answer.get("agrees") and answer["node_id"] == node_id:
             members = answer.get("members", "")
-            if node_id not in joining_from_header(members):
+            if node_id not in joining_ids_from_header(members):
                 headers[node_id] = members
     return headers
 
 
-def _member_sets(snapshot: Snapshot, headers: Mapping[str, str]) -> set[frozenset[str]]:
+def _quorum_member_sets(snapshot: Snapshot, headers: Mapping[str, str]) -> set[frozenset[str]]:
     """Return the sets of members over which this node and the others count majorities."""
     counted = frozenset(node.node_id for node in snapshot.members if node.is_counted)
     sets = {counted, snapshot.electorate.settled}
     for members in headers.values():
-        sets.update(sets_from_header(members))
+        sets.update(member_sets_from_header(members))
     return sets - {frozenset()}
 
 
-def _sources(
+def _copy_sources(
     memory: WorkerMemory, snapshot: Snapshot, headers: Mapping[str, str]
 ) -> list[NodeInfo]:
     """Return the members to copy from, starting with another one after each failure."""
@@ -117,7 +119,7 @@ def _sources(
     return sources[first:] + sources[:first]
 
 
-def _copy(memory: WorkerMemory, source: NodeInfo) -> None:
+def _copy_from_member(memory: WorkerMemory, source: NodeInfo) -> None:
     """Copy everything from the first member; from further ones, what this node still lacks."""
     memory.copy_failures += 1
     if memory.source is None:

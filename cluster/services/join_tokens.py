@@ -25,7 +25,7 @@ from cluster.core.token_states import (
 )
 from cluster.models import JoinToken as Row
 from cluster.models import JoinVote
-from cluster.services.broadcast import send_section
+from cluster.services.broadcast import send_gossip_section
 from cluster.services.errors import ClusterConflict, require_enabled
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
@@ -64,7 +64,7 @@ def create(
             "expire; try again then."
         )
     token_id, secret = secrets.token_hex(6), secrets.token_urlsafe(SECRET_BYTES)
-    by, now_ms = _author_on_node(author), clock.now_ms()
+    by, now_ms = _author_with_node_id(author), clock.now_ms()
     token = JoinToken(
         token_id=token_id,
         sealed_key=secretbox.seal_for_cluster(derive_token_key(secret).encode(), purpose=PURPOSE),
@@ -112,8 +112,8 @@ def _find_waiting(token_id: str) -> JoinToken:
 
 def _record_decision(token: JoinToken, state: TokenState, author: str) -> Row:
     require_enabled()
-    set_state(token, state, by=_author_on_node(author))
-    logger.info("join token %s is %s by %s", token.token_id, state, _author_on_node(author))
+    set_state(token, state, by=_author_with_node_id(author))
+    logger.info("join token %s is %s by %s", token.token_id, state, _author_with_node_id(author))
     return Row.objects.get(token_id=token.token_id)
 
 
@@ -125,7 +125,7 @@ def set_state(token: JoinToken, state: TokenState, *, by: str) -> JoinToken:
     return find(token.token_id)
 
 
-def _author_on_node(author: str) -> str:
+def _author_with_node_id(author: str) -> str:
     person = Truncator(author or "an operator").chars(PERSON_CHARS_MAX)
     return f"{person} on {identity.load().node_id}"
 
@@ -135,7 +135,7 @@ def find(token_id: str) -> JoinToken:
     row = Row.objects.filter(token_id=token_id).first()
     if row is None:
         raise ClusterConflict(f"This cluster has no join token {token_id}.")
-    return token_of(row)
+    return token_from_row(row)
 
 
 def waiting_tokens() -> list[Row]:
@@ -146,7 +146,7 @@ def waiting_count() -> int:
     return len(waiting_tokens())
 
 
-def token_of(row: Row) -> JoinToken:
+def token_from_row(row: Row) -> JoinToken:
     candidate = Candidate(
         fingerprint=row.fingerprint, node_id=row.node_id, address=row.address, version=row.version
     )
@@ -164,7 +164,7 @@ def token_of(row: Row) -> JoinToken:
     )
 
 
-def _fields(token: JoinToken) -> dict[str, object]:
+def _row_fields(token: JoinToken) -> dict[str, object]:
     node = token.candidate
     return {
         "sealed_key": token.sealed_key,
@@ -193,14 +193,14 @@ def _merge(received: JoinToken) -> None:
     rows = Row.objects.filter(token_id=received.token_id)
     # Gossip mostly repeats what is known, which needs no lock.
     row = rows.first()
-    if row is not None and merge(token_of(row), received) == token_of(row):
+    if row is not None and merge(token_from_row(row), received) == token_from_row(row):
         return
     with transaction.atomic():
         row, is_new = Row.objects.select_for_update().get_or_create(
-            token_id=received.token_id, defaults=_fields(received)
+            token_id=received.token_id, defaults=_row_fields(received)
         )
         if not is_new:
-            rows.update(**_fields(merge(token_of(row), received)))
+            rows.update(**_row_fields(merge(token_from_row(row), received)))
 
 
 _newest = prepared(Row.objects.order_by("-expires_at", "token_id")[:TOKENS_MAX])
@@ -209,7 +209,7 @@ _newest = prepared(Row.objects.order_by("-expires_at", "token_id")[:TOKENS_MAX])
 def gossip_section() -> list[dict[str, object]]:
     """Return tokens for gossip; those that expired more than a day ago are left out."""
     since = clock.utcnow() - GOSSIPED_AFTER_EXPIRY
-    return [token_of(row).to_json() for row in _newest() if row.expires_at > since]
+    return [token_from_row(row).to_json() for row in _newest() if row.expires_at > since]
 
 
 def merge_gossip_section(sender: str, section: object) -> None:
@@ -221,7 +221,7 @@ def merge_gossip_section(sender: str, section: object) -> None:
 
 def broadcast(token: JoinToken) -> None:
     """Send a token to all other members now."""
-    send_section(SECTION, [token.to_json()])
+    send_gossip_section(SECTION, [token.to_json()])
 
 
 def delete_expired() -> None:
@@ -237,5 +237,5 @@ def join_command(text: str) -> str:
     return f"rs3gw join --token {text} " + " ".join(f"--seed {seed}" for seed in seeds)
 
 
-def shown_state(row: Row) -> str:
-    return "expired" if token_of(row).is_expired(clock.now_ms()) else str(row.state)
+def display_state(row: Row) -> str:
+    return "expired" if token_from_row(row).is_expired(clock.now_ms()) else str(row.state)

@@ -28,7 +28,7 @@ from cluster.services import (
     reachability,
     removal,
 )
-from cluster.services.broadcast import announce
+from cluster.services.broadcast import broadcast_record
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.initial_copy import catch_up
 from cluster.services.worker_memory import WorkerMemory, worker_memory
@@ -56,30 +56,32 @@ def start() -> NodeInfo:
             member_table.update_own_state(
                 Lifecycle.ACTIVE, is_member=True, reason="clustering is off"
             )
-        return selectors.read().own
-    if leave := leave_progress.open_run():
+        return selectors.read_fresh_snapshot().own
+    if leave := leave_progress.unfinished_run():
         leave_progress.finish(
             leave, LeaveState.FAILED, error="The node was restarted in the meantime."
         )
     if removal.fence_if_removed():
-        return selectors.read().own
+        return selectors.read_fresh_snapshot().own
     if row is None:
         member_table.create_own_row(Lifecycle.STARTING, is_member=False)
     else:
         has_same_disk = row.actor == identity.load().actor
         stays = (
-            selectors.info_of(row).has_all_writes and has_same_disk and row.state != Lifecycle.LEFT
+            selectors.node_info_from_row(row).has_all_writes
+            and has_same_disk
+            and row.state != Lifecycle.LEFT
         )
         labels = _own_labels(row, is_member=stays)
         member_table.update_own_state(
             Lifecycle.STARTING, is_member=stays, reason="started", labels=labels
         )
-    snapshot = selectors.read()
+    snapshot = selectors.read_fresh_snapshot()
     if not other_seeds(snapshot) and len(snapshot.members) == 1 and not snapshot.is_apart:
         member_table.update_own_state(
             Lifecycle.ACTIVE, is_member=True, reason="there are no other nodes"
         )
-    return selectors.read().own
+    return selectors.read_fresh_snapshot().own
 
 
 def announce_stop() -> None:
@@ -93,7 +95,7 @@ def announce_stop() -> None:
         reason="is stopping",
         labels={**_own_labels(row, is_member=row.is_member), LABEL_STOPPING: LABEL_SET},
     )
-    announce()
+    broadcast_record()
 
 
 def _own_labels(row: Node, *, is_member: bool) -> dict[str, str]:
@@ -101,7 +103,10 @@ def _own_labels(row: Node, *, is_member: bool) -> dict[str, str]:
     was_counted = row.is_member or LABEL_COUNTED in row.metadata
     if not was_counted or is_member or row.state == Lifecycle.LEFT:
         return {}
-    has_all = selectors.info_of(row).has_all_writes or row.metadata.get(LABEL_COUNTED) == SAME_DISK
+    has_all = (
+        selectors.node_info_from_row(row).has_all_writes
+        or row.metadata.get(LABEL_COUNTED) == SAME_DISK
+    )
     is_same_disk = row.actor == identity.load().actor
     return {LABEL_COUNTED: SAME_DISK if has_all and is_same_disk else LABEL_SET}
 
@@ -113,7 +118,7 @@ def join() -> NodeInfo:
     if row is None:
         return start()
     reason = "asked to join"
-    if selectors.read().own_removal is not None:
+    if selectors.read_fresh_snapshot().own_removal is not None:
         removal.fence_if_removed()
         reason = member_table.REMOVED_WHILE_DOWN
         hooks.renew_writer_id()
@@ -121,7 +126,7 @@ def join() -> NodeInfo:
             raise ClusterConflict("This node was removed, and could not get a new writer id.")
     labels = _own_labels(row, is_member=False)
     member_table.update_own_state(Lifecycle.STARTING, is_member=False, reason=reason, labels=labels)
-    return selectors.read().own
+    return selectors.read_fresh_snapshot().own
 
 
 def advance_startup() -> None:
@@ -131,13 +136,13 @@ def advance_startup() -> None:
         return
     try:
         for _ in range(STEPS_MAX):
-            if not _advance_once(memory, selectors.read()):
+            if not _run_startup_step(memory, selectors.read_fresh_snapshot()):
                 return
     finally:
         memory.advancing.release()
 
 
-def _advance_once(memory: WorkerMemory, snapshot: Snapshot) -> bool:
+def _run_startup_step(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     """Take one step; return whether another one may follow at once."""
     own = snapshot.own
     memory.reset_if_restarted(own.lifecycle)
@@ -167,7 +172,7 @@ def _advance_once(memory: WorkerMemory, snapshot: Snapshot) -> bool:
         return True
     if step == StartupStep.ACTIVATE:
         member_table.update_own_state(Lifecycle.ACTIVE, is_member=True, reason="has joined")
-        announce()
+        broadcast_record()
     if step == StartupStep.COPY:
         _start_copying(memory)
     return False
@@ -225,11 +230,13 @@ def _start_copying(memory: WorkerMemory) -> None:
     """Copy in a thread: it may take long, and the ticks must go on."""
     if memory.copying is not None and memory.copying.is_alive():
         return
-    memory.copying = threading.Thread(target=_copy, args=(memory,), name="join", daemon=True)
+    memory.copying = threading.Thread(
+        target=_run_initial_copy, args=(memory,), name="join", daemon=True
+    )
     memory.copying.start()
 
 
-def _copy(memory: WorkerMemory) -> None:
+def _run_initial_copy(memory: WorkerMemory) -> None:
     try:
         if catch_up(memory):
             memory.has_copied = True

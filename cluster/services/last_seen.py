@@ -25,7 +25,7 @@ def record_contact(node_id: str, incarnation: int, row: Node | None) -> None:
     now, interval = clock.utcnow(), conf.cluster_config().heartbeat_interval
     # Usually the worker's own heartbeats keep this fresh and nothing is written here.
     if abs(now - row.last_seen) > LAST_SEEN_STALE_INTERVALS * interval:
-        touch([node_id])
+        update_last_seen([node_id])
         row.last_seen = now
 
 
@@ -38,12 +38,12 @@ def _mark_as_up(node_id: str) -> None:
             liveness = Liveness.SUSPECT
             reason = f"answers again, but is unstable: not used until {row.held_until:%H:%M:%S}"
         if row.liveness == liveness:
-            touch([node_id])
+            update_last_seen([node_id])
             return
         fields = {"liveness": liveness.value, "last_seen": clock.utcnow()}
         if member_table.update_row(row, fields, reason=reason):
             return
 
 
-def touch(node_ids: Collection[str]) -> None:
+def update_last_seen(node_ids: Collection[str]) -> None:
     Node.objects.filter(node_id__in=node_ids).update(last_seen=clock.utcnow())

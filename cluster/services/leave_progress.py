@@ -65,14 +65,14 @@ class LeaveProgress:
             raise LeaveCancelled
 
 
-def open_run() -> LeaveRun | None:
+def unfinished_run() -> LeaveRun | None:
     return next(iter(_open_runs()), None)
 
 
 def get_or_create_run(requested_by: str) -> LeaveRun:
     """Return the open leave, or a new one."""
     now = clock.utcnow()
-    return open_run() or LeaveRun.objects.create(
+    return unfinished_run() or LeaveRun.objects.create(
         requested_by=requested_by[:150], created_at=now, updated_at=now
     )
 
@@ -87,7 +87,7 @@ def claim_run(run: LeaveRun) -> LeaveProgress | None:
     return LeaveProgress(run, token)
 
 
-def release(run: LeaveRun) -> None:
+def release_run(run: LeaveRun) -> None:
     """Let another process continue a leave."""
     LeaveRun.objects.filter(pk=run.pk, state=LeaveState.RUNNING).update(
         state=LeaveState.WAITING, owner=""

@@ -69,7 +69,7 @@ def _leave_and_store_result(progress: LeaveProgress) -> list[str]:
         _stop_leaving()
         raise
     except LeaveInterrupted:
-        leave_progress.release(progress.run)
+        leave_progress.release_run(progress.run)
         raise
     except Exception as error:
         leave_progress.finish(progress.run, LeaveState.FAILED, error=str(error))
@@ -85,10 +85,10 @@ def _leave(progress: LeaveProgress) -> list[str]:
     is_member = row.is_member
     progress.report("announcing the leave", 0, 1)
     member_table.update_own_state(Lifecycle.LEAVING, is_member=is_member, reason="asked to leave")
-    _send_own_record(selectors.read().peers)
+    _send_own_record(selectors.read_fresh_snapshot().peers)
     for hand_over in hooks.on_leaving:
         hand_over(progress)
-    peers = selectors.read().peers
+    peers = selectors.read_fresh_snapshot().peers
     progress.report(LAST_STEP, 0, len(peers), is_urgent=True)
     member_table.update_own_state(Lifecycle.LEFT, is_member=False, reason="asked to leave")
     notified = _send_own_record(peers)
@@ -119,7 +119,7 @@ def resume(memory: WorkerMemory) -> None:
     """Continue a leave that waits, in a thread: the ticks must go on."""
     if not conf.is_enabled() or (memory.leaving is not None and memory.leaving.is_alive()):
         return
-    run = leave_progress.open_run()
+    run = leave_progress.unfinished_run()
     progress = leave_progress.claim_run(run) if run is not None else None
     if progress is not None:
         memory.leaving = threading.Thread(
@@ -147,12 +147,12 @@ def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> No
     may still hear it.
     """
     require_enabled()
-    row = selectors.read().rows.get(node_id)
+    row = selectors.read_fresh_snapshot().rows.get(node_id)
     if row is None or row.state == Lifecycle.LEFT:
         raise ClusterConflict(f"{node_id} is not a member.")
     if row.is_self:
         raise ClusterConflict("You cannot remove the node you are on. Let it leave instead.")
-    if row.liveness != Liveness.FAILED and selectors.info_of(row).awaits is None:
+    if row.liveness != Liveness.FAILED and selectors.node_info_from_row(row).awaits is None:
         raise ClusterConflict(
             f"{node_id} is {row.liveness}: only a failed node can be removed. Make it leave the "
             f"cluster from its own admin at {row.admin_url or row.address}."
@@ -165,4 +165,4 @@ def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> No
         )
     if not removal.remove(row, removed_by=removed_by, is_forced=is_forced):
         raise ClusterConflict(f"The state of {node_id} has just changed. Try again.")
-    broadcast.announce(node_id)
+    broadcast.broadcast_record(node_id)

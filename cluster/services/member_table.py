@@ -67,14 +67,14 @@ def _merge(received: MemberRecord) -> None:
     for _ in range(ATTEMPTS_MAX):
         row = Node.objects.filter(node_id=received.node_id).first()
         if row is None:
-            if _create(received, reason=_join_reason(received.node_id)):
+            if _create_row(received, reason=_join_reason(received.node_id)):
                 return
             continue
-        ours = selectors.record_of(row)
+        ours = selectors.member_record_from_row(row)
         merged = merge_records(
             ours, ignore_rumours(received, is_heard_directly=was_seen_recently(row))
         )
-        fields = _fields(merged)
+        fields = _row_fields(merged)
         is_up = fields["liveness"] == Liveness.ALIVE and fields["state"] != Lifecycle.LEFT
         if is_up and has_flap_penalty(row):
             fields["liveness"] = Liveness.SUSPECT.value
@@ -91,11 +91,11 @@ def _join_reason(node_id: str) -> str:
     return f"is new; token {token.token_id}, approved by {token.changed_by}"
 
 
-def _create(record: MemberRecord, *, is_self: bool = False, reason: str) -> bool:
+def _create_row(record: MemberRecord, *, is_self: bool = False, reason: str) -> bool:
     now = clock.utcnow()
     row = Node(
         node_id=record.node_id,
-        **_fields(record),
+        **_row_fields(record),
         last_seen=now,
         state_changed_at=now,
         is_self=is_self,
@@ -103,14 +103,14 @@ def _create(record: MemberRecord, *, is_self: bool = False, reason: str) -> bool
     try:
         with transaction.atomic():
             row.save(force_insert=True)
-            _write_history(row, "", history_state(row), reason, now)
+            _write_history(row, "", state_for_history(row), reason, now)
     except IntegrityError:
         return False
     _report_state_change(row.node_id, visible_state(row))
     return True
 
 
-def _fields(record: MemberRecord) -> dict[str, Any]:
+def _row_fields(record: MemberRecord) -> dict[str, Any]:
     facts = record.facts
     has_left = record.status == Status.LEFT
     liveness = Liveness.ALIVE if has_left else Liveness(record.status.value)
@@ -137,7 +137,7 @@ def update_row(
     `only_if_silent` also gives up if the node was seen since the row was read. `always_in_history`
     writes history even if the node's state stays the same.
     """
-    before, visible_before, actor_before = history_state(row), visible_state(row), row.actor
+    before, visible_before, actor_before = state_for_history(row), visible_state(row), row.actor
     now = clock.utcnow()
     with transaction.atomic():
         unchanged = Node.objects.filter(
@@ -147,7 +147,7 @@ def update_row(
             unchanged = unchanged.filter(last_seen=row.last_seen)
         for name, value in fields.items():
             setattr(row, name, value)
-        after = history_state(row)
+        after = state_for_history(row)
         if after != before:
             fields = {**fields, "state_changed_at": now}
             row.state_changed_at = now
@@ -186,7 +186,7 @@ def _report_state_change(node_id: str, state: str) -> None:
     transaction.on_commit(report)
 
 
-def history_state(row: Node) -> str:
+def state_for_history(row: Node) -> str:
     """Return the state of a row for the history: `suspect` and `failed` replace the others."""
     if row.state == Lifecycle.LEFT or row.liveness == Liveness.ALIVE:
         return str(row.state)
@@ -195,7 +195,7 @@ def history_state(row: Node) -> str:
 
 def visible_state(row: Node) -> str:
     """Return the visible state of a row: a `NodeState` value, or "left"."""
-    return "left" if row.state == Lifecycle.LEFT else selectors.info_of(row).state.value
+    return "left" if row.state == Lifecycle.LEFT else selectors.node_info_from_row(row).state.value
 
 
 def was_seen_recently(row: Node) -> bool:
@@ -213,7 +213,7 @@ def own_row() -> Node | None:
 def own_record() -> MemberRecord:
     row = own_row()
     assert row is not None, "joining.start() makes the row"
-    return selectors.record_of(row)
+    return selectors.member_record_from_row(row)
 
 
 def _new_own_record(
@@ -230,7 +230,7 @@ def _new_own_record(
 def create_own_row(lifecycle: Lifecycle, *, is_member: bool) -> None:
     """Create this node's row, unless another process just did."""
     record = _new_own_record(1, lifecycle, is_member=is_member, labels={})
-    _create(record, is_self=True, reason="first start")
+    _create_row(record, is_self=True, reason="first start")
 
 
 def update_own_state(
@@ -256,7 +256,7 @@ def update_own_state(
         incarnation = max(row.incarnation + 1, incarnation_min)
         added = retained_labels(row, lifecycle, is_member=is_member) if labels is None else labels
         record = _new_own_record(incarnation, lifecycle, is_member=is_member, labels=added)
-        fields = {**_fields(record), "is_self": True, "last_seen": clock.utcnow()}
+        fields = {**_row_fields(record), "is_self": True, "last_seen": clock.utcnow()}
         if update_row(row, fields, reason=reason, always_in_history=always_in_history):
             return
     raise ClusterConflict("This node's record is being changed by someone else; try again.")
@@ -275,7 +275,7 @@ def _refute(reported: MemberRecord) -> None:
     row = own_row()
     if row is None:
         return
-    own = selectors.record_of(row)
+    own = selectors.member_record_from_row(row)
     refutation = refute(own, reported)
     if refutation is None:
         return
@@ -287,9 +287,9 @@ def _refute(reported: MemberRecord) -> None:
         )
     lifecycle, is_member, reason = Lifecycle(row.state), row.is_member, "corrected a wrong report"
     if refutation.must_rejoin:
-        removal = selectors.read().own_removal
+        removal = selectors.read_fresh_snapshot().own_removal
         if removal is not None:
-            leave_as_removed(removal)
+            mark_self_removed(removal)
             return
         # This node had left, but its restored database does not know that.
         lifecycle, is_member, reason = Lifecycle.STARTING, False, "had left, and joins again"
@@ -299,18 +299,18 @@ def _refute(reported: MemberRecord) -> None:
         reason=reason,
         incarnation_min=refutation.incarnation,
         labels=retained_labels(row, lifecycle, is_member=is_member)
-        | _label_of_lost_disk(row, reported),
+        | _replaced_disk_label(row, reported),
     )
 
 
-def _label_of_lost_disk(row: Node, reported: MemberRecord) -> dict[str, str]:
+def _replaced_disk_label(row: Node, reported: MemberRecord) -> dict[str, str]:
     """Return the label of a node that was a member with another disk, as it learns only now."""
     was_counted = reported.facts.is_member or LABEL_COUNTED in reported.facts.metadata
     is_other_disk = reported.facts.actor != row.actor and reported.status != Status.LEFT
     return {LABEL_COUNTED: LABEL_SET} if was_counted and is_other_disk and not row.is_member else {}
 
 
-def leave_as_removed(removal: Removal) -> bool:
+def mark_self_removed(removal: Removal) -> bool:
     """Mark this node as removed by others; return False if it was out already."""
     for _ in range(ATTEMPTS_MAX):
         row = own_row()
@@ -318,7 +318,7 @@ def leave_as_removed(removal: Removal) -> bool:
             return False
         record = _new_own_record(row.incarnation + 1, Lifecycle.LEFT, is_member=False, labels={})
         reason = f"was removed by {removal.removed_by}, epoch {removal.epoch}"
-        if update_row(row, {**_fields(record), "is_self": True}, reason=reason):
+        if update_row(row, {**_row_fields(record), "is_self": True}, reason=reason):
             return True
     return False
 
@@ -328,11 +328,11 @@ def remove_row(row: Node, *, reason: str, is_forced: bool = False) -> bool:
 
     `is_forced` stops counting it at once, although no majority may know of it.
     """
-    record = selectors.record_of(row)
+    record = selectors.member_record_from_row(row)
     labels = {**record.facts.metadata, FORCED: "yes"} if is_forced else record.facts.metadata
     facts = replace(record.facts, lifecycle=Lifecycle.LEFT, is_member=False, metadata=labels)
     left = replace(record, status=Status.LEFT, facts=facts)
-    return update_row(row, _fields(left), reason=reason)
+    return update_row(row, _row_fields(left), reason=reason)
 
 
 def record_seed_contact(address: str, node_id: str) -> None:
@@ -345,7 +345,7 @@ def record_seed_contact(address: str, node_id: str) -> None:
         selectors.invalidate_cache()
 
 
-def failure_fields(row: Node, verdict: Liveness) -> dict[str, Any]:
+def failure_count_fields(row: Node, verdict: Liveness) -> dict[str, Any]:
     """Return the fields that a verdict changes besides the liveness: failures are counted."""
     if verdict != Liveness.FAILED:
         return {}

@@ -34,7 +34,7 @@ class Node:
         joining.start()
         joining.advance_startup()
         joining.wait_for_copy(COPY_SECONDS_MAX)
-        return selectors.read().own
+        return selectors.read_fresh_snapshot().own
 
     def get_members(self) -> list[NodeInfo]:
         return selectors.members()

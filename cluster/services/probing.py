@@ -4,7 +4,7 @@ import random
 from collections.abc import Sequence
 
 from cluster.core.node import NodeInfo
-from cluster.core.probe_helpers import choose_helpers
+from cluster.core.probe_helpers import choose_indirect_probers
 from cluster.rpc import call_many, start_calls
 from cluster.rpc.membership_endpoints import PING, PROBE, ProbeRequest
 from cluster.transport import PeerClient
@@ -19,7 +19,7 @@ def probe_indirectly(
     """Return the silent peers that another member reaches now."""
     asked: dict[str, list[str]] = {}
     for peer in silent:
-        for helper in choose_helpers(peers, peer.node_id, _rng):
+        for helper in choose_indirect_probers(peers, peer.node_id, _rng):
             asked.setdefault(helper.address, []).append(peer.node_id)
     requests = [(PeerClient(address), ProbeRequest(nodes=asked[address])) for address in asked]
     answers = start_calls(PROBE, requests, timeout_seconds=timeout_seconds).wait().answers

@@ -30,7 +30,9 @@ _own_view = prepared(
 )
 
 
-def store_own_view(peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]) -> None:
+def store_local_reachability(
+    peers: Sequence[NodeInfo], round_trips_seconds: Mapping[str, float]
+) -> None:
     """Store how this node sees its peers after a round of heartbeats.
 
     `round_trips_seconds` has the peers that responded, by address.
@@ -126,7 +128,7 @@ def one_way_links(rows: Sequence[PeerView]) -> list[tuple[str, str]]:
     )
 
 
-def matrix() -> tuple[list[str], list[PeerView]]:
+def reachability_matrix() -> tuple[list[str], list[PeerView]]:
     names = [node.node_id for node in selectors.members()]
     rows = PeerView.objects.filter(observer__in=names, node_id__in=names)
     return names, list(rows)

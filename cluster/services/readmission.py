@@ -32,25 +32,25 @@ OBSTACLES = {
 
 def request_confirmation() -> None:
     """Confirm this node if its region accepts it; else record why not."""
-    mark, snapshot = confirmation.current_mark(), selectors.read()
+    mark, snapshot = confirmation.unconfirmed_mark(), selectors.read_fresh_snapshot()
     rows = [row for row in snapshot.rows.values() if not row.is_self]
     addresses = {row.address for row in rows if row.state != Lifecycle.LEFT}
     addresses.update(other_seeds(snapshot))
     if mark is None or not addresses:
         return
     if refusal := confirmation.why_not_confirmable():
-        confirmation.note_obstacle(refusal, needs_person=mark.needs_person)
+        confirmation.record_blocking_reason(refusal, needs_person=mark.needs_person)
         return
-    verdict = Verdict.ORIGINAL_RUNS if mark.needs_person else _verdict(addresses, mark)
+    verdict = Verdict.ORIGINAL_RUNS if mark.needs_person else _poll_for_verdict(addresses, mark)
     if verdict == Verdict.ACCEPTED:
         confirmation.confirm(by="the other nodes of its region")
     else:
         # Once the original was seen, a restart of it must not let this node take its place.
         needs_person = verdict == Verdict.ORIGINAL_RUNS
-        confirmation.note_obstacle(OBSTACLES[verdict], needs_person=needs_person)
+        confirmation.record_blocking_reason(OBSTACLES[verdict], needs_person=needs_person)
 
 
-def _verdict(addresses: set[str], mark: confirmation.Mark) -> Verdict:
+def _poll_for_verdict(addresses: set[str], mark: confirmation.Mark) -> Verdict:
     own_id = identity.load().node_id
     clients = [PeerClient(address, is_harmless=True) for address in addresses]
     replies = call_many(
@@ -60,7 +60,7 @@ def _verdict(addresses: set[str], mark: confirmation.Mark) -> Verdict:
     records: list[MemberRecord | None] = [table.get(own_id) for table in tables]
     former = {record.facts.address for record in records if record} | {mark.original_address}
     return readmission_verdict(
-        records, {address: occupant_of(address) for address in former if address}
+        records, {address: identify_node_at(address) for address in former if address}
     )
 
 
@@ -71,7 +71,7 @@ def _member_table(reply: GossipReply) -> Membership | None:
     return None if theirs is None or theirs.status == Status.LEFT else table
 
 
-def occupant_of(address: str) -> Occupant:
+def identify_node_at(address: str) -> Occupant:
     """Return whether this node, or another one of its name, answers at a cluster address."""
     try:
         answer = _ping(address)
@@ -79,7 +79,7 @@ def occupant_of(address: str) -> Occupant:
         return Occupant.NONE
     if answer.get("node_id") != identity.load().node_id:
         return Occupant.NONE
-    mark = confirmation.current_mark()
+    mark = confirmation.unconfirmed_mark()
     is_own = mark is not None and answer.get("unconfirmed") == mark.token
     return Occupant.THIS_NODE if is_own else Occupant.ORIGINAL
 

@@ -27,7 +27,7 @@ def remove(row: Node, *, removed_by: str, is_forced: bool = False) -> bool:
     removal = Removal(
         node_id=row.node_id,
         actor=row.actor,
-        epoch=selectors.read().removals.epoch + 1,
+        epoch=selectors.read_fresh_snapshot().removals.epoch + 1,
         removed_by=f"{removed_by or 'an operator'} on {identity.load().node_id}",
         at_ms=clock.now_ms(),
     )
@@ -60,13 +60,13 @@ def merge_removals(received: Removals) -> None:
         _store(removal)
     if news:
         selectors.invalidate_cache()
-    if selectors.own_removal() is not None:
+    if selectors.own_removal_record() is not None:
         fence_if_removed()
 
 
 def _store(removal: Removal) -> None:
     known = RemovedNode.objects.filter(node_id=removal.node_id, actor=removal.actor).first()
-    if known is not None and removal.order_key() <= selectors.removal_of(known).order_key():
+    if known is not None and removal.order_key() <= selectors.removal_from_row(known).order_key():
         return
     RemovedNode.objects.update_or_create(
         node_id=removal.node_id,
@@ -81,10 +81,10 @@ def _store(removal: Removal) -> None:
 
 def fence_if_removed() -> bool:
     """Take this node out of the cluster if it was removed; return whether it is out."""
-    snapshot = selectors.read()
+    snapshot = selectors.read_fresh_snapshot()
     if snapshot.own_removal is None:
         return False
-    if member_table.leave_as_removed(snapshot.own_removal):
+    if member_table.mark_self_removed(snapshot.own_removal):
         logger.error("%s", snapshot.closed_because)
     return True
 

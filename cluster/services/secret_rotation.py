@@ -18,7 +18,7 @@ from cluster.core.node import LABEL_SECRETS, Lifecycle, NodeInfo
 from cluster.core.signing_secrets import ClusterSecret, SecretUsage
 from cluster.models import ClusterSecret as Row
 from cluster.services import member_table
-from cluster.services.broadcast import announce, send_section
+from cluster.services.broadcast import broadcast_record, send_gossip_section
 from cluster.services.errors import ClusterConflict, require_enabled
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
@@ -58,7 +58,7 @@ class Progress:
 def rotate(*, author: str) -> ClusterSecret:
     """Create a new secret, and send it to all members."""
     require_enabled()
-    if selectors.read().own.lifecycle != Lifecycle.ACTIVE:
+    if selectors.read_fresh_snapshot().own.lifecycle != Lifecycle.ACTIVE:
         raise ClusterConflict(
             "This node is not an active member. Rotate the secret on another node."
         )
@@ -75,16 +75,16 @@ def rotate(*, author: str) -> ClusterSecret:
     )
     merge_secrets([secret])
     audit_trail.record_change("cluster secret", secret.name, None, {"made_by": secret.made_by})
-    send_section(SECTION, export())
+    send_gossip_section(SECTION, export())
     logger.info("the cluster secret %s was created by %s", secret.name, secret.made_by)
     return secret
 
 
 def progress() -> Progress:
-    nodes, known = selectors.read().members, list(signing_keys.stored_secrets())
+    nodes, known = selectors.read_fresh_snapshot().members, list(signing_keys.stored_secrets())
     accepted = tuple(each.name for each in known if each.is_accepted(clock.now_ms()))
     newest = known[-1] if known else ClusterSecret(name="", sealed="")
-    uses = {node.node_id: _reported_usage(node) for node in nodes}
+    uses = {node.node_id: _reported_secret_usage(node) for node in nodes}
     return Progress(
         newest=newest.name,
         made_by=newest.made_by,
@@ -111,12 +111,12 @@ def status_text() -> str:
     return f"The members are switching to the cluster secret {rotation.newest}. {rest}"
 
 
-def tick() -> None:
+def run_rotation_step() -> None:
     """Take this node's next step of a rotation, and publish which secrets it uses."""
     if not conf.keys.label:
         return
     known, snapshot = tuple(signing_keys.stored_secrets()), selectors.snapshot()
-    others = [_reported_usage(node) for node in snapshot.peers]
+    others = [_reported_secret_usage(node) for node in snapshot.peers]
     steps = zip(known, signing_secrets.advance_rotation(known, others, clock.now_ms()), strict=True)
     changed = [after for before, after in steps if before != after]
     for each in changed:
@@ -124,7 +124,7 @@ def tick() -> None:
             signs_from_ms=each.signs_from_ms, ends_at_ms=each.ends_at_ms
         )
         logger.info("cluster secret %s: %s", each.name, "ends" if each.ends_at_ms else "signs")
-    snapshot = selectors.read() if changed else snapshot
+    snapshot = selectors.read_fresh_snapshot() if changed else snapshot
     row = snapshot.rows.get(snapshot.own.node_id)
     if row is None or row.state == Lifecycle.LEFT:
         return
@@ -132,10 +132,10 @@ def tick() -> None:
         member_table.update_own_state(
             Lifecycle(row.state), is_member=row.is_member, reason="uses a different cluster secret"
         )
-        announce()
+        broadcast_record()
 
 
-def _reported_usage(node: NodeInfo) -> SecretUsage:
+def _reported_secret_usage(node: NodeInfo) -> SecretUsage:
     return SecretUsage.from_label(str(node.metadata.get(LABEL_SECRETS, "")))
 
 
@@ -189,7 +189,7 @@ def merge_gossip_section(sender: str, section: object) -> None:
 
 def export() -> list[dict[str, object]]:
     """Return the accepted secrets for a node that was down during a rotation."""
-    selectors.read()
+    selectors.read_fresh_snapshot()
     return gossip_section()
 
 

@@ -58,7 +58,7 @@ def handle_join_request(token_id: str, sender: str, data: object) -> dict[str, o
     Raises `TokenRefused` if the token is useless for this node, `NodeIdTaken` if another node has
     its name, and `RetryLater` if this node or the majority cannot decide at the moment.
     """
-    own = selectors.read().own
+    own = selectors.read_fresh_snapshot().own
     if not conf.is_enabled() or not own.is_member or own.lifecycle != Lifecycle.ACTIVE:
         raise RetryLater(
             f"{own.node_id} is not an active member and cannot admit new nodes. Use another seed "

@@ -103,7 +103,7 @@ def _parse_vote(answer: VoteAnswer) -> tuple[Vote, bool, JoinToken]:
 
 def receive_vote(sender: str, data: VoteRequest) -> VoteAnswer:
     """Vote in a decision that another member leads."""
-    if not selectors.read().own.is_member:
+    if not selectors.read_fresh_snapshot().own.is_member:
         raise ClusterConflict("This node is not a member yet and cannot vote.")
     token = token_from_json(data["token"])
     ballot = Ballot(parse_int_field(data, "number", INCARNATION_MAX), sender)

@@ -75,7 +75,10 @@ class WorkerMemory:
             with self._lock:
                 verdict = self._detector.verdict(node_id, now)
             if _SEVERITY[verdict] > _SEVERITY[Liveness(row.liveness)]:
-                fields = {"liveness": verdict.value, **member_table.failure_fields(row, verdict)}
+                fields = {
+                    "liveness": verdict.value,
+                    **member_table.failure_count_fields(row, verdict),
+                }
                 member_table.update_row(row, fields, reason="is silent", only_if_silent=True)
 
     def reset_if_restarted(self, lifecycle: Lifecycle) -> None:

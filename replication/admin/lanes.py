@@ -29,7 +29,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.hlc import physical_ms
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge, table
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, table, truncated_cell
 
 LANE_TONES = {
     LaneState.RUNNING: "ok",
@@ -154,7 +154,7 @@ class LaneAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Last problem")
     def problem(self, lane: Lane) -> SafeString | str:
-        return long_text(lane.last_error)
+        return truncated_cell(lane.last_error)
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
@@ -235,7 +235,7 @@ class DeliveryAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Reason")
     def why(self, delivery: Delivery) -> SafeString | str:
-        return long_text(delivery.why)
+        return truncated_cell(delivery.why)
 
     @admin.display(description="To", ordering="lane__destination")
     def destination(self, delivery: Delivery) -> str:
@@ -302,7 +302,7 @@ class ReplicationEventRecordAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Key", ordering="key")
     def short_key(self, event: ReplicationEventRecord) -> SafeString | str:
-        return long_text(event.key, 120)
+        return truncated_cell(event.key, 120)
 
     @admin.display(description="Size", ordering="body_size_bytes")
     def size(self, event: ReplicationEventRecord) -> str:

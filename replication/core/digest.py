@@ -19,7 +19,7 @@ HASH_BYTES = 8
 Leaf = tuple[int, int]
 
 
-def leaf_of(key: str) -> int:
+def leaf_index(key: str) -> int:
     """Return the leaf of a key, 0 to `LEAVES` - 1."""
     return zlib.crc32(key.encode()) % LEAVES
 

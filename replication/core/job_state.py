@@ -64,7 +64,7 @@ def assigned_node(job: str, alive: Collection[str], last: str) -> str:
     return last if last in alive else max(alive, key=lambda node: (hash_of(job, node), node))
 
 
-def state_of(wish: str, *, is_done: bool) -> str:
+def effective_state(wish: str, *, is_done: bool) -> str:
     if is_done:
         return "done"
     return {DesiredState.CANCEL: "cancelled", DesiredState.PAUSE: "paused"}.get(

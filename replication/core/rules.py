@@ -253,7 +253,7 @@ def choose_removal_rule(
     if event.kind not in (EventKind.PUT_OBJECT, EventKind.PUT_OBJECT_TAGGING):
         return None
     for rule in ranked:
-        is_old = event.kind != EventKind.PUT_OBJECT and predates_selection(event, rule)
+        is_old = event.kind != EventKind.PUT_OBJECT and predates_selection_change(event, rule)
         if rule.on_exit == OnExit.REMOVE and not is_old:
             everything = replace(rule, filter=ReplicationFilter())
             if not mismatch_reason(everything, event, own_region=own_region):
@@ -261,7 +261,7 @@ def choose_removal_rule(
     return None
 
 
-def predates_selection(event: ReplicationEvent, rule: Rule) -> bool:
+def predates_selection_change(event: ReplicationEvent, rule: Rule) -> bool:
     """Return whether an event is older than the rule's present selection."""
     return event.hlc < hlc.pack(rule.places_since_ms)
 
@@ -274,7 +274,7 @@ def last_selection_change_hlc(rules: Iterable[Rule], tagged_hlc: int = 0) -> int
     return max([tagged_hlc, *(hlc.pack(rule.places_since_ms) for rule in rules)])
 
 
-def may_select_more(former: Rule | None, rule: Rule) -> bool:
+def may_widen_selection(former: Rule | None, rule: Rule) -> bool:
     """Return whether a rule may select objects that it did not select before it was saved."""
     if not rule.is_enabled:
         return False

@@ -6,7 +6,7 @@ from itertools import groupby
 from replication.core.schedule import DAYS, RATE_MAX, RATE_MIN, WINDOWS_MAX, BadLimit, Window
 from rs3gw.common import typed_values
 from rs3gw.common.typed_values import TIME_OF_DAY, Unreadable
-from rs3gw.common.units import exact_rate
+from rs3gw.common.units import format_exact_rate
 
 HINT = "Write hours like this: Mon-Fri 08:00-18:00, 10 MB/s"
 LINE_CHARS_MAX = 200
@@ -83,4 +83,4 @@ def format_window(window: Window, zone: str = "") -> str:
     days = ", ".join("-".join(DAYS[day] for day in sorted({run[0], run[-1]})) for run in runs)
     hours = "{from}-{to}".format_map(window.to_json()).replace("-00:00", "-24:00")
     where = "" if window.zone == zone else f" ({window.zone})"
-    return f"{days.title()} {hours}, {exact_rate(window.bytes_per_second)}{where}"
+    return f"{days.title()} {hours}, {format_exact_rate(window.bytes_per_second)}{where}"

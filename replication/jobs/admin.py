@@ -13,7 +13,7 @@ from replication.jobs import controls
 from replication.models import JobState
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, key_links, long_text, state_badge
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, key_trace_links, state_badge, truncated_cell
 
 JOB_TONES = {
     JobState.RUNNING: "info",
@@ -50,11 +50,11 @@ class JobAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Example keys")
     def some_keys(self, job: Any) -> SafeString | str:
-        return key_links(job.sample)
+        return key_trace_links(job.sample)
 
     @admin.display(description="Last problem")
     def problem(self, job: Any) -> SafeString | str:
-        return long_text(job.last_error)
+        return truncated_cell(job.last_error)
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:

@@ -10,7 +10,7 @@ from replication.jobs.job_registers import publish_job
 from replication.jobs.turns import kinds
 from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError
-from replication.log.job_owners import JOB_SCOPE, is_of_former_owner
+from replication.log.job_owners import JOB_SCOPE, has_bucket_owner_changed
 from replication.models import (
     OPEN_STATES,
     CopyJob,
@@ -43,7 +43,7 @@ def start(order: JobSpec, reason: str, *, author: str = "", restart: bool = Fals
         raise ControlError(f"There is no remote region {order.region!r}. Add it first.")
     kinds[order.kind].check(order)
     previous = CopyJob.objects.filter(name=order.name).first()
-    if previous and previous.is_open and not restart and not is_of_former_owner(previous):
+    if previous and previous.is_open and not restart and not has_bucket_owner_changed(previous):
         raise ControlError(f"{previous} is already running. Cancel it, or wait until it ends.")
     value = {
         "kind": str(order.kind),
@@ -52,7 +52,7 @@ def start(order: JobSpec, reason: str, *, author: str = "", restart: bool = Fals
         "owner": bucket_owners.current_owner(order.bucket) or "",
         "key": order.key,
         "rule": order.rule,
-        "former": previous_rules(order),
+        "former": rules_to_clean_up(order),
         "options": dict(order.options),
         "is_dry_run": order.is_dry_run,
         "reason": reason[:255],
@@ -63,7 +63,7 @@ def start(order: JobSpec, reason: str, *, author: str = "", restart: bool = Fals
     return publish_job(order.name, value, author)
 
 
-def previous_rules(order: JobSpec) -> list[Mapping[str, Any]]:
+def rules_to_clean_up(order: JobSpec) -> list[Mapping[str, Any]]:
     """Return the rules whose copies a job removes, with those of the same job if it is under way.
 
     Raises:
@@ -72,7 +72,7 @@ def previous_rules(order: JobSpec) -> list[Mapping[str, Any]]:
     if order.former is None:
         return []
     open_job = CopyJob.objects.filter(name=order.name, state__in=OPEN_STATES).first()
-    if open_job is None or is_of_former_owner(open_job):
+    if open_job is None or has_bucket_owner_changed(open_job):
         return [order.former]
     former = [one for one in open_job.former if one != order.former]
     if len(former) >= FORMER_MAX:

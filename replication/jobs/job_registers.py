@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from replication.core.job_state import DesiredState, state_of
+from replication.core.job_state import DesiredState, effective_state
 from replication.log import registers
 from replication.log.job_owners import JOB_SCOPE
 from replication.log.writes.register_writes import delete_register, put_register
@@ -62,7 +62,7 @@ def apply_job(name: str, value: registers.Value) -> None:
         "changed_by": order["author"],
         "run": order["run"],
         "wish": order["wish"],
-        "state": state_of(order["wish"], is_done=is_done),
+        "state": effective_state(order["wish"], is_done=is_done),
         "started_at": clock.from_ms(order["started_ms"]),
     }
     if is_new:
@@ -89,5 +89,5 @@ def apply_progress(name: str, value: registers.Value) -> None:
     if progress["is_done"]:
         fields |= {"finished_at": worked_at, "compared_at": worked_at}
         fields["is_equal"] = not fields.get("left")
-    state = state_of(job.wish, is_done=progress["is_done"])
+    state = effective_state(job.wish, is_done=progress["is_done"])
     CopyJob.objects.filter(pk=job.pk).update(**fields, worked_at=worked_at, state=state)

@@ -152,19 +152,19 @@ def run_jobs(jobs: Iterable[Job]) -> bool:
     for job in jobs:
         if clock.monotonic() >= ends_at:
             break
-        if kinds[job.kind].is_due(job) or _is_of_former_owner(job):
-            is_cut_off |= run_turn(job)
+        if kinds[job.kind].is_due(job) or _has_bucket_owner_changed(job):
+            is_cut_off |= run_time_slice(job)
     return is_cut_off
 
 
-def run_turn(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
+def run_time_slice(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
     """Run one turn of a job; return whether it stopped only because its time ran out."""
     kind = kinds[job.kind]
     turn = Turn.take(job, seconds_max)
     if turn is None:
         return False
     try:
-        if _is_of_former_owner(job):
+        if _has_bucket_owner_changed(job):
             _cancel(turn)
         else:
             kind.work(turn)
@@ -186,12 +186,12 @@ def run_turn(job: Job, seconds_max: float = TURN_SECONDS_MAX) -> bool:
     return turn.ran_out_of_time()
 
 
-def _is_of_former_owner(job: Job) -> bool:
-    return isinstance(job, CopyJob) and job_owners.is_of_former_owner(job)
+def _has_bucket_owner_changed(job: Job) -> bool:
+    return isinstance(job, CopyJob) and job_owners.has_bucket_owner_changed(job)
 
 
 def _cancel(turn: Turn[Any]) -> None:
     """Cancel a job on every node, because another account has the name of its bucket now."""
-    turn.set_error(job_owners.lost_bucket_message(turn.job))
+    turn.set_error(job_owners.bucket_gone_message(turn.job))
     if order := registers.read(job_owners.JOB_SCOPE, turn.job.name):
         publish_job(turn.job.name, {**order, "wish": str(DesiredState.CANCEL)}, author="")

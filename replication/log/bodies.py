@@ -10,7 +10,7 @@ from django.db import DatabaseError
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
-from cluster.core.peer_health import reading_order
+from cluster.core.peer_health import order_for_reading
 from cluster.rpc import recent_failures
 from replication.log import body_holders, moved_bodies
 from replication.log.body_holders import holder_ids
@@ -53,7 +53,7 @@ def has_body(sha256: str) -> bool:
     )
 
 
-def wants_body(sha256: str, *, from_member: bool) -> bool:
+def should_receive_body(sha256: str, *, from_member: bool) -> bool:
     """Return whether this node should be sent a body.
 
     A member sends it to the nodes that placement chose, another region to the node it talks to.
@@ -126,10 +126,10 @@ def open_body(
     wanted = entry.size_bytes - start if length is None else length
     chunks = _open_bodies(entry, start, wanted, _data_key(entry, key))
     first = next(chunks, b"")
-    return _chain(first, chunks)
+    return _prepend_chunk(first, chunks)
 
 
-def _chain(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
+def _prepend_chunk(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
     if first:
         yield first
     yield from rest
@@ -254,7 +254,7 @@ def fetch_tiered_bodies(entry: Entry) -> None:
     for sha256, size_bytes in entry.bodies():
         blobs.reset_age(sha256)
         if not is_inline(size_bytes) and not has_body(sha256):
-            blobs.stage_stored(read_body_range(sha256, size_bytes, 0, size_bytes)).install()
+            blobs.stage_raw(read_body_range(sha256, size_bytes, 0, size_bytes)).install()
 
 
 def blob_path(sha256: str, size_bytes: int) -> str:
@@ -271,7 +271,7 @@ def _fetch_from_members(sha256: str, size_bytes: int, start: int, length: int) -
     """
     sent, searching_since = 0, clock.monotonic()
     without: set[str] = set()
-    for node in sources_of(sha256):
+    for node in body_sources(sha256):
         left_seconds = FIND_SECONDS_MAX - (clock.monotonic() - searching_since)
         if left_seconds <= 0:
             break
@@ -316,10 +316,10 @@ class _PeerReader:
                 recent_failures.record_failure(self._node.node_id, timeout_seconds=0.0)
 
 
-def sources_of(sha256: str) -> list[NodeInfo]:
+def body_sources(sha256: str) -> list[NodeInfo]:
     """Return the other routable members in the order in which to ask them for a body."""
     peers = {node.node_id: node for node in cluster_selectors.routable() if not node.is_self}
-    order = reading_order(
+    order = order_for_reading(
         peers,
         preferred=body_holders.holder_ids(sha256),
         known=recent_failures.snapshot(),

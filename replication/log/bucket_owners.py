@@ -34,7 +34,7 @@ _ROOT = "root"
 
 def owner_at(name: str, at_ms: int, account: str = "") -> str:
     """Return the owner of the bucket that had a name at a time, or was the next; "" for none."""
-    generations = _generations(name) if account else _generations_with_name(name)
+    generations = _generation_rows(name) if account else _generations_with_name(name)
     return owner_periods.owner_at(map(_ownership_period, generations), at_ms, account)
 
 
@@ -45,20 +45,20 @@ def last_owner_at(name: str, at_ms: int) -> str:
 
 def owner_of_register(scope: str, register: str, bucket_name: str) -> str:
     """Return the owner of the bucket for which a register was last written."""
-    return last_owner_at(bucket_name, hlc.physical_ms(registers.hlc_of(scope, register)))
+    return last_owner_at(bucket_name, hlc.physical_ms(registers.last_write_hlc(scope, register)))
 
 
-def is_register_of_former_owner(scope: str, register: str, bucket_name: str) -> bool:
+def is_register_for_former_owner(scope: str, register: str, bucket_name: str) -> bool:
     """Return whether a register was written for another account's bucket of this name."""
     if bucket_name not in _deleted_bucket_names(""):
         return False
     owner = owner_of_register(scope, register, bucket_name)
-    return status_of(bucket_name, owner) is BucketStatus.OTHER_OWNER
+    return ownership_status(bucket_name, owner) is BucketStatus.OTHER_OWNER
 
 
-def is_limit_of_former_owner(limit: BandwidthLimit) -> bool:
+def is_limit_for_former_owner(limit: BandwidthLimit) -> bool:
     """Return whether a limit was set for another account's bucket of its name."""
-    return limit.scope == LimitScope.BUCKET and is_register_of_former_owner(
+    return limit.scope == LimitScope.BUCKET and is_register_for_former_owner(
         "bandwidth", f"{limit.scope}/{limit.name}", limit.name
     )
 
@@ -95,25 +95,25 @@ def current_owners(names: Iterable[str]) -> dict[str, str]:
     return dict(served.values_list("name", "owner"))
 
 
-def status_of(name: str, owner: str) -> BucketStatus:
+def ownership_status(name: str, owner: str) -> BucketStatus:
     """Return whether an owner's bucket exists, was deleted or has another owner now."""
-    return owner_periods.status_of(owner, current_owner(name))
+    return owner_periods.ownership_status(owner, current_owner(name))
 
 
 @cached
 def owner_of_incarnation(incarnation: str) -> str | None:
     """Return the owner of a bucket, even of a deleted one; None if it is unknown."""
-    generation = selectors.find_generation(incarnation) if incarnation else None
+    generation = selectors.find_exact_incarnation(incarnation) if incarnation else None
     if generation is None or not generation.create_seq:
         return None
     if generation.delete_hlc is None:
         return generation.owner
-    return owner_periods.owner_of(
-        _ownership_period(generation), map(_ownership_period, _generations(generation.name))
+    return owner_periods.owner_label(
+        _ownership_period(generation), map(_ownership_period, _generation_rows(generation.name))
     )
 
 
-def rules_for(event: ReplicationEvent, rules: Iterable[Rule]) -> list[Rule]:
+def rules_for_event(event: ReplicationEvent, rules: Iterable[Rule]) -> list[Rule]:
     """Return the rules that were made for the bucket of an event in the log.
 
     Its name may have passed to another account since the event was written.
@@ -125,17 +125,17 @@ def rules_for(event: ReplicationEvent, rules: Iterable[Rule]) -> list[Rule]:
     return [rule for rule in named if owner == (rule.owner or current_owner(rule.bucket))]
 
 
-def incarnations_of(name: str, owner: str) -> list[str]:
+def incarnations_owned_by(name: str, owner: str) -> list[str]:
     """Return the incarnations of an owner's buckets of a name, deleted ones too."""
-    known = map(str, _generations(name).values_list("incarnation", flat=True))
+    known = map(str, _generation_rows(name).values_list("incarnation", flat=True))
     return [one for one in known if owner_of_incarnation(one) == owner]
 
 
-def incarnations_of_others(name: str, owner: str) -> list[str]:
+def incarnations_of_other_owners(name: str, owner: str) -> list[str]:
     """Return the incarnations of the buckets that other accounts had or have under a name."""
     if not owner or name not in _deleted_bucket_names(""):
         return []
-    known = map(str, _generations(name).values_list("incarnation", flat=True))
+    known = map(str, _generation_rows(name).values_list("incarnation", flat=True))
     return [one for one in known if owner_of_incarnation(one) != owner]
 
 
@@ -143,7 +143,9 @@ def incarnations_of_former_owners(names: Iterable[str]) -> list[str]:
     """Return the incarnations of the deleted buckets whose names other accounts have now."""
     reused = _deleted_bucket_names("").intersection(names)
     owners = current_owners(reused) if reused else {}
-    return [one for name, owner in owners.items() for one in incarnations_of_others(name, owner)]
+    return [
+        one for name, owner in owners.items() for one in incarnations_of_other_owners(name, owner)
+    ]
 
 
 def is_name_referenced(name: str) -> bool:
@@ -166,7 +168,7 @@ def is_name_referenced(name: str) -> bool:
     )
 
 
-def _generations(name: str) -> QuerySet[Bucket]:
+def _generation_rows(name: str) -> QuerySet[Bucket]:
     named = Q(name=name) | Q(state=BucketState.RENAMED, name__startswith=conflict_name(name, ""))
     return Bucket.objects.filter(named, create_seq__gt=0).order_by()
 
@@ -174,7 +176,7 @@ def _generations(name: str) -> QuerySet[Bucket]:
 def _generations_with_name(name: str) -> QuerySet[Bucket]:
     """Return the generations that had a name; one that lost it to an earlier one never had it."""
     renamed = Q(state=BucketState.RENAMED) | Q(alias_of__state=BucketState.RENAMED)
-    return _generations(name).exclude(renamed)
+    return _generation_rows(name).exclude(renamed)
 
 
 def _ownership_period(generation: Bucket) -> OwnershipPeriod:

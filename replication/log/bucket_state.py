@@ -22,8 +22,8 @@ from replication.log.core.bucket_names import (
     BucketFamily,
     BucketGeneration,
     FamilyState,
+    bucket_delete_context,
     conflict_name,
-    delete_context,
     group_into_families,
 )
 from replication.log.status import selectors
@@ -80,7 +80,7 @@ def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp:
     """Apply the creation of a bucket on any node; return its home row."""
     row = Bucket.objects.filter(incarnation=incarnation).first()
     if row is None:
-        _insert(name, incarnation, owner, region, stamp)
+        _insert_generation(name, incarnation, owner, region, stamp)
     elif row.create_seq == 0 and stamp.seq:
         row.name, row.owner, row.region = _base_name(name, incarnation), owner, region
         row.create_actor, row.create_seq = stamp.actor, stamp.seq
@@ -119,7 +119,7 @@ def delete_context_for(bucket: Bucket) -> VectorClock | None:
     contents = list(bucket_rows.version_clocks(bucket))
     writers = {actor for history in contents for actor in history}
     of_members = {a: frontiers.get(a, 0) for a in writers if a & ~SHARD_MASK in members}
-    return delete_context(contents, of_members)
+    return bucket_delete_context(contents, of_members)
 
 
 def apply_delete(event: ReplicationEvent, incarnations: Sequence[str], seen: VectorClock) -> None:
@@ -129,7 +129,7 @@ def apply_delete(event: ReplicationEvent, incarnations: Sequence[str], seen: Vec
         row = Bucket.objects.filter(incarnation=incarnation).first()
         if row is None:
             # The delete arrived before the create. The row makes late events find a deleted bucket.
-            row = _insert(event.bucket, incarnation, "", event.origin_region, _UNKNOWN)
+            row = _insert_generation(event.bucket, incarnation, "", event.origin_region, _UNKNOWN)
         _record_delete(row, event.hlc, seen)
         names.add(base_name(row))
     for name in names:
@@ -150,7 +150,7 @@ def resolve_bucket(
 
     If it `depends_on_objects`, call `recompute_bucket_rows` on its `base_name` after each event.
     """
-    generation = storage_selectors.find_generation(event.bucket_incarnation, only=True)
+    generation = storage_selectors.find_exact_incarnation(event.bucket_incarnation, only=True)
     if generation is not None:
         return ResolvedBucket(generation, VectorClock.from_json(generation.delete_context))
     row = Bucket.objects.filter(incarnation=event.bucket_incarnation).first()
@@ -177,7 +177,7 @@ def earlier_delete_context(incarnation: str) -> VectorClock:
     # Each batch to another region asks, and few names had an earlier bucket.
     if fetch_one(_HAS_EARLIER, (UUID(incarnation).hex,)) is None:
         return VectorClock()
-    generation = storage_selectors.find_generation(incarnation)
+    generation = storage_selectors.find_exact_incarnation(incarnation)
     if generation is None or generation.delete_hlc is not None:
         return VectorClock()
     seen = _merged_delete_context(
@@ -251,7 +251,7 @@ def other_incarnations(incarnation: str) -> list[str]:
     return sorted(str(UUID(str(one))) for (one,) in found)
 
 
-def restore_displaced_buckets() -> None:
+def restore_bucket_names() -> None:
     """Restore the bucket names that an earlier release gave to copies from other regions."""
     own = settings.RS3GW_REGION
     for hidden in Bucket.objects.filter(state=BucketState.RENAMED, region=own):
@@ -272,7 +272,7 @@ def recompute_bucket_rows(name: str) -> None:
     """Recompute the bucket rows of a name from all its known generations."""
     similar = Bucket.objects.filter(Q(name=name) | Q(name__startswith=conflict_name(name, "")))
     rows = {str(row.incarnation): row for row in similar if base_name(row) == name}
-    known = [_generation(row, name) for row in rows.values()]
+    known = [_generation_from_row(row, name) for row in rows.values()]
     with_objects = [
         (name, one.owner)
         for one in group_into_families(known, ())
@@ -282,7 +282,7 @@ def recompute_bucket_rows(name: str) -> None:
     for family in sorted(
         group_into_families(known, with_objects), key=lambda f: f.standing in _SERVED
     ):
-        _write_family(family, rows, name)
+        _save_family_rows(family, rows, name)
 
 
 def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) -> bool:
@@ -295,7 +295,7 @@ def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) ->
         if incarnation != family.home:
             bucket_rows.move_versions(rows[incarnation], home, but=family.seen)
     is_alive = not home.delete_hlc
-    if not is_alive and not bucket_rows.has_unseen_objects(home, family.seen):
+    if not is_alive and not bucket_rows.has_objects_beyond_clock(home, family.seen):
         return False
     if family.seen:
         bucket_rows.purge_versions(home, family.seen)
@@ -304,7 +304,7 @@ def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) ->
     return live.filter(Q(is_latest=True) | ~Q(version_id=NULL_VERSION)).exists()
 
 
-def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -> None:
+def _save_family_rows(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -> None:
     home = rows[family.home]
     for incarnation in family.incarnations:
         if incarnation != family.home:
@@ -323,14 +323,14 @@ def _write_family(family: BucketFamily, rows: Mapping[str, Bucket], name: str) -
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
-        writes_held_for=write_holds.in_effect(shown, family.owner),
+        writes_held_for=write_holds.effective_hold_region(shown, family.owner),
         **registers.bucket_row_columns(
             [f"bucket:{generation}" for generation in undeleted or [family.home]]
         ),
     )
 
 
-def _generation(row: Bucket, name: str) -> BucketGeneration:
+def _generation_from_row(row: Bucket, name: str) -> BucketGeneration:
     stamp = Stamp(row.create_actor, row.create_seq, row.create_hlc)
     return BucketGeneration(
         incarnation=str(row.incarnation),
@@ -343,7 +343,9 @@ def _generation(row: Bucket, name: str) -> BucketGeneration:
     )
 
 
-def _insert(name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:
+def _insert_generation(
+    name: str, incarnation: str, owner: str, region: str, stamp: Stamp
+) -> Bucket:
     return bucket_rows.insert_bucket(
         name=_base_name(name, incarnation),
         incarnation=UUID(incarnation),

@@ -109,7 +109,7 @@ def is_copy(event: ReplicationEvent) -> bool:
     return event.payload.get(COPIED) is True
 
 
-def placing_of(event: ReplicationEvent) -> int:
+def placement_decision(event: ReplicationEvent) -> int:
     """Return the rules' placement decision for a copy; an invalid value counts as none."""
     found = event.payload.get(PLACED, HERE)
     return found if isinstance(found, int) and 0 <= found < 2**63 else HERE
@@ -234,7 +234,7 @@ def entry_from_event(event: ReplicationEvent, bucket: Bucket) -> Entry:
         origin_node=event.origin_node,
         origin_region=event.origin_region,
         settles=ResolvedConflict.from_json(payload["settles"]) if "settles" in payload else None,
-        placing=placing_of(event),
+        placing=placement_decision(event),
     )
 
 

@@ -51,7 +51,7 @@ def append(event: ReplicationEvent, *, shard: int, position: int) -> None:
             str(event.kind),
             event.origin_node,
             event.origin_region,
-            rows.dump(list(event.via)) if event.via else "[]",
+            rows.compact_json(list(event.via)) if event.via else "[]",
             event.bucket,
             event.bucket_incarnation,
             event.key,
@@ -59,7 +59,7 @@ def append(event: ReplicationEvent, *, shard: int, position: int) -> None:
             event.context.to_text(),
             event.body_sha256,
             event.body_size_bytes,
-            rows.dump(dict(event.payload)),
+            rows.compact_json(dict(event.payload)),
             clock.from_ms(event.created_at_ms),
         ),
     )

@@ -12,7 +12,7 @@ JOB_SCOPE = "job"
 UNKNOWN_OWNER = "an earlier owner"
 
 
-def owner_of(job: CopyJob) -> str:
+def job_bucket_owner(job: CopyJob) -> str:
     """Return the owner of the bucket that a job was started for; "" if it had none."""
     order = registers.read(JOB_SCOPE, job.name) or {}
     started_ms = round(job.started_at.timestamp() * 1000)
@@ -28,14 +28,14 @@ def bucket_status(job: CopyJob) -> BucketStatus:
     """Return the status of a job's bucket; always present for a job over all buckets."""
     if not job.bucket:
         return BucketStatus.PRESENT
-    return bucket_owners.status_of(job.bucket, owner_of(job))
+    return bucket_owners.ownership_status(job.bucket, job_bucket_owner(job))
 
 
-def is_of_former_owner(job: CopyJob) -> bool:
+def has_bucket_owner_changed(job: CopyJob) -> bool:
     return bucket_status(job) is BucketStatus.OTHER_OWNER
 
 
-def lost_bucket_message(job: CopyJob) -> str:
+def bucket_gone_message(job: CopyJob) -> str:
     """Return a message if a job's bucket was deleted or has another owner, else ""."""
     status = bucket_status(job)
-    return describe(status, job.bucket, owner_of(job)) if status.is_lost else ""
+    return describe(status, job.bucket, job_bucket_owner(job)) if status.is_lost else ""

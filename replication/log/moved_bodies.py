@@ -34,7 +34,7 @@ def is_needed_on_disk(sha256: str) -> bool:
     return database.fetch_one(_ON_DISKS, (sha256, sha256, _HAS_UID, sha256, sha256)) is not None
 
 
-def moved_version(sha256: str) -> tuple[int, int] | None:
+def find_tiered_version(sha256: str) -> tuple[int, int] | None:
     """Return the dot of a moved version that has this body."""
     found = database.fetch_one(_ONE_MOVED, (sha256, sha256, _HAS_UID))
     return None if found is None else (found[0], found[1])

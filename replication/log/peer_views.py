@@ -19,7 +19,7 @@ from prometheus_client import Counter
 from cluster import selectors as cluster_selectors
 from cluster.core.electorate import Electorate
 from cluster.peer.auth import SignedRequest, signed
-from cluster.peer.serving import Caller, RequestRefused, parsing_request, serve
+from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from replication.log import bodies, region_hooks
 from replication.log.core import frames
 from replication.log.core.envelope import (
@@ -184,7 +184,8 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     wanted = [
         h
         for h in hashes
-        if _SHA256.match(h) and bodies.wants_body(h, from_member=from_member and h not in must_take)
+        if _SHA256.match(h)
+        and bodies.should_receive_body(h, from_member=from_member and h not in must_take)
     ]
     for sha256 in set(hashes).difference(wanted):
         if _SHA256.match(sha256):
@@ -216,14 +217,14 @@ def _receive_blob(request: SignedRequest, sha256: str) -> HttpResponse:
         chunks = frames.decode(chunks, about=about, keys=_link_keys(sender_of(request).region))
     try:
         if start is None:
-            return _receive_whole(sha256, chunks)
-        return _receive_rest(sha256, start, chunks)
+            return _receive_whole_blob(sha256, chunks)
+        return _resume_blob_receive(sha256, start, chunks)
     except BrokenStream as error:
         return _error_response(400, "BrokenStream", str(error))
 
 
-def _receive_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
-    staged = blobs.stage_stored(chunks)
+def _receive_whole_blob(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
+    staged = blobs.stage_raw(chunks)
     if staged.sha256_hex != sha256:
         staged.discard()
         return _error_response(422, "BadDigest", "The bytes do not match the hash in the path.")
@@ -234,7 +235,7 @@ def _receive_whole(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
     return JsonResponse({"size_bytes": staged.size_bytes})
 
 
-def _receive_rest(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpResponse:
+def _resume_blob_receive(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpResponse:
     try:
         return JsonResponse({"size_bytes": blobs.resume_receive(sha256, start, chunks)})
     except BodyBusy as error:
@@ -265,7 +266,7 @@ def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
 
 @serve(READ_UPLOAD)
 def read_upload(caller: Caller, _: None) -> UploadDescription:
-    description = multipart_uploads.describe(caller.path_argument)
+    description = multipart_uploads.describe_upload(caller.path_argument)
     if description is None:
         raise UnknownUpload
     return description
@@ -273,7 +274,7 @@ def read_upload(caller: Caller, _: None) -> UploadDescription:
 
 @serve(END_UPLOAD)
 def end_upload(caller: Caller, report: UploadOutcomeReport) -> None:
-    with parsing_request():
+    with reject_parse_errors():
         outcome = UploadOutcome(report["outcome"])
     multipart_uploads.record_ended(caller.path_argument, outcome, report["result"])
 
@@ -284,7 +285,7 @@ def list_uploads(_: Caller, query: UploadQuery) -> UploadPage:
     bucket = selectors.find_incarnation(query.get("incarnation", ""))
     if bucket is None:
         raise UnknownBucket
-    return multipart_uploads.describe_all(
+    return multipart_uploads.describe_uploads(
         bucket,
         query.get("prefix", ""),
         query.get("key_marker", ""),

@@ -66,7 +66,7 @@ def read_before(scope: str, name: str, hlc: int) -> Value:
     return value
 
 
-def hlc_of(scope: str, name: str) -> int:
+def last_write_hlc(scope: str, name: str) -> int:
     """Return the time of a register's newest write, 0 if there was none."""
     rows = Register.objects.filter(scope=scope, name=name).values_list("hlc", flat=True)
     return rows.first() or 0
@@ -106,7 +106,7 @@ def read_all(scopes: Iterable[str]) -> dict[str, Mapping[str, object]]:
 
 def write_local(scope: str, name: str, value: Value, author: str) -> None:
     """Write a register that is not replicated, in the caller's transaction."""
-    write(scope, name, value, stamp=Stamp(0, 0, hlc_of(scope, name) + 1), author=author)
+    write(scope, name, value, stamp=Stamp(0, 0, last_write_hlc(scope, name) + 1), author=author)
 
 
 def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> bool:

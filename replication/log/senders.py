@@ -60,7 +60,7 @@ class Sender(Protocol):
     def send(self, parcels: Sequence[OutgoingEvent]) -> tuple[int, list[ItemResult]]:
         """Send events with their bodies; return the bytes sent and the result of each event.
 
-        Bodies go through `throttling.paced`, which keeps them within the bandwidth limits.
+        Bodies go through `throttling.throttle_chunks`, which keeps them within the bandwidth limits.
 
         Raises:
             PeerError: The destination did not accept them; they may have been applied.

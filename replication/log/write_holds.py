@@ -20,7 +20,7 @@ UPDATE_ROWS = 900
 _COLUMNS = ("name", "owner", "region", "created_at", "incarnation", "writes_held_for")
 
 
-def holding_region(bucket_name: str, owner: str | None = None) -> str:
+def region_named_by_hold(bucket_name: str, owner: str | None = None) -> str:
     """Return the region that a bucket's own hold names; "" if it has none.
 
     Args:
@@ -40,15 +40,15 @@ def _region_from_register(
     return region if owner is None or held_owner in ("", owner) else ""
 
 
-def in_effect(bucket: Bucket, owner: str) -> str:
+def effective_hold_region(bucket: Bucket, owner: str) -> str:
     """Return the region that accepts a bucket's writes instead of this one; "" if none does."""
-    return region_hooks.mirror_holds()(bucket, holding_region(bucket.name, owner))
+    return region_hooks.mirror_holds()(bucket, region_named_by_hold(bucket.name, owner))
 
 
 def apply_hold(bucket_name: str, value: registers.Value) -> None:
     own_hold, hold_of = _region_from_register(value, bucket_name), region_hooks.mirror_holds()
     for bucket in Bucket.objects.filter(name=bucket_name):
-        _set_hold([bucket.pk], hold_of(bucket, own_hold))
+        _set_write_hold([bucket.pk], hold_of(bucket, own_hold))
 
 
 def update_buckets() -> None:
@@ -61,10 +61,10 @@ def update_buckets() -> None:
             changed[region].append(bucket.pk)
     for region, keys in changed.items():
         for start in range(0, len(keys), UPDATE_ROWS):
-            _set_hold(keys[start : start + UPDATE_ROWS], region)
+            _set_write_hold(keys[start : start + UPDATE_ROWS], region)
 
 
-def _set_hold(keys: list[int], region: str) -> None:
+def _set_write_hold(keys: list[int], region: str) -> None:
     Bucket.objects.filter(pk__in=keys).update(
         writes_held_for=region, settings_revision=F("settings_revision") + 1
     )

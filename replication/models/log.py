@@ -5,7 +5,7 @@ from typing import Any
 from django.db import models
 
 from replication.core.failure_causes import explain
-from rs3gw.common.logs.request_ids import request_of
+from rs3gw.common.logs.request_ids import request_id_of_event
 from rs3gw.storage.fields import KeyField
 
 
@@ -50,7 +50,7 @@ class ReplicationEventRecord(models.Model):
 
     @property
     def request_id(self) -> str:
-        return request_of(self.event_id)
+        return request_id_of_event(self.event_id)
 
     @property
     def public_payload(self) -> dict[str, Any]:

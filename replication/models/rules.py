@@ -16,7 +16,7 @@ from replication.models.regions import ReplicationRegion
 from rs3gw.storage.models import Bucket
 
 
-def _note_change() -> None:
+def _invalidate_rule_index() -> None:
     """Make each process read the rules again; see `replication.log.status.rule_index`."""
     ReplicationRegion.objects.update(rules_version=secrets.randbits(63))
 
@@ -26,18 +26,18 @@ class RuleQuerySet(models.QuerySet["BucketReplicationConfig"]):
 
     def update(self, **fields: Any) -> int:
         if count := super().update(**fields):
-            _note_change()
+            _invalidate_rule_index()
         return count
 
     def delete(self) -> tuple[int, dict[str, int]]:
         deleted = super().delete()
         if deleted[0]:
-            _note_change()
+            _invalidate_rule_index()
         return deleted
 
     def bulk_create(self, *args: Any, **options: Any) -> list["BucketReplicationConfig"]:
         created = super().bulk_create(*args, **options)
-        _note_change()
+        _invalidate_rule_index()
         return created
 
 
@@ -181,11 +181,11 @@ class BucketReplicationConfig(models.Model):
 
     def save(self, *args: Any, **options: Any) -> None:
         super().save(*args, **options)
-        _note_change()
+        _invalidate_rule_index()
 
     def delete(self, *args: Any, **options: Any) -> tuple[int, dict[str, int]]:
         deleted = super().delete(*args, **options)
-        _note_change()
+        _invalidate_rule_index()
         return deleted
 
     def to_rule(self) -> Rule:

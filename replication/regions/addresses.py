@@ -10,7 +10,7 @@ from replication.log.errors import DestinationRefused
 from rs3gw.common.allowed_addresses import refusal_reason
 
 
-def resolve_allowed(host: str, port: int, *, called: str) -> list[str]:
+def resolve_and_check_host(host: str, port: int, *, called: str) -> list[str]:
     """Return the addresses of a host; error messages name it as `called`.
 
     Raises:

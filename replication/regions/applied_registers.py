@@ -25,7 +25,7 @@ BUCKET_SCOPE = "bucket"
 def define_registers() -> None:
     registers.define(REGION_SCOPE, apply_region)
     registers.define(RULE_SCOPE, apply_rule)
-    registers.define(SHARED_SCOPE, apply_shared)
+    registers.define(SHARED_SCOPE, apply_shared_definition)
     registers.define(pairing_keys.PAIRING_SCOPE, apply_pairing)
     registers.define(pairing_keys.PARTNER_SCOPE, apply_partner)
     registers.define(BUCKET_SCOPE, apply_setting)
@@ -69,7 +69,7 @@ def apply_rule(name: str, value: registers.Value) -> None:
     shared_rows.recompute_rows(rules={name})
 
 
-def apply_shared(name: str, value: registers.Value) -> None:
+def apply_shared_definition(name: str, value: registers.Value) -> None:
     """Apply a region or rule of a paired region; `name` is `shared:HOME/KIND/NAME`."""
     _, kind, plain_name = name.split("/")
     if kind == REGION_SCOPE:

@@ -63,7 +63,7 @@ class CopyLookup:
             if count and self._has_sent_writes(bucket, source):
                 count = 0
             return CopyStatus(source=source, is_read_only=True, unreturned_writes=count)
-        if mirrors := mirror_terms.mirrors_of(bucket):
+        if mirrors := mirror_terms.mirrors_with_bucket(bucket):
             return _status_in_mirrors(mirrors)
         source = self._source_by_rule(bucket)
         if not source:
@@ -89,7 +89,7 @@ class CopyLookup:
     def _has_sent_writes(self, bucket: Bucket, source: str) -> bool:
         """Return whether a read-only copy has sent its writes while it still accepted them."""
         names = [bucket.name]
-        if mirror := mirror_terms.active_with(source):
+        if mirror := mirror_terms.active_mirror_with(source):
             if any(terms.writes == mirror_terms.WRITES_BOTH for terms in mirror.revisions):
                 return True
             names.append(mirror_terms.decision_name(mirror))
@@ -130,7 +130,7 @@ def _status_in_mirrors(mirrors: Sequence[mirror_terms.Mirror]) -> CopyStatus | N
     return None
 
 
-def status_of(bucket: Bucket) -> CopyStatus | None:
+def copy_status(bucket: Bucket) -> CopyStatus | None:
     return CopyLookup().status_of(bucket)
 
 
@@ -140,7 +140,7 @@ def statuses_by_name(buckets: Iterable[Bucket]) -> dict[str, CopyStatus]:
     return {bucket.name: status for bucket in buckets if (status := lookup.status_of(bucket))}
 
 
-def unreturned_writes(region: str = "") -> Sequence[UnreturnedWrites]:
+def writes_missing_at_source(region: str = "") -> Sequence[UnreturnedWrites]:
     """Return the copies that have writes which their source lacks, the one with most first.
 
     Args:
@@ -162,5 +162,5 @@ def unreturned_writes(region: str = "") -> Sequence[UnreturnedWrites]:
     return sorted(found, key=lambda one: (-one.count, one.bucket))
 
 
-def unreturned_counts(region: str) -> dict[str, int]:
-    return {one.bucket: one.count for one in unreturned_writes(region)}
+def counts_missing_at_source(region: str) -> dict[str, int]:
+    return {one.bucket: one.count for one in writes_missing_at_source(region)}

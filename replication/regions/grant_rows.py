@@ -31,7 +31,7 @@ def define_registers() -> None:
     registers.define(CLAIM_SCOPE, _apply_claim)
 
 
-def has_tables(apps: Apps) -> bool:
+def has_grant_tables(apps: Apps) -> bool:
     """Return whether the migrated models include those of grants, and the S3 users."""
     labels = {model._meta.label for model in apps.get_models()}
     return labels >= {ReplicationGrant._meta.label, "s3.S3User"}
@@ -88,10 +88,10 @@ def _publish_row(scope: str, row: ReplicationGrant | ClaimedBucket, author: str)
 
 def _keeps_explicit_decision(current: registers.Value, incoming: registers.Value) -> bool:
     """Return whether `current` was granted or revoked on purpose, and `incoming` by the upgrade."""
-    return is_from_upgrade(incoming) and not is_from_upgrade(current)
+    return is_created_by_upgrade(incoming) and not is_created_by_upgrade(current)
 
 
-def is_from_upgrade(value: registers.Value) -> bool:
+def is_created_by_upgrade(value: registers.Value) -> bool:
     return bool(value and value.get("is_from_upgrade"))
 
 
@@ -103,7 +103,7 @@ def _apply_grant(name: str, value: Any) -> None:
         return
     buckets, unsent = sorted(value["buckets"]), Unsent.NOTHING
     known = rows.filter(is_from_upgrade=True).first()
-    if known is not None and is_from_upgrade(value):
+    if known is not None and is_created_by_upgrade(value):
         # Each node derives such a grant from the rules that it saw, so they are merged.
         if known.unsent == Unsent.DELETE:
             return
@@ -114,7 +114,7 @@ def _apply_grant(name: str, value: Any) -> None:
         account=account,
         defaults={
             "buckets": buckets,
-            "is_from_upgrade": is_from_upgrade(value),
+            "is_from_upgrade": is_created_by_upgrade(value),
             "granted_by": value["granted_by"],
             "granted_at": clock.from_ms(value["granted_ms"]),
             "unsent": unsent,

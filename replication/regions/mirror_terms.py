@@ -57,23 +57,23 @@ def apply_change() -> None:
     write_holds.update_buckets()
 
 
-def active() -> Sequence[Mirror]:
+def active_mirrors() -> Sequence[Mirror]:
     """Return the accepted mirrors, by the name of the other region."""
-    return _stored("")
+    return _cached_mirrors("")
 
 
 @cache.cached
-def _stored(_: str) -> Sequence[Mirror]:
-    return _read()
+def _cached_mirrors(_: str) -> Sequence[Mirror]:
+    return _read_mirrors()
 
 
-def _read() -> Sequence[Mirror]:
+def _read_mirrors() -> Sequence[Mirror]:
     values = registers.read_all([SCOPE])
     return tuple(parse_mirror(region, values[region]) for region in sorted(values))
 
 
-def active_with(region: str) -> Mirror | None:
-    return next((mirror for mirror in active() if mirror.region == region), None)
+def active_mirror_with(region: str) -> Mirror | None:
+    return next((mirror for mirror in active_mirrors() if mirror.region == region), None)
 
 
 def main_region(mirror: Mirror) -> str:
@@ -104,7 +104,7 @@ def last_end_hlc(region: str) -> int:
     return max(revisions.filter(is_deleted=True).values_list("hlc", flat=True), default=0)
 
 
-def ever_with(region: str) -> Sequence[Mirror]:
+def mirror_history_with(region: str) -> Sequence[Mirror]:
     """Return all terms that mirrors with a region have had, also those of ended mirrors."""
     revisions = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=region)
     values = revisions.order_by("hlc").values_list("value", flat=True)
@@ -127,17 +127,17 @@ def _register_name(mirror: Mirror) -> str:
 
 
 def _cached_roles(mirror: Mirror) -> _Roles:
-    return _roles(mirror, _stored_decisions("").get(_register_name(mirror)))
+    return _resolve_roles(mirror, _stored_decisions("").get(_register_name(mirror)))
 
 
 @cache.cached
 def _stored_decisions(_: str) -> dict[str, registers.Value]:
-    names = [_register_name(mirror) for mirror in _read()]
+    names = [_register_name(mirror) for mirror in _read_mirrors()]
     rows = Register.objects.filter(scope=DECISION_SCOPE, name__in=names, is_deleted=False)
     return dict(rows.values_list("name", "value"))
 
 
-def _roles(mirror: Mirror, decision: registers.Value) -> _Roles:
+def _resolve_roles(mirror: Mirror, decision: registers.Value) -> _Roles:
     if decision is None:
         return _Roles(mirror.origin)
     main = str(decision["current_main"]) or mirror.origin
@@ -145,26 +145,26 @@ def _roles(mirror: Mirror, decision: registers.Value) -> _Roles:
     return _Roles(main, str(decision["next_main"]), bool(decision["is_moving"]), since_ms)
 
 
-def _refusing() -> list[tuple[Mirror, bool]]:
+def _write_refusal_by_mirror() -> list[tuple[Mirror, bool]]:
     """Return each mirror, and whether this region refuses its writes.
 
     This runs in transactions, for which another thread may have cached an outdated value.
     """
     found = []
-    for mirror in _read():
-        roles = _roles(mirror, registers.read(DECISION_SCOPE, _register_name(mirror)))
+    for mirror in _read_mirrors():
+        roles = _resolve_roles(mirror, registers.read(DECISION_SCOPE, _register_name(mirror)))
         is_standby = roles.main == mirror.region and mirror.writes == WRITES_MAIN
         found.append((mirror, is_standby or roles.next_main == mirror.region))
     return found
 
 
-def mirror_holds() -> write_holds.HoldOf:
+def write_hold_lookup() -> write_holds.HoldOf:
     """Return a function that gives the region to which a bucket's writes must go instead."""
-    refusing = _refusing()
+    refusing = _write_refusal_by_mirror()
 
     def hold_of(bucket: Bucket, own_hold: str) -> str:
         for mirror, refuses in refusing:
-            if has_bucket(mirror, bucket):
+            if includes_bucket(mirror, bucket):
                 if refuses:
                     return mirror.region
                 if own_hold == mirror.region:
@@ -177,12 +177,12 @@ def mirror_holds() -> write_holds.HoldOf:
 
 def check_new_bucket(name: str) -> None:
     """Raise `CreationRefused` if a bucket of this name must be created in another region."""
-    for mirror, refuses in _refusing():
+    for mirror, refuses in _write_refusal_by_mirror():
         if refuses and mirror.covers(name):
             raise CreationRefused(name, mirror.region)
 
 
-def has_bucket(mirror: Mirror, bucket: Bucket) -> bool:
+def includes_bucket(mirror: Mirror, bucket: Bucket) -> bool:
     """Return whether a bucket of this region is part of a mirror, as source or as copy."""
     return mirror.has_bucket(
         bucket.name,
@@ -193,11 +193,13 @@ def has_bucket(mirror: Mirror, bucket: Bucket) -> bool:
     )
 
 
-def mirrors_of(bucket: Bucket) -> Sequence[Mirror]:
+def mirrors_with_bucket(bucket: Bucket) -> Sequence[Mirror]:
     """Return the mirrors that a bucket is part of; a covered name alone is not enough."""
-    return [mirror for mirror in active() if has_bucket(mirror, bucket)]
+    return [mirror for mirror in active_mirrors() if includes_bucket(mirror, bucket)]
 
 
 def is_main_for(bucket: Bucket) -> bool:
     """Return whether this region is the main region of all mirrors that a bucket is part of."""
-    return all(main_region(mirror) == settings.RS3GW_REGION for mirror in mirrors_of(bucket))
+    return all(
+        main_region(mirror) == settings.RS3GW_REGION for mirror in mirrors_with_bucket(bucket)
+    )

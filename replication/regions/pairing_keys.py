@@ -34,7 +34,7 @@ _paired = prepared(ReplicationRegion.objects.exclude(sealed_pairing_key="").valu
 _SHARES = "SELECT shares, their_shares FROM replication_regionpairing WHERE region = %s"
 
 
-def keys_of(region_name: str) -> PairingKeys:
+def load_keys(region_name: str) -> PairingKeys:
     # Raw SQL, because each batch that arrives needs the keys.
     row = database.fetch_one(_KEYS, (region_name,))
     if row is None or not row[0]:
@@ -49,12 +49,12 @@ def keys_of(region_name: str) -> PairingKeys:
 
 def signing_secret(region_name: str) -> str:
     """Return the secret to sign with for a remote region, "" when that region is not known here."""
-    return keys_of(region_name).signing(clock.now_ms())
+    return load_keys(region_name).signing(clock.now_ms())
 
 
 def accepted_secrets(region_name: str) -> Sequence[str]:
     """Return the secrets that a remote region may have signed with."""
-    return keys_of(region_name).accepted(clock.now_ms())
+    return load_keys(region_name).accepted(clock.now_ms())
 
 
 def agreed_shares(region_name: str) -> Mapping[Share, int]:
@@ -92,14 +92,14 @@ def is_shared_event(event: ReplicationEvent, region_name: str, shared: Collectio
     """Return whether an event changes a setting that is shared with a region."""
     if event.kind not in REGISTER_KINDS or not shared or event.origin_region == region_name:
         return False
-    scope, name = _register_of(event)
+    scope, name = _register_key(event)
     value = event.payload.get("value")
     if scope == shares.PERSON_SCOPE and is_removed_between_mirrors(value):
         return False
     share = shares.share_needed_to_send(scope, name, value, to=region_name)
     # This region forwards changes of its own regions and rules, regardless of their origin.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in shares.HOMED
-    return share in shared and (is_ours or _is_origin_for(region_name))
+    return share in shared and (is_ours or _is_mirror_origin_for(region_name))
 
 
 def is_removed_between_mirrors(person: registers.Value) -> bool:
@@ -112,14 +112,14 @@ def is_removed_between_mirrors(person: registers.Value) -> bool:
     removed_ms = int(str(person.get("removed_ms", 0)))
     return any(
         0 < hlc.physical_ms(mirror_terms.last_end_hlc(one.region)) <= removed_ms < one.since_ms
-        for one in mirror_terms.active()
+        for one in mirror_terms.active_mirrors()
         if one.origin == one.region
     )
 
 
-def _is_origin_for(region_name: str) -> bool:
+def _is_mirror_origin_for(region_name: str) -> bool:
     """Return whether a region mirrors this one, and so gets what third regions change here too."""
-    mirror = mirror_terms.active_with(region_name)
+    mirror = mirror_terms.active_mirror_with(region_name)
     return mirror is not None and mirror.origin == settings.RS3GW_REGION
 
 
@@ -129,13 +129,13 @@ def keeps_own_settings(*, is_new: bool) -> bool:
     That is so in a region that has accepted a mirror, except for those made while it is main.
     """
     own = settings.RS3GW_REGION
-    accepted = [mirror for mirror in mirror_terms.active() if mirror.origin != own]
+    accepted = [mirror for mirror in mirror_terms.active_mirrors() if mirror.origin != own]
     return any(not is_new or mirror_terms.main_region(mirror) != own for mirror in accepted)
 
 
 def register_refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
     """Return code and reason if another region may not make this change; else two ""."""
-    own, (scope, name) = settings.RS3GW_REGION, _register_of(event)
+    own, (scope, name) = settings.RS3GW_REGION, _register_key(event)
     share = shares.share_needed_to_receive(scope, name, own=own, sender=region_name)
     if share is None:
         return "parked", f"{own} accepts no {scope.partition(':')[0]} from another region"
@@ -150,5 +150,5 @@ def register_refusal(event: ReplicationEvent, region_name: str) -> tuple[str, st
     return ("parked", why) if why else ("", "")
 
 
-def _register_of(event: ReplicationEvent) -> tuple[str, str]:
+def _register_key(event: ReplicationEvent) -> tuple[str, str]:
     return str(event.payload.get("scope", "")), str(event.payload.get("name", ""))

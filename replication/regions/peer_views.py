@@ -7,7 +7,7 @@ from uuid import UUID
 
 from django.conf import settings
 
-from cluster.peer.serving import Caller, RequestRefused, parsing_request, serve
+from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import CANARY
 from replication.log.peer_views import UnknownBucket
@@ -59,7 +59,7 @@ class CanaryLost(RequestRefused):
 @serve(COPIES)
 def copies(caller: Caller, question: dict[str, Any]) -> dict[str, Any]:
     """Return whether a range of keys is the same here, or which items are missing."""
-    with parsing_request():
+    with reject_parse_errors():
         return copy_answers.handle_comparison(caller.region, question)
 
 
@@ -73,21 +73,21 @@ def check_invitation(_: Caller, __: None) -> Addresses:
 def pair(caller: Caller, request: PairRequest) -> PairAnswer:
     """Pair with a region that has a token."""
     invite_id = caller.scope.partition(":")[2]
-    with parsing_request():
+    with reject_parse_errors():
         answer = pairing.accept_region(
             invite_id,
             region=request["region"],
             endpoints=request["endpoints"],
             shares=request.get("shares"),
         )
-    mirror_steps.offer_to_invited(invite_id, request["region"])
+    mirror_steps.offer_after_pairing(invite_id, request["region"])
     return answer
 
 
 @serve(NEXT_KEY, {SealError: 400})
 def next_key(caller: Caller, request: SealedKey) -> None:
     """Accept the next key of a paired region."""
-    with parsing_request():
+    with reject_parse_errors():
         key = pairing.unseal_next_key(caller.region, request["key"])
     pairing.accept_next_key(caller.region, key, author=f"region {caller.region}")
 
@@ -144,7 +144,7 @@ def links(caller: Caller, _: None) -> LinkList:
 @serve(STRATEGY)
 def strategy(_: Caller, query: StrategyQuery) -> str:
     """Return the strategy by which all conflicts of a bucket are decided here, as text."""
-    with parsing_request():
+    with reject_parse_errors():
         incarnation = str(UUID(query["bucket"]))
     bucket = selectors.find_incarnation(incarnation)
     if bucket is None:
@@ -155,7 +155,7 @@ def strategy(_: Caller, query: StrategyQuery) -> str:
 @serve(TRACE)
 def trace(caller: Caller, query: dict[str, Any]) -> dict[str, Any]:
     """Give a member the full trace of a key, and another region only the served version."""
-    with parsing_request():
+    with reject_parse_errors():
         if not caller.is_member:
             return key_trace.handle_region_query(caller.region, query)
         version_id = query["version_id"]

@@ -7,7 +7,7 @@ from typing import Any
 from django.conf import settings
 
 from replication.core.pause import Pause
-from replication.core.rules import OPTION_NAMES, may_select_more
+from replication.core.rules import OPTION_NAMES, may_widen_selection
 from replication.log.sending import lanes, link_breakers, new_rules, paused_rules
 from replication.models import (
     BucketReplicationConfig,
@@ -134,7 +134,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         rows.observe_clock(shard, hlc.pack(places_since_ms))
     paused_rules.apply_pause_state(rule)
     saved = rule.to_rule()
-    if may_select_more(former, saved):
+    if may_widen_selection(former, saved):
         # A connection to S3 knows the rules, and a filter on tags halves the size of batches.
         if former is None and region.kind != RegionKind.S3 and not saved.filter.depends_on_tags():
             new_rules.send_logged_changes(region.name, rule.bucket)

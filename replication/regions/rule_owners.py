@@ -13,9 +13,9 @@ from django.apps.registry import Apps
 from django.db.models import QuerySet
 
 from replication.log import bucket_owners, bucket_state, registers
-from replication.log.core.owner_periods import account_of
+from replication.log.core.owner_periods import account_name
 from replication.models import BucketReplicationConfig, RegisterRevision
-from replication.regions.core.shares import Share, register_of
+from replication.regions.core.shares import Share, register_key
 from rs3gw.storage.models import Bucket
 
 Value = Mapping[str, Any]
@@ -35,14 +35,14 @@ class OwnerBinding:
 def binding_from_register(name: str, home: str, value: Value) -> OwnerBinding:
     """Return the binding in a value of a rule's register."""
     if "owner_since_ms" not in value:
-        value = _last_with_binding(name, home, value) or value
+        value = _last_revision_with_binding(name, home, value) or value
     since_ms = value.get("owner_since_ms") or value.get("places_since_ms")
     return OwnerBinding(str(value.get("owner", "")), int(since_ms or value.get("created_ms", 0)))
 
 
-def _last_with_binding(name: str, home: str, value: Value) -> Value | None:
+def _last_revision_with_binding(name: str, home: str, value: Value) -> Value | None:
     """Return the revision that a node of an earlier release has saved again without its binding."""
-    scope, register = register_of(Share.RULES, name, home)
+    scope, register = register_key(Share.RULES, name, home)
     revisions = RegisterRevision.objects.filter(register__scope=scope, register__name=register)
     for earlier in filter(None, revisions.order_by("-hlc").values_list("value", flat=True)):
         is_same = all(earlier.get(f) == value.get(f) for f in ("bucket", "created_ms"))
@@ -63,15 +63,15 @@ def binding_to_save(
     """Return the binding of a rule that is saved; only another bucket gives it a new one."""
     if stored is None or stored.bucket != bucket:
         return OwnerBinding(bucket_owners.current_owner(bucket) or "", now_ms)
-    value = registers.read(*register_of(Share.RULES, stored.name, stored.home)) or {}
+    value = registers.read(*register_key(Share.RULES, stored.name, stored.home)) or {}
     binding = binding_from_register(stored.name, stored.home, value)
-    return OwnerBinding(binding.account or account_of(stored.owner), binding.since_ms)
+    return OwnerBinding(binding.account or account_name(stored.owner), binding.since_ms)
 
 
 def recompute_owners(rules: QuerySet[BucketReplicationConfig]) -> None:
     """Recompute the owners of these rules."""
     for name, home, stored_owner in rules.values_list("name", "home", "owner"):
-        value = registers.read(*register_of(Share.RULES, name, home))
+        value = registers.read(*register_key(Share.RULES, name, home))
         if value is not None and (owner := owner_from_register(name, home, value)) != stored_owner:
             BucketReplicationConfig.objects.filter(name=name).update(owner=owner)
 

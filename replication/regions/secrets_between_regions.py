@@ -31,7 +31,7 @@ _OPTIONAL_SECRETS = frozenset({"login", "token_secret"})
 
 def seal_for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent:
     """Return an event as it is sent to another region; raises `SealError`."""
-    encryption = _encryption(event)
+    encryption = _encryption_headers(event)
     if "key" in encryption:
         data_key = keyring.unwrap(str(encryption["key_id"]), str(encryption["key"]))
         sealed = secretbox.seal_with(pairing_secret, data_key, purpose=PURPOSE)
@@ -43,12 +43,12 @@ def seal_for_region(event: ReplicationEvent, pairing_secret: str) -> Replication
         plain = secretbox.unseal_from_cluster(text, purpose=purpose)
         return secretbox.seal_with(pairing_secret, plain, purpose=purpose)
 
-    return _converted_register(_with_home_of_deleted(event), shares.exported_name, reseal)
+    return _converted_register(_add_home_to_target_delete(event), shares.exported_name, reseal)
 
 
 def unseal_from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) -> ReplicationEvent:
     """Return another region's event with its secrets sealed for this one; raises `SealError`."""
-    encryption = _encryption(event)
+    encryption = _encryption_headers(event)
     if "sealed" in encryption:
         sealed = str(encryption["sealed"])
         data_key = secretbox.unseal_with_any(pairing_secrets, sealed, purpose=PURPOSE)
@@ -64,7 +64,7 @@ def unseal_from_region(event: ReplicationEvent, pairing_secrets: Sequence[str]) 
     return _converted_register(event, shares.local_name, reseal)
 
 
-def _encryption(event: ReplicationEvent) -> Mapping[str, Any]:
+def _encryption_headers(event: ReplicationEvent) -> Mapping[str, Any]:
     headers = event.payload.get("headers")
     encryption = headers.get("encryption") if isinstance(headers, Mapping) else None
     return encryption if isinstance(encryption, Mapping) else {}
@@ -89,7 +89,7 @@ def _converted_register(
         key = f"{scope}/{name}"
     value = payload.get("value")
     if isinstance(value, Mapping):
-        payload["value"] = convert_secrets(shares.home_scope_of(scope, name), value, reseal)
+        payload["value"] = convert_secrets(shares.scope_in_home_region(scope, name), value, reseal)
     return replace(event, key=key, payload=payload)
 
 
@@ -102,7 +102,7 @@ def convert_secrets(
     return {**value, **{field: convert(str(value.get(field, "")), purpose) for field in present}}
 
 
-def _with_home_of_deleted(event: ReplicationEvent) -> ReplicationEvent:
+def _add_home_to_target_delete(event: ReplicationEvent) -> ReplicationEvent:
     """Say whose target is deleted, because the other region may have its own of that name."""
     payload = event.payload
     is_deleted = payload["scope"] == shares.TARGET_SCOPE and payload.get("value") is None

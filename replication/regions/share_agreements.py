@@ -60,7 +60,7 @@ def share_with_region(
         wanted = core.check_shares(shares)
     except ValueError as error:
         raise ControlError(str(error)) from None
-    if mirror_terms.active_with(region.name) and (needed := core.MIRROR_SHARES - wanted):
+    if mirror_terms.active_mirror_with(region.name) and (needed := core.MIRROR_SHARES - wanted):
         raise ControlError(
             f"The mirror with {region.name} needs the shares {', '.join(sorted(needed))}. "
             "Keep them, or end the mirror first."
@@ -85,7 +85,7 @@ def save_offer(region: str, shares: Collection[str], *, author: str) -> None:
 
 def exchange_offers(region: ReplicationRegion, *, author: str) -> None:
     """Send this region's offer and record the other region's; raises `PeerError`."""
-    client = event_transport.reachable_client(region_routes.destination_of(region))
+    client = event_transport.reachable_client(region_routes.region_destination(region))
     message = call(client, SHARES, dict(_offer_message(offered_shares(region.name)[0])))
     _record_their_offer(region.name, message, author)
 
@@ -133,8 +133,8 @@ def offered_shares(region: str) -> tuple[Shares, Shares]:
 
 
 def _save_our_offer(region: str, ours: Shares, author: str) -> None:
-    with _changing_agreement(region, ours, offered_shares(region)[1], author):
-        put_pairing(region, pairing_keys.keys_of(region), ours, author)
+    with _apply_share_changes(region, ours, offered_shares(region)[1], author):
+        put_pairing(region, pairing_keys.load_keys(region), ours, author)
 
 
 def _offer_message(ours: Shares) -> Mapping[str, object]:
@@ -152,12 +152,12 @@ def _record_their_offer(region: str, message: Mapping[str, object], author: str)
     theirs = core.parse_shares(message.get("shares"))
     if theirs != former:
         value = {"shares": dict(theirs)}
-        with _changing_agreement(region, ours, theirs, author):
+        with _apply_share_changes(region, ours, theirs, author):
             put_register(scope=pairing_keys.PARTNER_SCOPE, name=region, value=value, author=author)
 
 
 @contextmanager
-def _changing_agreement(region: str, ours: Shares, theirs: Shares, author: str) -> Iterator[None]:
+def _apply_share_changes(region: str, ours: Shares, theirs: Shares, author: str) -> Iterator[None]:
     """Start or stop sharing settings, around the write of a changed offer."""
     before, after = pairing_keys.agreed_shares(region), core.agreed_shares(ours, theirs)
     ended, begun = before.keys() - after.keys(), after.keys() - before.keys()
@@ -174,7 +174,7 @@ def _changing_agreement(region: str, ours: Shares, theirs: Shares, author: str) 
 
 def _deleted_since_earlier_mirror(region: str) -> list[Register]:
     """Return the accounts, keys and the like that an origin has deleted, but a standby may have."""
-    mirror, end_hlc = mirror_terms.active_with(region), mirror_terms.last_end_hlc(region)
+    mirror, end_hlc = mirror_terms.active_mirror_with(region), mirror_terms.last_end_hlc(region)
     if mirror is None or mirror.origin == region or not end_hlc:
         return []
     scopes = [scope for scope, share in core.SCOPES.items() if share is Share.USERS]
@@ -194,10 +194,10 @@ def _republish_settings(begun: Collection[Share], author: str) -> None:
             _put_own_rule(row.name, row.value or {}, author)
         elif not core.stays_in_region(row.scope, row.value):
             put_register(scope=row.scope, name=row.name, value=row.value, author=author)
-    mark_shared(begun, author)
+    publish_newly_shared(begun, author)
 
 
-def mark_shared(shares: Collection[Share], author: str) -> None:
+def publish_newly_shared(shares: Collection[Share], author: str) -> None:
     """Send the people and targets that should be shared, and have not been so far."""
     if Share.PEOPLE in shares:
         mark_shared_people()
@@ -208,7 +208,7 @@ def mark_shared(shares: Collection[Share], author: str) -> None:
 def _put_own_rule(name: str, value: Mapping[str, object], author: str) -> None:
     """Save a rule as this region's own, with the home of its destination."""
     region = ReplicationRegion.objects.filter(name=value["region"]).first()
-    home = "" if region is None else shared_rows.home_of(region)
+    home = "" if region is None else shared_rows.endpoint_home_region(region)
     value = {**value, "region_home": home, "saved_in": settings.RS3GW_REGION}
     put_register(scope=core.RULE_SCOPE, name=name, value=value, author=author)
 

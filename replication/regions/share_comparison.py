@@ -29,36 +29,36 @@ ByScope = dict[str, dict[str, Summary]]
 
 def compare(region: str) -> Sequence[Difference]:
     """Compare each kind of settings that both regions share; raises `PeerError`."""
-    theirs, ours = _fetch_summaries(region), _summaries_for(region)
+    theirs, ours = _fetch_summaries(region), _register_summaries(region)
     return [share_differences.compare(scope, ours[scope], theirs.get(scope, {})) for scope in ours]
 
 
-def send_again(region: str, *, author: str = "") -> int:
+def resend_differing_settings(region: str, *, author: str = "") -> int:
     """Let the region with the current value send each setting that differs; return how many.
 
     Raises:
         PeerError: The other region does not answer.
     """
-    share_agreements.mark_shared(pairing_keys.agreed_shares(region), author)
-    theirs, ours = _fetch_summaries(region), _summaries_for(region)
+    share_agreements.publish_newly_shared(pairing_keys.agreed_shares(region), author)
+    theirs, ours = _fetch_summaries(region), _register_summaries(region)
     scopes = (ours.keys() & theirs.keys()) - {CLASS_SCOPE}
     to_send = {s: share_differences.names_to_send(s, ours[s], theirs[s]) for s in scopes}
     to_fetch = {s: share_differences.names_to_send(s, theirs[s], ours[s]) for s in scopes}
     call_region(region, RESEND_SETTINGS, SettingNames(names=to_fetch))
-    _write_again(region, to_send, author)
+    _rewrite_registers(region, to_send, author)
     return sum(len({*to_send[scope], *to_fetch[scope]}) for scope in scopes)
 
 
 @serve_encrypted(SETTING_SUMMARIES)
 def handle_summary_request(region: str, _: dict[str, Any]) -> SettingSummaries:
     """Return digests of the settings that are shared with the calling region."""
-    return {"scopes": {scope: dict(each) for scope, each in _summaries_for(region).items()}}
+    return {"scopes": {scope: dict(each) for scope, each in _register_summaries(region).items()}}
 
 
 @serve_encrypted(RESEND_SETTINGS)
 def handle_resend_request(region: str, request: SettingNames) -> None:
     """Send shared settings to the calling region again."""
-    _write_again(region, request["names"], f"region {region}")
+    _rewrite_registers(region, request["names"], f"region {region}")
 
 
 def _fetch_summaries(region: str) -> ByScope:
@@ -71,7 +71,7 @@ def _compared_scopes(region: str) -> list[str]:
     return [scope for scope in KINDS if shares.SCOPES.get(scope) in agreed]
 
 
-def _write_again(region: str, names: Mapping[str, Sequence[str]], author: str) -> None:
+def _rewrite_registers(region: str, names: Mapping[str, Sequence[str]], author: str) -> None:
     for scope in _compared_scopes(region):
         for name in names.get(scope, ()):
             row = Register.objects.filter(scope=scope, name=name).first()
@@ -79,18 +79,18 @@ def _write_again(region: str, names: Mapping[str, Sequence[str]], author: str) -
                 put_register(scope=scope, name=name, value=row.value, author=author)
 
 
-def _summaries_for(region: str) -> ByScope:
+def _register_summaries(region: str) -> ByScope:
     summaries: ByScope = {scope: {} for scope in _compared_scopes(region)}
     for row in Register.objects.filter(scope__in=list(summaries)).iterator():
-        if summary := _summary_of(row):
+        if summary := _summarise_register(row):
             summaries[row.scope][row.name] = summary
-    if mirror_terms.active_with(region):
+    if mirror_terms.active_mirror_with(region):
         names = StorageClass.objects.values_list("name", flat=True)
         summaries[CLASS_SCOPE] = {name: Summary("exists") for name in names}
     return summaries
 
 
-def _summary_of(row: Register) -> Summary | None:
+def _summarise_register(row: Register) -> Summary | None:
     """Return what the other region may know of a register; None for nothing."""
     value: Any = row.value
     is_deleted = value is None or (row.scope == PERSON_SCOPE and not value["login"])

@@ -15,12 +15,12 @@ from replication.regions.core import shares
 from replication.regions.core.shares import HOMED, SHARED_SCOPE, Offer, OfferDecision, Share
 
 
-def home_of(region: ReplicationRegion) -> str:
+def endpoint_home_region(region: ReplicationRegion) -> str:
     """Return where an S3 endpoint was set up; "" for a region of nodes, which has one name."""
     return (region.home or settings.RS3GW_REGION) if region.kind == RegionKind.S3 else ""
 
 
-def _offers(share: Share) -> list[Offer]:
+def _incoming_offers(share: Share) -> list[Offer]:
     """Return the regions or rules that other regions share with this one."""
     partners = pairing_keys.partners(share)
     homes = {f"{SHARED_SCOPE}:{home}": home for home in partners}
@@ -44,12 +44,14 @@ def _region_decisions() -> list[OfferDecision]:
     """Return which of the regions that others share take effect here."""
     own = Register.objects.filter(scope=shares.REGION_SCOPE, is_deleted=False)
     names = set(own.values_list("name", flat=True))
-    return shares.decide_regions(_offers(Share.REGIONS), own=settings.RS3GW_REGION, own_names=names)
+    return shares.resolve_shared_regions(
+        _incoming_offers(Share.REGIONS), own=settings.RS3GW_REGION, own_names=names
+    )
 
 
 def _rule_decisions() -> list[OfferDecision]:
     """Return which of the rules that others share take effect here."""
-    offers = _offers(Share.RULES)
+    offers = _incoming_offers(Share.RULES)
     if not offers:
         return []
     # Only a rule of the same name or bucket can stand in an offer's way.
@@ -57,11 +59,11 @@ def _rule_decisions() -> list[OfferDecision]:
     related |= Q(bucket__in=[str(offer.value.get("bucket", "")) for offer in offers])
     rules = BucketReplicationConfig.objects.filter(related, home="").select_related("region")
     usable = ReplicationRegion.objects.exclude(sealed_pairing_key="", sealed_credentials="")
-    return shares.decide_rules(
+    return shares.resolve_shared_rules(
         offers,
         own=settings.RS3GW_REGION,
         own_rules=[rule.to_rule() for rule in rules],
-        regions={region.name: home_of(region) for region in usable},
+        regions={region.name: endpoint_home_region(region) for region in usable},
     )
 
 

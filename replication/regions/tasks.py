@@ -58,7 +58,7 @@ def watch_regions(**_: object) -> bool:
 )
 def recheck_links(**_: object) -> bool:
     """Repeat failed canaries and reports of trouble, so that their warnings end soon."""
-    return not any(run_steps(canaries.resend_failed_canaries, topology.refresh_troubled_reports))
+    return not any(run_steps(canaries.resend_failed_canaries, topology.refresh_if_link_unhealthy))
 
 
 # Three times a minute: the first run of each minute saves the sample.

@@ -29,7 +29,7 @@ from replication.repair.core.catch_up_state import (
     CatchUp,
     count_changes,
     missing_ranges,
-    still_missing,
+    remaining_missing_ranges,
 )
 from rs3gw.common import clock, identity, shared_state
 from rs3gw.common.background_tasks import run_records
@@ -181,7 +181,7 @@ def wait_until_caught_up() -> bool:
     return _monitor.wait(WAIT_SECONDS_MAX)
 
 
-def why_not_ready() -> str:
+def not_ready_reason() -> str:
     """Return why this node is not ready for clients, and for how long; "" if it is."""
     known = _monitor.current()
     return "" if known is None or known.is_serving else known.explain(clock.monotonic())
@@ -203,7 +203,7 @@ def refresh_key(bucket: Bucket, key: str) -> None:
 # --- listings that ask a majority ----------------------------------------------------------------
 
 
-def wait_for_confirmed() -> None:
+def wait_for_confirmed_writes() -> None:
     """Wait until this node has all changes that a majority has confirmed so far.
 
     Raises:
@@ -218,14 +218,14 @@ def wait_for_confirmed() -> None:
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     while lack and clock.monotonic() < deadline:
         clock.sleep(quorum_reads.TOKEN_POLL_SECONDS)
-        lack = still_missing(lack, selectors.applied_ranges())
+        lack = remaining_missing_ranges(lack, selectors.applied_ranges())
     if not lack:
         return
     own = selectors.applied_ranges()
     answers = _fetch_applied_ranges(
         peers, own, is_enough=lambda answers: len(answers) >= len(peers)
     )
-    lack = missing_ranges(own, answers, lambda holders: _may_be_confirmed(holders, answers))
+    lack = missing_ranges(own, answers, lambda holders: _may_be_on_majority(holders, answers))
     if lack:
         raise ReadRefused(
             f"This node is still missing {count_changes(lack)} changes that other nodes have, "
@@ -238,7 +238,7 @@ def _is_majority(answers: Collection[str]) -> bool:
     return cluster_selectors.electorate().is_reached([identity.load().node_id, *answers])
 
 
-def _may_be_confirmed(holders: Collection[str], answers: Collection[str]) -> bool:
+def _may_be_on_majority(holders: Collection[str], answers: Collection[str]) -> bool:
     """Return whether a majority can have a change, if all that do not answer have it."""
     electorate = cluster_selectors.electorate()
     without = {identity.load().node_id, *answers}.difference(holders)
@@ -257,7 +257,7 @@ def _fetch_applied_ranges(
     """Return the members' applied ranges, including members that failed a moment ago."""
     endpoint, query = (
         FRONTIER.parsed_by(_parse_applied_ranges),
-        FrontierQuery(ranges=digest_of(own)),
+        FrontierQuery(ranges=applied_ranges_digest(own)),
     )
     return call_many(
         peers, endpoint, query, until=is_enough, timeout_seconds=REQUEST_TIMEOUT_SECONDS
@@ -267,12 +267,12 @@ def _fetch_applied_ranges(
 def applied_ranges_response(known_digest: str) -> dict[str, object]:
     """Return this node's applied ranges as JSON; empty if the requester has the same."""
     own = selectors.applied_ranges()
-    if digest_of(own) == known_digest:
+    if applied_ranges_digest(own) == known_digest:
         return {}
     return {str(actor): [ranges.frontier, ranges.islands] for actor, ranges in own.items()}
 
 
-def digest_of(applied: Applied) -> str:
+def applied_ranges_digest(applied: Applied) -> str:
     text = json.dumps(sorted((a, r.frontier, r.islands) for a, r in applied.items()))
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 

@@ -79,7 +79,7 @@ def evict(node: NodeInfo, *, reason: str, decided_by: str, incarnation: int | No
 
 def evict_by_limit(node: NodeInfo, reason: str) -> bool:
     """Evict a member that exceeds a limit, unless this node must not decide that alone."""
-    now = cluster_selectors.read()
+    now = cluster_selectors.read_fresh_snapshot()
     decides = may_evict(
         registered=len(now.registered),
         reachable=len(now.routable),
@@ -167,16 +167,16 @@ def merge_gossip_section(node_id: str, section: object) -> None:
     if node is None or node.is_self or not isinstance(section, dict):
         return
     try:
-        _apply_rejoined(node, int(section.get("rejoined", 0)))
+        _end_evictions_on_rejoin(node, int(section.get("rejoined", 0)))
         _apply_evictions(node, dict(section.get("evicted", {})))
-        _apply_skips(node, dict(section.get("skipped", {})))
+        _apply_skipped_ranges(node, dict(section.get("skipped", {})))
         if node.node_id not in member_progress.evicted_ids():
             member_progress.save_reported_progress(node, section)
     except (ValueError, TypeError, LookupError, AttributeError):
         logger.warning("%s sent malformed frontiers", node_id)
 
 
-def _apply_rejoined(node: NodeInfo, incarnation: int) -> None:
+def _end_evictions_on_rejoin(node: NodeInfo, incarnation: int) -> None:
     if not incarnation:
         return
     for row in member_progress.open_evictions():
@@ -222,7 +222,7 @@ def rejoin() -> None:
 
 def evict_self_if_removed(node_id: str) -> None:
     """Treat this node as evicted if it was removed while down: its state may be very old."""
-    own = cluster_selectors.read().own
+    own = cluster_selectors.read_fresh_snapshot().own
     if node_id != own.node_id or own.is_member or member_progress.is_rejoining():
         return
     last = next(iter(cluster_selectors.transitions(node_id, limit=1)), None)
@@ -244,7 +244,7 @@ def _record_own_eviction(own: NodeInfo, reason: str, sender: NodeInfo) -> None:
     )
 
 
-def _apply_skips(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
+def _apply_skipped_ranges(sender: NodeInfo, skipped: dict[str, list[list[int]]]) -> None:
     """Close the gaps that a member reports it will never fill, for its own writers only."""
     own_id = identity.load().node_id
     ranges = [
@@ -327,4 +327,4 @@ def _record_outcome(row: QuarantinedVersion, outcome: QuarantineOutcome, author:
     open_rows = QuarantinedVersion.objects.filter(pk=row.pk, outcome=QuarantineOutcome.OPEN)
     if not open_rows.update(outcome=outcome, decided_by=author, decided_at=clock.utcnow()):
         raise ControlError(f"{row} was already decided.")
-    KeptBody.objects.filter(holder=returned_members.holder_of(row)).delete()
+    KeptBody.objects.filter(holder=returned_members.quarantine_holder_name(row)).delete()

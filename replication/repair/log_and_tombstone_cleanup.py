@@ -94,7 +94,7 @@ SKIPS_KEPT = timedelta(days=30)
 
 
 @process_state.on_reset
-def _reset() -> None:
+def _reset_cursor() -> None:
     _cursor[0] = (-1, 0)
 
 
@@ -107,7 +107,7 @@ def purge_tombstones() -> int:
     age_ms = int(settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS * 1000)
     before = hlc.pack(clock.now_ms() - age_ms) if age_ms else 2**62
     removed = _purge_stable_tombstones(region.common, before)
-    count_removed("tombstones", removed)
+    record_purged_rows("tombstones", removed)
     return removed
 
 
@@ -119,7 +119,9 @@ def _purge_stable_tombstones(common: CommonProgress, before: int) -> int:
         at_hlc, at_id = _cursor[0]
         page = database.fetch_all(_TOMBSTONES, (before, before, at_hlc, at_hlc, at_id, BATCH_ROWS))
         settled = [
-            row for row in page if (row[1],) not in kept and common.is_settled(_sibling(row))
+            row
+            for row in page
+            if (row[1],) not in kept and common.is_settled(_tombstone_from_row(row))
         ]
         places = sorted({(row[1], row[2], row[3]) for row in settled})
         if places:
@@ -131,7 +133,7 @@ def _purge_stable_tombstones(common: CommonProgress, before: int) -> int:
     return removed
 
 
-def _sibling(row: Sequence[object]) -> Sibling:
+def _tombstone_from_row(row: Sequence[object]) -> Sibling:
     actor, seq, stamp = (int(str(number)) for number in row[4:7])
     context = VectorClock.from_json(json.loads(str(row[7])))
     return Sibling(Stamp(actor, seq, stamp), context, is_tombstone=True)
@@ -167,17 +169,17 @@ def purge_obsolete_rows() -> None:
     region = member_progress.region_progress()
     _close_remote_gaps(region)
     if not region.blocked_because:
-        count_removed("buckets", _purge_buckets(region.common))
+        record_purged_rows("buckets", _purge_buckets(region.common))
     age_seconds = settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS
-    count_removed(
+    record_purged_rows(
         "attributes", _purge_attributes(hlc.pack(clock.now_ms() - int(age_seconds * 1000)))
     )
-    count_removed("revisions", _purge_revisions())
+    record_purged_rows("revisions", _purge_revisions())
     retention = timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
-    count_removed("deliveries", _purge_deliveries(clock.utcnow() - retention))
+    record_purged_rows("deliveries", _purge_deliveries(clock.utcnow() - retention))
 
 
-def count_removed(name: str, removed: int) -> None:
+def record_purged_rows(name: str, removed: int) -> None:
     """Add to how many rows of a kind were deleted."""
     if removed:
         UpkeepCount.objects.get_or_create(name=name)
@@ -303,7 +305,7 @@ def trim_log(*, before: datetime) -> int:
     A node that was removed deletes nothing: it has no lanes to ask, and what it still holds may be
     sent when it has joined again.
     """
-    if cluster_selectors.own_removal() is not None:
+    if cluster_selectors.own_removal_record() is not None:
         return 0
     active = Lane.objects.exclude(state=LaneState.RESYNC)
     cursors = dict(

@@ -6,8 +6,8 @@ from typing import Any
 from uuid import UUID
 
 from cluster import selectors as cluster_selectors
-from cluster.peer.serving import Caller, RequestRefused, parsing_request, serve
-from replication.log.core.body_placement import confirms_copy
+from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
+from replication.log.core.body_placement import can_confirm_replica
 from replication.log.core.envelope import decode_batch
 from replication.log.member_endpoints import (
     CLAIM_KEY,
@@ -77,7 +77,7 @@ def _reject_if_evicted(caller: Caller) -> None:
 @serve(DIGEST)
 def digest(_: Caller, request: dict[str, Any]) -> dict[str, Any]:
     """Run a query of a node that compares its index with this one."""
-    with parsing_request():
+    with reject_parse_errors():
         question = index_queries.IndexQuery.from_json(request)
     return index_queries.run_query(question)
 
@@ -103,7 +103,7 @@ def body_inventory(wanted: Mapping[str, int]) -> HeldBodies:
     held = [
         sha256
         for sha256 in present
-        if confirms_copy(
+        if can_confirm_replica(
             is_marked=sha256 in unreliable,
             is_on_disk=blobs.is_installed(sha256),
             is_named=unused_bodies.is_referenced(sha256),
@@ -159,7 +159,7 @@ def entries_by_dot(_: Caller, request: Dots) -> bytes:
 
 def _merge_batch(caller: Caller, batch: bytes) -> None:
     _reject_if_evicted(caller)
-    with parsing_request():
+    with reject_parse_errors():
         index_repair.merge_with_repair(decode_batch(batch))
 
 
@@ -170,7 +170,7 @@ merge_key = serve(MERGE_KEY)(_merge_batch)
 @serve(KNOWN_VERSIONS)
 def known_versions(_: Caller, request: Versions) -> KnownVersions:
     """Return this node's reports on the values of a rejoining node."""
-    with parsing_request():
+    with reject_parse_errors():
         keys = [(str(UUID(incarnation)), *rest) for incarnation, *rest in request["keys"]]
     return {"known": returned_members.report_known_versions(keys)}
 
@@ -184,7 +184,7 @@ def read_registers(_: Caller, query: RegisterQuery) -> ControlSnapshot:
 @serve(MERGE_REGISTERS)
 def merge_registers(caller: Caller, snapshot: ControlSnapshot) -> None:
     _reject_if_evicted(caller)
-    with parsing_request():
+    with reject_parse_errors():
         backfill.merge_control_snapshot(snapshot)
 
 

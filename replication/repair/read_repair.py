@@ -44,7 +44,7 @@ _lock = threading.Lock()
 
 
 @process_state.on_reset
-def _reset() -> None:
+def _reset_lag_tracker() -> None:
     with _lock:
         _lag_tracker.forget(clock.monotonic())
 
@@ -161,7 +161,7 @@ def prepare_listing(bucket: Bucket) -> None:
     if not catch_up.wait_until_caught_up():
         raise ReadRefused(catch_up.NOT_CAUGHT_UP)
     if bucket_consistency.consistency_of(bucket).read == ReadMode.QUORUM:
-        catch_up.wait_for_confirmed()
+        catch_up.wait_for_confirmed_writes()
 
 
 def fetch_missing_key(bucket: Bucket, key: str) -> bool:

@@ -83,7 +83,7 @@ def reconcile_after_eviction(node: NodeInfo) -> int:
     # Review deletes last: they are needed to see which values lose against them.
     count = _review_rows(context, node, sent, deletes=False)
     _review_rows(context, node, sent, deletes=True)
-    commit.run(lambda: _drop_unsent(notice, context.old, sent))
+    commit.run(lambda: _drop_unsent_events(notice, context.old, sent))
     outcome = f"joined again from {node.node_id}; {count} objects in quarantine"
     Eviction.objects.filter(pk=notice.pk).update(ended_at=clock.utcnow(), outcome=outcome)
     logger.warning("this node %s", outcome)
@@ -112,7 +112,7 @@ def _review_rows(
 ) -> int:
     """Reconcile all values or all deletes; return how many were quarantined."""
     count = after = 0
-    while page := _page(after, deletes=deletes):
+    while page := _read_entry_page(after, deletes=deletes):
         after = page[-1].row_id or 0
         known = _fetch_all_reports(context, page)
         fates = [(e, _choose_action(context, e, k)) for e, k in zip(page, known, strict=True)]
@@ -122,7 +122,7 @@ def _review_rows(
     return count
 
 
-def _page(after: int, *, deletes: bool) -> list[Entry]:
+def _read_entry_page(after: int, *, deletes: bool) -> list[Entry]:
     # Values that this review writes again get higher row ids, and count as new.
     values = ObjectVersion.objects.filter(pk__gt=after).order_by("pk")
     tombstone = ObjectState.TOMBSTONE
@@ -211,14 +211,14 @@ def _choose_action(context: _ReviewContext, entry: Entry, known: MemberReports) 
         is_own=is_own,
         is_old=entry.seq <= context.old.get(entry.actor, entry.seq),
         is_shared=is_own and entry.seq <= context.shared[entry.actor],
-        is_winner=best is not None and _is_entry(best, entry),
+        is_winner=best is not None and _has_same_dot(best, entry),
         is_named=entry.version_id != NULL_VERSION,
         is_tombstone=entry.is_tombstone,
     )
     return choose_action(known, value)
 
 
-def _is_entry(value: Sibling, entry: Entry) -> bool:
+def _has_same_dot(value: Sibling, entry: Entry) -> bool:
     return value.row_dot == (entry.actor, entry.seq)
 
 
@@ -264,7 +264,7 @@ def _remove_from_index(entry: Entry) -> None:
         entry.bucket_id,
         entry.key,
         entry.version_id,
-        lambda values: [value for value in values if _is_entry(value, entry)],
+        lambda values: [value for value in values if _has_same_dot(value, entry)],
     )
 
 
@@ -290,16 +290,19 @@ def _quarantine(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
         created_at=clock.utcnow(),
     )
     KeptBody.objects.bulk_create(
-        KeptBody(sha256=sha256, holder=holder_of(row)) for sha256, _ in entries.event_bodies(event)
+        KeptBody(sha256=sha256, holder=quarantine_holder_name(row))
+        for sha256, _ in entries.event_bodies(event)
     )
 
 
-def holder_of(row: QuarantinedVersion) -> str:
+def quarantine_holder_name(row: QuarantinedVersion) -> str:
     """Return the name under which the bodies of an object in quarantine are kept."""
     return f"quarantine:{row.pk}"
 
 
-def _drop_unsent(notice: Eviction, old: Mapping[int, int], sent: set[tuple[int, int]]) -> None:
+def _drop_unsent_events(
+    notice: Eviction, old: Mapping[int, int], sent: set[tuple[int, int]]
+) -> None:
     """Delete the object events that this node logged before it was told to join again.
 
     Changes that it had passed on for a remote region go too: all of them were reviewed.

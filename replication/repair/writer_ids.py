@@ -37,7 +37,7 @@ def has_frontier_regressed(reported: Mapping[int, int]) -> bool:
     return any(seq > own.get(actor, 0) for actor, seq in reported.items())
 
 
-def is_old_copy(peers: Sequence[NodeInfo]) -> bool:
+def is_local_data_rolled_back(peers: Sequence[NodeInfo]) -> bool:
     """Ask all peers at once whether this node's data is older than what they know of it.
 
     Each has `REQUEST_TIMEOUT_SECONDS` at most; those that do not respond are left out.
@@ -61,7 +61,7 @@ def _parse_progress(answer: dict[str, Any]) -> tuple[dict[int, int], dict[int, i
     return parse_frontiers(answer), parse_frontiers(reported)
 
 
-def renew_actor() -> int:
+def renew_writer_id() -> int:
     """Write under a new writer id from now on; return it.
 
     The new identity is written beside the old one before the database changes, and replaces it
@@ -69,13 +69,13 @@ def renew_actor() -> int:
     """
     node = Identity(node_id=identity.load().node_id, actor=ids.new_actor())
     identity.propose(node)
-    commit.run(lambda: switch_actor(node.actor))
+    commit.run(lambda: switch_writer_id(node.actor))
     identity.adopt_proposed()
     logger.warning("%s uses the writer id %s from now on", node.node_id, node.actor)
     return node.actor
 
 
-def switch_actor(actor: int) -> None:
+def switch_writer_id(actor: int) -> None:
     """Change this node's writer id in the database, inside the caller's transaction."""
     for old_actor, seq in clock_shards.change_actor(actor):
         if seq:

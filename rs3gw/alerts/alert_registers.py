@@ -77,7 +77,7 @@ def put_alert_state(state: AlertState) -> None:
     )
 
 
-def secrets_of(channel: AlertChannel) -> Mapping[str, Any]:
+def webhook_secrets(channel: AlertChannel) -> Mapping[str, Any]:
     """Return `url` and `secret` of a webhook; empty for other channels."""
     secrets: Mapping[str, Any] = json.loads(secretbox.unseal(channel.sealed, purpose=PURPOSE))
     return secrets

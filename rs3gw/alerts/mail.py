@@ -95,7 +95,7 @@ def remove(*, author: str) -> None:
     delete_register(scope=MAIL_SCOPE, name=REGION_REGISTER, author=author)
 
 
-def share_local_server() -> None:
+def share_local_smtp_server() -> None:
     """Let nodes without RS3GW_SMTP_URL use this node's."""
     if cluster.quorum_size() < 2 or cluster.nodes_without("mail") or cluster.write_refusal_reason():
         return
@@ -183,7 +183,7 @@ def _format_smtp_reply(code: int, text: str | bytes) -> str:
 
 def _require_allowed_address(server: MailServer) -> MailServer:
     try:
-        addresses.resolve_allowed(server.host, server.port, called=server.host)
+        addresses.resolve_and_check_host(server.host, server.port, called=server.host)
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
     return server

@@ -33,4 +33,4 @@ class EmailBackend(smtp.EmailBackend):
 
     @cached_property
     def ssl_context(self) -> ssl.SSLContext:
-        return trust.context()
+        return trust.client_ssl_context()

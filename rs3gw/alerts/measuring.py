@@ -53,7 +53,7 @@ _current_readings = prepared(Reading.objects.filter(is_current=True))
 
 def measure_all() -> dict[Key, float]:
     """Return all values that are not 0, as they are now."""
-    down = {node.node_id for node in cluster.registered() if node.state == NodeState.FAILED}
+    down = {node.node_id for node in cluster.registered_members() if node.state == NodeState.FAILED}
     values = _measure_links(down) | _measure_node() | measure_tasks()
     for measure, names in (
         ("node_failed", down),
@@ -87,7 +87,7 @@ def _measure_links(down: Collection[str]) -> dict[Key, float]:
             values["left_alone", name] = 1.0
     for name, count in failures.lanes_needing_resync().items():
         values["lanes_given_up", name] = count
-    for late in link_samples.late_rules(link_samples.last_sample()):
+    for late in link_samples.rules_missing_rpo(link_samples.last_sample()):
         values["target_missed", late.rule] = late.waiting_seconds - late.target_seconds
     return values
 
@@ -178,7 +178,7 @@ def current_values() -> dict[Key, float]:
     return {(row.measure, row.about): row.value for row in _current_readings()}
 
 
-def load_spans(measures: Collection[str], *, since: float) -> dict[Key, list[Span]]:
+def load_reading_history(measures: Collection[str], *, since: float) -> dict[Key, list[Span]]:
     """Return the values of some measures since a moment, the oldest first."""
     if not measures:
         return {}

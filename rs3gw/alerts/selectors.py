@@ -85,7 +85,7 @@ class RuleState:
     @property
     def fired(self) -> int:
         """Return how often the rule, as it is now, would have fired here in seven days."""
-        return len(would_have_fired(self.rule))
+        return len(simulate_firing_periods(self.rule))
 
     @property
     def value_text(self) -> str:
@@ -142,11 +142,11 @@ class Period:
 
 def rules() -> list[Rule]:
     """Return the built-in rules, as they were changed, then all others."""
-    changed = {rule.name: rule for rule in changed_rules()}
+    changed = {rule.name: rule for rule in stored_rules()}
     return list(({rule.name: rule for rule in DEFAULTS} | changed).values())
 
 
-def changed_rules() -> list[Rule]:
+def stored_rules() -> list[Rule]:
     """Return the rules that have a row, except those of a later release's measures."""
     return [
         make_rule(row.name, {name: getattr(row, name) for name in Rule.__dataclass_fields__})
@@ -179,7 +179,7 @@ def firing_count() -> int:
 
 def firing_alerts(known: Sequence[Rule] | None = None) -> list[Alert]:
     """Return the alerts that fire in the region, the most severe first."""
-    alerts = _with_rules(firing_states(), rules() if known is None else known)
+    alerts = _join_states_with_rules(firing_states(), rules() if known is None else known)
     values, measured_here = (
         measuring.current_values() if alerts else {},
         ("", identity.load().node_id),
@@ -195,10 +195,10 @@ def firing_alerts(known: Sequence[Rule] | None = None) -> list[Alert]:
 def ended_alerts(known: Sequence[Rule]) -> list[Alert]:
     since = clock.now() - SHOWN_SECONDS
     rows = AlertStanding.objects.filter(ended_at__gt=since).order_by("-ended_at")[:ENDED_SHOWN]
-    return _with_rules([row.to_alert_state() for row in rows], known)
+    return _join_states_with_rules([row.to_alert_state() for row in rows], known)
 
 
-def _with_rules(alerts: Sequence[AlertState], known: Sequence[Rule]) -> list[Alert]:
+def _join_states_with_rules(alerts: Sequence[AlertState], known: Sequence[Rule]) -> list[Alert]:
     by_name = {rule.name: rule for rule in known}
     return [
         Alert(rule=by_name[state.rule], state=state) for state in alerts if state.rule in by_name
@@ -226,12 +226,12 @@ def rule_states(known: Sequence[Rule], alerts: Sequence[Alert]) -> list[RuleStat
     return sorted(result, key=lambda state: not (state.firing and state.rule.is_enabled))
 
 
-def would_have_fired(rule: Rule) -> list[Period]:
+def simulate_firing_periods(rule: Rule) -> list[Period]:
     """Return when a rule would have fired on this node in seven days, the latest first."""
     now = clock.now()
     periods = [
         Period(about, _to_datetime(one.since), _to_datetime(one.ended_at) if one.ended_at else None)
-        for (_, about), spans in measuring.load_spans(
+        for (_, about), spans in measuring.load_reading_history(
             [rule.measure], since=now - SHOWN_SECONDS
         ).items()
         for one in firing_episodes(rule, spans, now)

@@ -99,7 +99,7 @@ def deliver(channel: AlertChannel, document: Mapping[str, Any], message_id: str)
         headers = {"X-Rs3gw-Alert": message_id}
         mail.send(channel.place.split(", "), document["text"], _mail_text(document), headers)
     else:
-        stored = alert_registers.secrets_of(channel)
+        stored = alert_registers.webhook_secrets(channel)
         body = json.dumps({"id": message_id, **document}, ensure_ascii=False).encode()
         webhook.post(stored["url"], stored["secret"], body)
 

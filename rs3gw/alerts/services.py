@@ -75,7 +75,7 @@ def save_webhook(
     Returns the secret that was generated for it, else "".
     """
     channel = _stored_channel(name, ChannelKind.WEBHOOK)
-    stored = alert_registers.secrets_of(channel) if channel is not None else {}
+    stored = alert_registers.webhook_secrets(channel) if channel is not None else {}
     generated = "" if secret or stored else secrets.token_urlsafe(32)
     url, secret = url or stored.get("url", ""), secret or generated or stored["secret"]
     fields = {"kind": "webhook", "place": _check_webhook(url, secret), "is_enabled": is_enabled}

@@ -24,7 +24,7 @@ WATCH_HANGS_AFTER_SECONDS = 60.0
 )
 def watch(**_: object) -> None:
     """Evaluate the alert rules, and share this node's mail server with the other nodes."""
-    run_steps(_measure_and_evaluate, mail.share_local_server)
+    run_steps(_measure_and_evaluate, mail.share_local_smtp_server)
 
 
 def _measure_and_evaluate() -> None:
@@ -65,10 +65,10 @@ def _evaluate(values: Mapping[Key, float]) -> None:
 @background_task("rs3gw.alerts.tasks.send", Every(15.0, "send-alerts"))
 def send(**_: object) -> None:
     """Send waiting alerts to their channels."""
-    run_steps(_evaluate_if_watch_hangs, lambda: sending.send_pending(clock.now()))
+    run_steps(_evaluate_if_measuring_hangs, lambda: sending.send_pending(clock.now()))
 
 
-def _evaluate_if_watch_hangs() -> None:
+def _evaluate_if_measuring_hangs() -> None:
     runs = run_records.reports().get(watch.name)
     if runs is not None and (runs.running_seconds or 0.0) > WATCH_HANGS_AFTER_SECONDS:
         _evaluate_last_values()
@@ -90,6 +90,6 @@ def _evaluation_input(values: Mapping[Key, float], now: float) -> EvaluationInpu
         reports_for_region=own_id == min(routable, default=own_id),
         rules=rules,
         with_channels={rule.name for rule in rules if selectors.channels_for_rule(rule, channels)},
-        spans=measuring.load_spans({rule.measure for rule in relevant}, since=since),
+        spans=measuring.load_reading_history({rule.measure for rule in relevant}, since=since),
         states=firing,
     )

@@ -58,8 +58,8 @@ def post(url: str, secret: str, body: bytes) -> None:
 def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HTTPConnection]:
     """Connect to the address that was checked: the name may resolve to another one by now."""
     confirmation.require_confirmed()
-    context = trust.context() if is_secure else None
-    sock = connect_to_any(addresses.resolve_allowed(host, port, called=host), port)
+    context = trust.client_ssl_context() if is_secure else None
+    sock = connect_to_any(addresses.resolve_and_check_host(host, port, called=host), port)
     connection = http.client.HTTPConnection(host, port)
     if context:
         sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)

@@ -210,7 +210,7 @@ class BucketViewSet(
         query = UnreturnedQuerySerializer(data=request.query_params)
         query.is_valid(raise_exception=True)
         bucket, page = self.get_object(), local_writes.LocalKeyPage([], "")
-        if (status := bucket_copies.status_of(bucket)) and status.unreturned_writes:
+        if (status := bucket_copies.copy_status(bucket)) and status.unreturned_writes:
             page = local_writes.list_local_keys(bucket, **query.validated_data)
         return Response(UnreturnedPageSerializer(page).data)
 

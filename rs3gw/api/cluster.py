@@ -100,7 +100,7 @@ class ReplicationView(APIView):
     def get(self, request: Request) -> Response:
         """Return counts, lag and lanes of this node."""
         statuses = replication.lanes_overview()
-        stats = replication.summarise(statuses)
+        stats = replication.summarise_lanes(statuses)
         answer = {
             "stats": stats,
             "lag": stats.lag,

@@ -13,7 +13,7 @@ from rs3gw.console.core.headline_and_findings import Finding
 from rs3gw.usage.region_figures import StorageFigures, storage_figures
 
 
-def _names(help_text: str) -> serializers.ListField:
+def _string_list_field(help_text: str) -> serializers.ListField:
     return serializers.ListField(child=serializers.CharField(), help_text=help_text)
 
 
@@ -53,9 +53,13 @@ class OverviewSerializer(OverviewFindingSerializer):
     """The state of the region as this node sees it."""
 
     findings = OverviewFindingSerializer(many=True, help_text="The worst first; empty for none.")
-    buckets_without_remote_copy = _names("Buckets that would be lost with this region.")
-    buckets_with_partial_copy = _names("Buckets of which only some objects have a copy so far.")
-    buckets_needing_no_copy = _names("Buckets without a complete copy that are marked so.")
+    buckets_without_remote_copy = _string_list_field("Buckets that would be lost with this region.")
+    buckets_with_partial_copy = _string_list_field(
+        "Buckets of which only some objects have a copy so far."
+    )
+    buckets_needing_no_copy = _string_list_field(
+        "Buckets without a complete copy that are marked so."
+    )
     regions = RegionContactSerializer(many=True)
     storage = StorageSerializer()
     checked_at = serializers.DateTimeField()
@@ -73,13 +77,15 @@ class OverviewView(APIView):
         state = assess()
         findings = [one for one in (state.headline, *state.findings) if one.tone != "ok"]
         return {
-            **_finding(state.headline),
-            "findings": list(map(_finding, findings)),
+            **_serialize_finding(state.headline),
+            "findings": list(map(_serialize_finding, findings)),
             "buckets_without_remote_copy": state.copies.missing,
             "buckets_with_partial_copy": sorted([*state.copies.partial, *state.copies.under_way]),
             "buckets_needing_no_copy": state.copies.not_needed,
             "regions": [
-                _region(one.name, state) for one in state.regions if one.sealed_pairing_key
+                _serialize_region(one.name, state)
+                for one in state.regions
+                if one.sealed_pairing_key
             ],
             "storage": storage_figures(),
             "checked_at": state.at,
@@ -87,11 +93,11 @@ class OverviewView(APIView):
         }
 
 
-def _finding(finding: Finding) -> Data:
+def _serialize_finding(finding: Finding) -> Data:
     return {"level": LEVELS[finding.tone], "headline": finding.headline, "detail": finding.detail}
 
 
-def _region(name: str, state: Assessment) -> Data:
+def _serialize_region(name: str, state: Assessment) -> Data:
     contact = state.watch.contacts.get(name)
     if contact is not None and contact.is_lost:
         return {"name": name, "state": contact.state, "lost_at": clock.from_ms(contact.since_ms)}

@@ -41,7 +41,9 @@ class WorkListView(APIView):
     @extend_schema(operation_id="work_list", responses=WorkSerializer(many=True))
     def get(self, request: Request) -> Response:
         """Return open jobs, then those that ended last."""
-        return Response(WorkSerializer([*work.open_jobs(), *work.ended_jobs()], many=True).data)
+        return Response(
+            WorkSerializer([*work.unfinished_jobs(), *work.ended_jobs()], many=True).data
+        )
 
 
 class WorkActionView(APIView):

@@ -5,7 +5,7 @@ from django.utils.safestring import SafeString
 
 from rs3gw.audit.core import descriptions
 from rs3gw.audit.models import AuditEntry
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, table
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, truncated_cell
 
 TONES = {"done": "ok", "refused": "bad", "failed": "warn"}
 
@@ -30,7 +30,7 @@ class AuditEntryAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="What")
     def what(self, entry: AuditEntry) -> SafeString | str:
-        return long_text(descriptions.summary(entry.action, entry.changes))
+        return truncated_cell(descriptions.summary(entry.action, entry.changes))
 
     @admin.display(description="What changed")
     def difference(self, entry: AuditEntry) -> SafeString:

@@ -8,7 +8,7 @@ from typing import Any
 from django.db import transaction
 from django.db.models import F
 
-from rs3gw.audit.core.chain import ChainLink, ends_hmac, entry_hmac, find_broken_link
+from rs3gw.audit.core.chain import ChainLink, chain_ends_hmac, entry_hmac, find_broken_link
 from rs3gw.audit.core.difference import differences
 from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.common import clock
@@ -79,7 +79,7 @@ def record(entry: Action) -> None:
         row.number = chain.count
         # If somebody changed the ends, break the chain here: every later check then reports it.
         chain.count -= 1
-        previous = chain.code if ends_are_intact(key, chain) else "moved"
+        previous = chain.code if are_chain_ends_intact(key, chain) else "moved"
         row.code = entry_hmac(key, previous, row.number, _signed_content(row))
         row.save(force_insert=True)
         chain.count, chain.code = row.number, row.code
@@ -98,7 +98,7 @@ def verify_chain() -> CheckResult:
     if broken is None:
         last = AuditEntry.objects.first()
         code, number = (last.code, last.number) if last else (chain.trimmed_code, chain.count)
-        if (code, number) != (chain.code, chain.count) or not ends_are_intact(key, chain):
+        if (code, number) != (chain.code, chain.count) or not are_chain_ends_intact(key, chain):
             broken = (last.number if last else chain.trimmed_count) + 1
     return CheckResult(kept, broken)
 
@@ -122,10 +122,10 @@ def _sanitize(text: str, chars_max: int) -> str:
 
 def ends_code(key: bytes, chain: AuditChain) -> str:
     trimmed, newest = (chain.trimmed_count, chain.trimmed_code), (chain.count, chain.code)
-    return ends_hmac(key, trimmed, newest)
+    return chain_ends_hmac(key, trimmed, newest)
 
 
-def ends_are_intact(key: bytes, chain: AuditChain) -> bool:
+def are_chain_ends_intact(key: bytes, chain: AuditChain) -> bool:
     return chain.count == 0 or chain.ends_code == ends_code(key, chain)
 
 

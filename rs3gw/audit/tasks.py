@@ -7,7 +7,7 @@ from django.db import transaction
 from django.db.models import F
 
 from rs3gw.audit.models import AuditChain, AuditEntry
-from rs3gw.audit.services import ends_are_intact, ends_code, key_of
+from rs3gw.audit.services import are_chain_ends_intact, ends_code, key_of
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
 
@@ -29,7 +29,7 @@ def trim() -> int:
             return 0
         chain = AuditChain.objects.get(pk=1)
         key = key_of(chain)
-        was_intact = ends_are_intact(key, chain)
+        was_intact = are_chain_ends_intact(key, chain)
         chain.trimmed_count, chain.trimmed_code = last.number, last.code
         chain.ends_code = ends_code(key, chain) if was_intact else ""
         chain.save()

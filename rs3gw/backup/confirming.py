@@ -20,7 +20,7 @@ from rs3gw.common import clock, confirmation, identity
 from rs3gw.common.confirmation import CannotConfirm, Mark
 from rs3gw.notifications.models import Notification
 from rs3gw.s3.lifecycle.preview import preview
-from rs3gw.s3.lifecycle.version_groups import history_rules, rules_of
+from rs3gw.s3.lifecycle.version_groups import history_expiry_rules, lifecycle_rules
 from rs3gw.s3.tiers import classes
 from rs3gw.storage import selectors
 
@@ -66,10 +66,10 @@ class Status:
 
 
 def status() -> Status:
-    mark, node_id = confirmation.current_mark(), identity.load().node_id
+    mark, node_id = confirmation.unconfirmed_mark(), identity.load().node_id
     if mark is None:
         return Status(node_id=node_id, is_confirmed=True)
-    effects = _effects(mark)
+    effects = _preview_confirmation(mark)
     return Status(
         node_id=node_id,
         is_confirmed=False,
@@ -77,7 +77,7 @@ def status() -> Status:
         reason=mark.reason,
         since=_unconfirmed_since(mark),
         obstacle=confirmation.why_not_confirmable() or mark.obstacle,
-        original_runs_at=_running_original_address(mark),
+        original_runs_at=_probe_original_node(mark),
         effects=effects,
         summary=list(_describe_effects(effects)),
     )
@@ -89,12 +89,12 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
     Raises:
         CannotConfirm: The original still answers, or a setting forbids it.
     """
-    mark = confirmation.current_mark()
+    mark = confirmation.unconfirmed_mark()
     if mark is None:
         return
     if refusal := confirmation.why_not_confirmable():
         raise CannotConfirm(refusal)
-    if not is_forced and (address := _running_original_address(mark)):
+    if not is_forced and (address := _probe_original_node(mark)):
         raise CannotConfirm(
             f"The original still runs at {address}. Stop it first: two nodes with the same name "
             "delete each other's copies."
@@ -110,12 +110,12 @@ def renew_shared_writer_id() -> None:
 
     A node that has other members asks them when it joins whether it needs overview.
     """
-    mark = confirmation.current_mark()
+    mark = confirmation.unconfirmed_mark()
     if mark is None or mark.shared_actor != identity.load().actor:
         return
-    others = [row for row in cluster.read().rows.values() if not row.is_self]
+    others = [row for row in cluster.read_fresh_snapshot().rows.values() if not row.is_self]
     if all(row.state == Lifecycle.LEFT for row in others):
-        writer_ids.renew_actor()
+        writer_ids.renew_writer_id()
         confirmation.save(replace(mark, shared_actor=0), is_update=True)
 
 
@@ -123,16 +123,18 @@ def _unconfirmed_since(mark: Mark) -> datetime:
     return clock.from_ms(int(mark.since * 1000))
 
 
-def _running_original_address(mark: Mark) -> str:
+def _probe_original_node(mark: Mark) -> str:
     """Return the address at which the original answers; "" if it does not."""
-    own = cluster.read().rows.get(identity.load().node_id)
+    own = cluster.read_fresh_snapshot().rows.get(identity.load().node_id)
     # Before its first start, the node's row still is the original's.
     address = mark.original_address or ("" if own is None else str(own.address))
     can_probe = address and settings.RS3GW_CLUSTER_SECRET
-    return address if can_probe and readmission.occupant_of(address) == Occupant.ORIGINAL else ""
+    return (
+        address if can_probe and readmission.identify_node_at(address) == Occupant.ORIGINAL else ""
+    )
 
 
-def _effects(mark: Mark) -> Effects:
+def _preview_confirmation(mark: Mark) -> Effects:
     waiting: Counter[str] = Counter()
     for overview in replication.lanes_overview():
         if overview.lane.destination_kind == DestinationKind.REGION:
@@ -141,7 +143,7 @@ def _effects(mark: Mark) -> Effects:
         bucket=""
     )
     return replace(
-        _expirations(),
+        _preview_expirations(),
         waiting_changes=dict(sorted((+waiting).items())),
         local_changes=local.count(),
         local_deletes=local.filter(kind__in=_DELETES).count(),
@@ -151,7 +153,7 @@ def _effects(mark: Mark) -> Effects:
     )
 
 
-def _expirations() -> Effects:
+def _preview_expirations() -> Effects:
     """Count what lifecycle rules and history would delete now, for a limited time."""
     deadline, is_complete = clock.monotonic() + PREVIEW_SECONDS_MAX, True
     objects, versions, names = 0, 0, []
@@ -159,7 +161,7 @@ def _expirations() -> Effects:
         if clock.monotonic() > deadline:
             is_complete = False
             break
-        due = preview(bucket, rules_of(bucket) + history_rules(bucket))
+        due = preview(bucket, lifecycle_rules(bucket) + history_expiry_rules(bucket))
         objects, versions = objects + due.objects, versions + due.older_versions
         is_complete &= due.is_complete
         if due.objects or due.older_versions:

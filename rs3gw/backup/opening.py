@@ -71,7 +71,7 @@ def serve_backup(
         # The port stays reserved during the restore, which may take long.
         with _reserve_port(port) as reserved:
             port = reserved.getsockname()[1]
-            backup = _describe(manifest, folder, port)
+            backup = _build_open_backup(manifest, folder, port)
             environment = _environment(backup, manifest["secrets"], port)
             _restore(path, key, folder, environment)
         server = stack.enter_context(_child_process(["serve", "--init"], folder, environment))
@@ -102,7 +102,7 @@ def _reserve_port(port: int) -> socket.socket:
     return reserved
 
 
-def _describe(manifest: Mapping[str, Any], folder: Path, port: int) -> OpenBackup:
+def _build_open_backup(manifest: Mapping[str, Any], folder: Path, port: int) -> OpenBackup:
     return OpenBackup(
         node_id=str(manifest["node_id"]),
         region=str(manifest["region"]),
@@ -145,7 +145,7 @@ def _restore(path: Path, key: BackupKey, folder: Path, environment: Mapping[str,
     with _child_process(arguments, folder, environment) as process:
         # It takes as long as the backup is large, and a signal ends the wait.
         if process.wait():
-            raise BackupError(last_output(folder).removeprefix("CommandError: "))
+            raise BackupError(child_log_tail(folder).removeprefix("CommandError: "))
     key_file.unlink()
 
 
@@ -180,9 +180,11 @@ def _wait_until_listening(server: "subprocess.Popen[bytes]", port: int, folder: 
             if f"serving on {HOST}:{port}" in (folder / "log").read_text(errors="replace"):
                 return
         clock.sleep(POLL_SECONDS)
-    raise BackupError(f"The backup was restored, but its node did not start: {last_output(folder)}")
+    raise BackupError(
+        f"The backup was restored, but its node did not start: {child_log_tail(folder)}"
+    )
 
 
-def last_output(folder: Path) -> str:
+def child_log_tail(folder: Path) -> str:
     """Return the tail of the latest child process's output."""
     return (folder / "log").read_text(errors="replace")[-LOG_CHARS_SHOWN:].strip()

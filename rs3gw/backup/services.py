@@ -66,7 +66,7 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool
             if has_bodies:
                 yield from _body_records(writer)
             if has_bodies and has_moved:
-                yield from _moved_body_records(writer)
+                yield from _tiered_body_records(writer)
         yield writer.end()
 
     for chunk in keys.seal(records(), key):
@@ -79,14 +79,14 @@ def _body_records(writer: Writer) -> Iterator[bytes]:
     for path in _body_files():
         with path.open("rb") as file:
             yield from writer.body(path.name, _chunks(file))
-    for sha256 in s3_bodies.names():
+    for sha256 in s3_bodies.iter_body_names():
         is_written = blobs.file_path(sha256).exists() or not unused_bodies.is_referenced(sha256)
         chunks = None if is_written else s3_bodies.read_whole(sha256)
         if chunks is not None:
             yield from writer.body(sha256, chunks)
 
 
-def _moved_body_records(writer: Writer) -> Iterator[bytes]:
+def _tiered_body_records(writer: Writer) -> Iterator[bytes]:
     try:
         for sha256, chunks in reading.bodies_for_backup():
             yield from writer.body(sha256, chunks)
@@ -141,13 +141,13 @@ def _open_private(name: str, flags: int) -> int:
 
 def verify(file: IO[bytes], key: BackupKey) -> Summary:
     """Read and check a whole backup."""
-    return _read(file, key, Consumer())
+    return _read_backup(file, key, Consumer())
 
 
 def read_secrets(file: IO[bytes], key: BackupKey) -> dict[str, str]:
     """Return the secrets of the node in a backup, by the names of their settings."""
     reader = Consumer()
-    _read(file, key, reader)
+    _read_backup(file, key, reader)
     return {name: str(text) for name, text in reader.manifest["secrets"].items() if text}
 
 
@@ -165,7 +165,7 @@ def read_manifest(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
     """Return the manifest of a backup, with its secrets; the rest is neither read nor checked."""
     reader = _ManifestReader()
     with suppress(_ManifestRead):
-        _read(file, key, reader)
+        _read_backup(file, key, reader)
     return reader.manifest
 
 
@@ -177,7 +177,7 @@ def write_secrets(secrets: Mapping[str, str], directory: Path) -> list[Path]:
     return paths
 
 
-def _read(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary:
+def _read_backup(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary:
     head = file.read(keys.HEAD_BYTES)
     try:
         totals = read(keys.unseal(head, _chunks(file), key), consumer)
@@ -198,7 +198,7 @@ class _Restorer(Consumer):
     def on_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
         _require_compatible(manifest)
-        models = tables.prepare(manifest["tables"])
+        models = tables.migrate_to_backup_schema(manifest["tables"])
         self._stack.enter_context(transaction.atomic())
         self.loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]), models_of=models)
         self.loader.clear()
@@ -207,7 +207,7 @@ class _Restorer(Consumer):
         self.loader.insert_rows(table, columns, rows)
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
-        body = blobs.stage_stored(chunks)
+        body = blobs.stage_raw(chunks)
         if body.inline is not None:
             rows.upsert_inline(sha256, body.inline)
         # The original may still use its S3 body store, so nothing is written there yet.
@@ -241,9 +241,9 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
             "its people, settings and objects with those of the backup."
         )
     try:
-        with _marked_unconfirmed(), ExitStack() as stack:
+        with _mark_node_unconfirmed(), ExitStack() as stack:
             consumer = _Restorer(stack)
-            summary = _read(file, key, consumer)
+            summary = _read_backup(file, key, consumer)
             consumer.loader.reset_sequences()
             node_id = str(consumer.manifest["node_id"])
             is_older = summary.manifest["tables"] != tables.last_migrations()
@@ -263,7 +263,7 @@ def _propose_new_identity(node_id: str) -> None:
     """Take a new writer id; should this process die after the commit, the next start adopts it."""
     node = Identity(node_id=node_id, actor=ids.new_actor())
     identity.propose(node)
-    writer_ids.switch_actor(node.actor)
+    writer_ids.switch_writer_id(node.actor)
 
 
 def _upgrade(node_id: str) -> None:
@@ -276,9 +276,9 @@ def _upgrade(node_id: str) -> None:
 
 
 @contextmanager
-def _marked_unconfirmed() -> Iterator[None]:
+def _mark_node_unconfirmed() -> Iterator[None]:
     """Mark this node before its data changes; an error undoes the mark, a crash does not."""
-    before = confirmation.current_mark()
+    before = confirmation.unconfirmed_mark()
     confirmation.mark_unconfirmed()
     try:
         yield
@@ -305,9 +305,9 @@ def _require_compatible(manifest: Mapping[str, Any]) -> None:
         f"The backup was made by release {manifest.get('release')} and this is "
         f"{settings.RS3GW_VERSION}, whose tables differ."
     )
-    if not tables.are_known(manifest.get("tables")):
+    if not tables.are_migrations_known(manifest.get("tables")):
         raise BackupError(f"{release} Restore it with that release.")
-    if tables.are_newer_than(manifest["tables"]):
+    if tables.is_schema_newer_than(manifest["tables"]):
         raise BackupError(
             f"{release} Restore it into an empty data directory and database: this node's tables "
             "are newer."

@@ -97,7 +97,7 @@ def backed_up_models(*, has_bodies: bool, models_of: Apps = apps) -> dict[str, M
     }
 
 
-def are_missing() -> bool:
+def has_pending_migrations() -> bool:
     """Return whether tables are missing, or belong to an older release."""
     executor = MigrationExecutor(connection)
     return bool(executor.migration_plan(executor.loader.graph.leaf_nodes()))
@@ -110,23 +110,23 @@ def last_migrations() -> list[list[str]]:
     )
 
 
-def are_known(migrations: object) -> bool:
+def are_migrations_known(migrations: object) -> bool:
     """Return whether a backup's last migrations are those of this release or an earlier one."""
     known = [list(name) for name in MigrationExecutor(connection).loader.graph.nodes]
     return isinstance(migrations, list) and bool(migrations) and all(m in known for m in migrations)
 
 
-def are_newer_than(migrations: Sequence[Sequence[str]]) -> bool:
+def is_schema_newer_than(migrations: Sequence[Sequence[str]]) -> bool:
     """Return whether the database has had a migration that comes after those of a backup."""
     loader = MigrationExecutor(connection).loader
     reached = {name for app, last in migrations for name in loader.graph.forwards_plan((app, last))}
     return bool((loader.applied_migrations.keys() & loader.graph.nodes.keys()) - reached)
 
 
-def prepare(migrations: Sequence[Sequence[str]]) -> Apps:
+def migrate_to_backup_schema(migrations: Sequence[Sequence[str]]) -> Apps:
     """Give the database the tables that a backup was made from, and return their models."""
     if migrations == last_migrations():
-        if are_missing():
+        if has_pending_migrations():
             call_command("migrate", verbosity=0, interactive=False)
         return apps
     executor, targets = MigrationExecutor(connection), [(app, last) for app, last in migrations]
@@ -191,7 +191,7 @@ class Loader:
         with connection.cursor() as cursor:
             for model in self._apps.get_models(include_auto_created=True):
                 if model._meta.managed:
-                    cursor.execute(f"DELETE FROM {_quoted(model._meta.db_table)}")  # noqa: S608
+                    cursor.execute(f"DELETE FROM {_quote_name(model._meta.db_table)}")  # noqa: S608
 
     def insert_rows(
         self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]
@@ -202,9 +202,9 @@ class Loader:
         if model is None or set(columns) != set(fields):
             raise BackupDamaged(f"it has a table {table[:80]!r} that this release does not know")
         chosen = [fields[name] for name in columns]
-        names = ", ".join(_quoted(str(field.column)) for field in chosen)
+        names = ", ".join(_quote_name(str(field.column)) for field in chosen)
         marks = ", ".join(["%s"] * len(chosen))
-        statement = f"INSERT INTO {_quoted(model._meta.db_table)} ({names}) VALUES ({marks})"  # noqa: S608
+        statement = f"INSERT INTO {_quote_name(model._meta.db_table)} ({names}) VALUES ({marks})"  # noqa: S608
         try:
             values = [
                 [_to_db_value(f, v) for f, v in zip(chosen, row, strict=True)] for row in rows
@@ -230,5 +230,5 @@ def _to_db_value(field: Any, value: Any) -> Any:
     return field.get_db_prep_save(field.to_python(value), connection)
 
 
-def _quoted(name: str) -> str:
+def _quote_name(name: str) -> str:
     return connection.ops.quote_name(name)

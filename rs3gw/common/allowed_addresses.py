@@ -37,7 +37,7 @@ def refusal_reason(address: str, allowed: Collection[str]) -> str:
         found = ipaddress.ip_address(address.partition("%")[0])
     except ValueError:
         return f"{address} is not an IP address"
-    ip = _ipv4_in(found) or found
+    ip = _embedded_ipv4(found) or found
     if ip.is_unspecified or ip.is_multicast or str(ip) == "255.255.255.255":
         return f"{ip} is not a unicast address"
     if ip.is_loopback and LOOPBACK not in allowed:
@@ -48,7 +48,9 @@ def refusal_reason(address: str, allowed: Collection[str]) -> str:
     return ""
 
 
-def _ipv4_in(ip: ipaddress.IPv4Address | ipaddress.IPv6Address) -> ipaddress.IPv4Address | None:
+def _embedded_ipv4(
+    ip: ipaddress.IPv4Address | ipaddress.IPv6Address,
+) -> ipaddress.IPv4Address | None:
     """Return the IPv4 address inside a mapped or translated IPv6 address."""
     if isinstance(ip, ipaddress.IPv4Address):
         return None

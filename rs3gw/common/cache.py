@@ -36,7 +36,7 @@ def cached(read: Callable[[str], T]) -> Callable[[str], T]:
     @wraps(read)
     def lookup(name: str) -> T:
         # The version is taken first: what was read during a change is out of date afterwards.
-        seen, now, known = _version()[:], clock.monotonic(), values.get(name)
+        seen, now, known = _version_mmap()[:], clock.monotonic(), values.get(name)
         if known is not None and known[0] == seen and 0 <= now - known[1] < FRESH_SECONDS:
             return known[2]
         value = read(name)
@@ -86,17 +86,17 @@ def invalidate() -> None:
 
 def version() -> bytes:
     """Return a value that is another one after each `invalidate`."""
-    return _version()[:]
+    return _version_mmap()[:]
 
 
 @process_state.on_reset
 def forget() -> None:
     """Empty the caches of all processes now."""
-    _version()[:] = os.urandom(VERSION_BYTES)
+    _version_mmap()[:] = os.urandom(VERSION_BYTES)
 
 
 @lru_cache(maxsize=1)
-def _version() -> mmap.mmap:
+def _version_mmap() -> mmap.mmap:
     path = Path(settings.RS3GW_DATA_DIR) / FILE_NAME
     try:
         with os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT, 0o600), "r+b", buffering=0) as file:
@@ -108,6 +108,6 @@ def _version() -> mmap.mmap:
 
 
 @receiver(setting_changed)
-def _follow_data_directory(setting: str, **_: object) -> None:
+def _reset_on_data_dir_change(setting: str, **_: object) -> None:
     if setting == "RS3GW_DATA_DIR":
-        _version.cache_clear()
+        _version_mmap.cache_clear()

@@ -83,17 +83,17 @@ def is_confirmed() -> bool:
     directory, now = settings.RS3GW_DATA_DIR, clock.monotonic()
     if 0 <= now - _confirmed_at.get(directory, float("-inf")) < FRESH_SECONDS:
         return True
-    if is_marked():
+    if has_unconfirmed_mark():
         return False
     _confirmed_at[directory] = now
     return True
 
 
-def is_marked() -> bool:
+def has_unconfirmed_mark() -> bool:
     return _path().exists()
 
 
-def current_mark() -> Mark | None:
+def unconfirmed_mark() -> Mark | None:
     """Return why this node is unconfirmed; None if it is confirmed."""
     if is_confirmed():
         return None
@@ -116,9 +116,9 @@ def mark_unconfirmed(
     save(Mark(cause=cause, reason=reason, since=now, token=token, shared_actor=shared_actor))
 
 
-def note_obstacle(obstacle: str, *, needs_person: bool = False) -> None:
+def record_blocking_reason(obstacle: str, *, needs_person: bool = False) -> None:
     """Record why the members of the region do not confirm this node."""
-    mark = current_mark()
+    mark = unconfirmed_mark()
     if mark is not None and (mark.obstacle, mark.needs_person) != (obstacle, needs_person):
         if obstacle:
             logger.warning("this node stays unconfirmed. %s", obstacle)
@@ -133,7 +133,7 @@ def save(mark: Mark | None, *, is_update: bool = False) -> None:
         if mark is None:
             _path().unlink(missing_ok=True)
             sync_directory(directory)
-        elif not is_update or is_marked():
+        elif not is_update or has_unconfirmed_mark():
             write_durably(_path(), json.dumps(asdict(mark)), mode=0o644)
     _confirmed_at.clear()
 

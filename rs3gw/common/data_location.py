@@ -59,7 +59,7 @@ def detect_copy() -> None:
     former, now = _recorded_location(directory), _location_of(directory)
     if former is None or former == now or not identity.path().exists():
         return
-    if reason := _copy_reason(former, now):
+    if reason := _evidence_of_copy(former, now):
         actor = identity.load().actor
         confirmation.mark_unconfirmed(confirmation.Cause.COPIED, reason, shared_actor=actor)
     record()
@@ -78,13 +78,13 @@ def record() -> None:
         logger.warning("the location of the data directory cannot be recorded: %s", error)
 
 
-def lock_as_served() -> None:
+def take_in_use_lock() -> None:
     """Take a shared lock that marks the data directory as served, until this process ends."""
     with suppress(OSError):
         fcntl.flock(os.open(_directory() / ANCHOR_NAME, os.O_RDONLY), fcntl.LOCK_SH | fcntl.LOCK_NB)
 
 
-def may_be_served() -> bool:
+def may_be_in_use() -> bool:
     """Return whether another process may be serving this very directory."""
     try:
         with (_directory() / ANCHOR_NAME).open("r+b") as anchor:
@@ -94,16 +94,16 @@ def may_be_served() -> bool:
     return False
 
 
-def _copy_reason(former: Location, now: Location) -> str:
+def _evidence_of_copy(former: Location, now: Location) -> str:
     """Return why the directory is a copy; "" if nothing proves that."""
-    if former.path != now.path and _holds_original(former, now):
+    if former.path != now.path and _is_original_at_old_path(former, now):
         return f"Its data directory is a copy of {former.path}."
     if not now.has_files_of(former) and not now.is_on_machine_of(former):
         return f"Its data directory is a copy of {former.path} on {former.host}."
     return ""
 
 
-def _holds_original(former: Location, now: Location) -> bool:
+def _is_original_at_old_path(former: Location, now: Location) -> bool:
     """Return whether the former path still holds this node, in another directory."""
     there = Path(former.path)
     try:
@@ -113,7 +113,7 @@ def _holds_original(former: Location, now: Location) -> bool:
         return os.access(there, os.F_OK) and not now.has_files_of(former)
     except (OSError, ValueError, TypeError):
         return False
-    if found.node_id != identity.load().node_id or _is_own_directory(there):
+    if found.node_id != identity.load().node_id or _is_same_as_data_dir(there):
         return False
     if found.actor != identity.load().actor and _location_of(there).changed_ns != former.changed_ns:
         # A start before the setting was changed has made a new node of this name there.
@@ -122,7 +122,7 @@ def _holds_original(former: Location, now: Location) -> bool:
     return _location_of(there).has_files_of(former) or not now.has_files_of(former)
 
 
-def _is_own_directory(other: Path) -> bool:
+def _is_same_as_data_dir(other: Path) -> bool:
     """Return whether a path is another way to the data directory, such as a second mount."""
     if other.samefile(_directory()):
         return True

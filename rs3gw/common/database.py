@@ -29,7 +29,7 @@ class _ThreadState(threading.local):
 _own = _ThreadState()
 
 
-def own_connection() -> BaseDatabaseWrapper:
+def thread_connection() -> BaseDatabaseWrapper:
     """Return this thread's connection.
 
     Django looks through several layers for it, which costs as much as a small query.
@@ -45,7 +45,7 @@ def release_connections() -> None:
 
     Called at the end of a request, and by long-lived threads between two pieces of work.
     """
-    wrapper = _own.wrapper or own_connection()
+    wrapper = _own.wrapper or thread_connection()
     if wrapper.vendor != "sqlite" and not wrapper.in_atomic_block:
         wrapper.close()
 
@@ -59,7 +59,7 @@ def wait_for_sync() -> None:
     Raises:
         OperationalError: The disk fails.
     """
-    wrapper: Any = _own.wrapper or own_connection()
+    wrapper: Any = _own.wrapper or thread_connection()
     if wrapper.vendor == "sqlite":
         wrapper.wait_for_sync()
 
@@ -70,14 +70,14 @@ def fetch_all(statement: str, parameters: Sequence[Any]) -> list[Row]:
         cursor = _run(statement, parameters)
         if cursor is not None:
             return cursor.fetchall()
-        with own_connection().cursor() as slow:
+        with thread_connection().cursor() as slow:
             slow.execute(statement, parameters)
             return list(slow.fetchall())
     except (sqlite3.OperationalError, OperationalError) as error:
-        return _fetch_invalid_utf8(statement, parameters, error)
+        return _refetch_with_surrogates(statement, parameters, error)
 
 
-def fetch_in(statement: str, parameters: Sequence[Any], wanted: Sequence[Any]) -> list[Row]:
+def fetch_where_in(statement: str, parameters: Sequence[Any], wanted: Sequence[Any]) -> list[Row]:
     """Return the rows of a query that ends in `IN`, for up to a few hundred `wanted` values."""
     if not wanted:
         return []
@@ -90,7 +90,7 @@ def fetch_in(statement: str, parameters: Sequence[Any], wanted: Sequence[Any]) -
 def execute_many(statement: str, parameters: Sequence[Sequence[Any]]) -> None:
     """Run a statement that returns nothing once for each of these sets of parameters."""
     if parameters and _run(statement, parameters, sqlite3.Connection.executemany) is None:
-        with own_connection().cursor() as slow:
+        with thread_connection().cursor() as slow:
             slow.executemany(statement, parameters)
 
 
@@ -103,25 +103,27 @@ def fetch_one(statement: str, parameters: Sequence[Any]) -> Row | None:
             # An open cursor with more rows would keep an old snapshot of the database.
             cursor.close()
             return row
-        with own_connection().cursor() as slow:
+        with thread_connection().cursor() as slow:
             slow.execute(statement, parameters)
             found: Row | None = slow.fetchone()
             return found
     except (sqlite3.OperationalError, OperationalError) as error:
-        return next(iter(_fetch_invalid_utf8(statement, parameters, error)), None)
+        return next(iter(_refetch_with_surrogates(statement, parameters, error)), None)
 
 
-def _fetch_invalid_utf8(statement: str, parameters: Sequence[Any], error: Exception) -> list[Row]:
+def _refetch_with_surrogates(
+    statement: str, parameters: Sequence[Any], error: Exception
+) -> list[Row]:
     """Repeat a query that failed on invalid UTF-8, with surrogates; raise any other error again.
 
     The caller can then find the damaged row by its checksum.
     """
     if _INVALID_UTF8 not in str(error) or not statement.startswith("SELECT"):
         raise error
-    raw: sqlite3.Connection = own_connection().connection
+    raw: sqlite3.Connection = thread_connection().connection
     raw.text_factory = lambda data: data.decode(errors="surrogateescape")
     try:
-        return raw.execute(_with_qmarks(statement), parameters).fetchall()
+        return raw.execute(_to_sqlite_placeholders(statement), parameters).fetchall()
     finally:
         raw.text_factory = str
 
@@ -129,7 +131,7 @@ def _fetch_invalid_utf8(statement: str, parameters: Sequence[Any], error: Except
 def execute(statement: str, parameters: Sequence[Any]) -> None:
     """Run a statement that returns nothing."""
     if _run(statement, parameters) is None:
-        with own_connection().cursor() as slow:
+        with thread_connection().cursor() as slow:
             slow.execute(statement, parameters)
 
 
@@ -139,9 +141,9 @@ def insert(statement: str, parameters: Sequence[Any]) -> int:
     cursor = _run(statement, parameters)
     if cursor is not None:
         return cursor.lastrowid or 0
-    if own_connection().vendor != "sqlite":
+    if thread_connection().vendor != "sqlite":
         return int(fetch_all(f"{statement} RETURNING id", parameters)[0][0])
-    with own_connection().cursor() as slow:
+    with thread_connection().cursor() as slow:
         slow.execute(statement, parameters)
         return int(slow.lastrowid)
 
@@ -163,7 +165,7 @@ class Returning:
 
     def run(self, parameters: Sequence[Any], *, key: Sequence[Any]) -> Row | None:
         """Return the changed row, None if there is none; `key` has the parameters of `source`."""
-        if (_own.wrapper or own_connection()).features.can_return_columns_from_insert:
+        if (_own.wrapper or thread_connection()).features.can_return_columns_from_insert:
             return fetch_one(self._both, parameters)
         with transaction.atomic(savepoint=False):
             if self._change.startswith("DELETE"):
@@ -186,7 +188,7 @@ def _run(
     run: Callable[..., sqlite3.Cursor] = sqlite3.Connection.execute,
 ) -> sqlite3.Cursor | None:
     """Run a statement on the SQLite driver; return None if Django must run it."""
-    wrapper = _own.wrapper or own_connection()
+    wrapper = _own.wrapper or thread_connection()
     if (
         wrapper.vendor != "sqlite"
         or wrapper.force_debug_cursor
@@ -202,14 +204,14 @@ def _run(
     if not raw.in_transaction and not statement.startswith("SELECT"):
         return None
     try:
-        return run(raw, _with_qmarks(statement), parameters)
+        return run(raw, _to_sqlite_placeholders(statement), parameters)
     except sqlite3.Error:
         with wrapper.wrap_database_errors:
             raise
 
 
 @lru_cache(maxsize=512)
-def _with_qmarks(statement: str) -> str:
+def _to_sqlite_placeholders(statement: str) -> str:
     """Return a statement as SQLite's driver wants it, with `?` for each parameter."""
     return statement.replace("%s", "?").replace("%%", "%")
 
@@ -242,7 +244,7 @@ def commit_marker() -> object | None:
 
     Read it before the queries whose results you want to cache.
     """
-    connection: Any = own_connection()
+    connection: Any = thread_connection()
     if connection.in_atomic_block:
         return None
     if connection.vendor != "sqlite":

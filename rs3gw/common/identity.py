@@ -90,7 +90,7 @@ def propose(identity: Identity) -> None:
     _write_durably(path().with_suffix(NEXT_SUFFIX), identity)
 
 
-def proposed() -> Identity | None:
+def load_proposed() -> Identity | None:
     """Return the identity that was to replace the present one, None when there is none."""
     try:
         return Identity(**json.loads(path().with_suffix(NEXT_SUFFIX).read_text(encoding="utf-8")))

@@ -24,7 +24,7 @@ def shard_actor(actor: int, shard: int) -> int:
     return actor | shard
 
 
-def is_actor_of(shard_actor_id: int, actor: int) -> bool:
+def is_shard_of_actor(shard_actor_id: int, actor: int) -> bool:
     """Return whether a writer id is one of the shards of a data directory's writer."""
     return shard_actor_id >> SHARD_BITS == actor >> SHARD_BITS
 

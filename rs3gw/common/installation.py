@@ -11,7 +11,7 @@ IS_INSTALLED = (_PACKAGE / "templates").is_dir()
 HOME = _PACKAGE if IS_INSTALLED else _PACKAGE.parent
 
 
-def command(*words: str) -> list[str]:
+def management_command_line(*words: str) -> list[str]:
     """Return the command line of a management command."""
     start = ["-P", "-m", "rs3gw"] if IS_INSTALLED else [str(HOME / "manage.py")]
     return [sys.executable, *start, *words]

@@ -30,10 +30,10 @@ def read_json(text: str, **options: Any) -> Any:
     try:
         return json.loads(text, **options)
     except json.JSONDecodeError as error:
-        raise NotJson(_describe(error)) from None
+        raise NotJson(_describe_decode_error(error)) from None
 
 
-def _describe(error: json.JSONDecodeError) -> str:
+def _describe_decode_error(error: json.JSONDecodeError) -> str:
     text, at = error.doc, error.pos
     before, found = text[:at].rstrip(), text[at : at + 1]
     reason = error.msg[0].lower() + error.msg[1:].removesuffix(" at").removesuffix(" starting")
@@ -50,7 +50,7 @@ def _describe(error: json.JSONDecodeError) -> str:
 
 def position_of(text: str, path: Path) -> str:
     """Return the line and column of a member of valid JSON, or of its closest parent."""
-    offsets = dict(_members(text))
+    offsets = dict(_value_offsets(text))
     while path not in offsets:
         path = path[:-1]
     return position(text, offsets[path])
@@ -59,14 +59,14 @@ def position_of(text: str, path: Path) -> str:
 def position_of_duplicate(text: str) -> str:
     """Return the line and column of the first name that an object has twice."""
     seen = set()
-    for path, offset in _members(text):
+    for path, offset in _value_offsets(text):
         if path in seen:
             return position(text, offset)
         seen.add(path)
     return position(text, 0)
 
 
-def _members(text: str) -> Iterator[tuple[Path, int]]:
+def _value_offsets(text: str) -> Iterator[tuple[Path, int]]:
     """Yield the path and offset of each value; for a member of an object, that of its name."""
     path: list[str | int] = []
     previous = ""

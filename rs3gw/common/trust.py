@@ -20,9 +20,9 @@ SETTING = "RS3GW_CA_BUNDLE"
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+-----END CERTIFICATE-----")
 
 
-def bundle() -> str:
+def ca_bundle_path() -> str:
     """Return the path in RS3GW_CA_BUNDLE; "" if it is not set."""
-    return env.raw(SETTING) or ""
+    return env.raw_value(SETTING) or ""
 
 
 def check() -> None:
@@ -30,7 +30,7 @@ def check() -> None:
     _load_bundle(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
 
 
-def context() -> ssl.SSLContext:
+def client_ssl_context() -> ssl.SSLContext:
     """Return a new context that checks a server's certificate and name."""
     made = ssl.create_default_context()
     _load_bundle(made)
@@ -39,10 +39,12 @@ def context() -> ssl.SSLContext:
 
 def has_extra_cas() -> bool:
     """Return whether the operator has named any authorities."""
-    return bool(bundle() or os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR"))
+    return bool(
+        ca_bundle_path() or os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR")
+    )
 
 
-def add_to(other: ssl.SSLContext) -> ssl.SSLContext:
+def add_extra_cas(other: ssl.SSLContext) -> ssl.SSLContext:
     """Add the operator's authorities to a context that was made elsewhere, and return it."""
     _load_bundle(other)
     for variable, argument in (("SSL_CERT_FILE", "cafile"), ("SSL_CERT_DIR", "capath")):
@@ -56,15 +58,15 @@ def add_to_boto3(client: Any) -> None:
     """Add the operator's authorities to a boto3 client that has made no request yet."""
     # The option `verify` would replace the public authorities and those of AWS_CA_BUNDLE.
     session = client._endpoint.http_session
-    add_to(session._manager.connection_pool_kw["ssl_context"])
+    add_extra_cas(session._manager.connection_pool_kw["ssl_context"])
     context_for_proxies = session._get_ssl_context
-    session._get_ssl_context = lambda: add_to(context_for_proxies())
+    session._get_ssl_context = lambda: add_extra_cas(context_for_proxies())
 
 
 def amqp_options(host: str) -> dict[str, Any]:
     """Return the argument `ssl` of an AMQP connection."""
     arguments: dict[str, Any] = {"check_hostname": True}
-    if path := bundle():
+    if path := ca_bundle_path():
         check()
         # Any location replaces those of the system, so they are named too.
         system, found = (
@@ -95,13 +97,13 @@ def _with_tls_options(url: str) -> str:
     options["ssl_cert_reqs"] = demand
     if demand != "none":
         options.setdefault("ssl_check_hostname", "true")
-        if path := bundle():
+        if path := ca_bundle_path():
             options.setdefault("ssl_ca_certs", path)
     return f"{address}?{urlencode(options)}"
 
 
 def _load_bundle(into: ssl.SSLContext) -> None:
-    if not (path := bundle()):
+    if not (path := ca_bundle_path()):
         return
     try:
         into.load_verify_locations(path)

@@ -14,7 +14,7 @@ class _Adapter(HTTPAdapter):
         """Give a pool our context; `requests` adds its own authorities to it."""
         super().cert_verify(conn, url, verify, cert)  # type: ignore[no-untyped-call]
         if not hasattr(conn, "trusting_context"):
-            conn.trusting_context = trust.add_to(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+            conn.trusting_context = trust.add_extra_cas(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
             conn.conn_kw["ssl_context"] = conn.trusting_context
 
 

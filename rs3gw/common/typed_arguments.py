@@ -22,7 +22,7 @@ class Number:
             raise ArgumentTypeError(str(error)) from None
 
 
-def add_json_to_steps(parser: ArgumentParser, steps: Iterable[ArgumentParser]) -> None:
+def add_json_to_subcommands(parser: ArgumentParser, steps: Iterable[ArgumentParser]) -> None:
     """Take `--json` before, after or without a subcommand."""
     parser.add_argument("--json", action="store_true", help="print JSON")
     for step in steps:

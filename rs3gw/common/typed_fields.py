@@ -53,7 +53,7 @@ class Unit:
         return int(value)
 
 
-def _duration_in(unit_seconds: int) -> Callable[[str], float]:
+def _duration_parser(unit_seconds: int) -> Callable[[str], float]:
     return lambda text: typed_values.duration(text, unit_seconds=unit_seconds) / unit_seconds
 
 
@@ -62,9 +62,9 @@ NUMBER = Unit("", "1.5", lambda text: float(typed_values.number(text)))
 BYTES = Unit("bytes", "100 GiB", typed_values.size)
 RATE = Unit("bytes per second", "10 MB/s", typed_values.rate)
 SECONDS = Unit("seconds", "5 min", typed_values.duration)
-MINUTES = Unit("minutes", "2 h", _duration_in(60))
-HOURS = Unit("hours", "2 days", _duration_in(3600))
-DAYS = Unit("days", "2 weeks", _duration_in(86_400))
+MINUTES = Unit("minutes", "2 h", _duration_parser(60))
+HOURS = Unit("hours", "2 days", _duration_parser(3600))
+DAYS = Unit("days", "2 weeks", _duration_parser(86_400))
 PERCENT = Unit("percent", "10 %", lambda text: NUMBER.parse(text.strip().removesuffix("%")))
 AMOUNT = Unit("the measure's unit", "80 %", typed_values.amount)
 
@@ -143,7 +143,7 @@ def read(name: str, text: str, kind: type) -> float:
     return int(value) if value == int(value) else value
 
 
-def with_numbers(name: str, value: Any, path: tuple[str | int, ...] = ()) -> Any:
+def parse_nested_numbers(name: str, value: Any, path: tuple[str | int, ...] = ()) -> Any:
     """Return the JSON value of a field, such as a filter, with numbers for the sizes in it.
 
     Raises:
@@ -153,7 +153,9 @@ def with_numbers(name: str, value: Any, path: tuple[str | int, ...] = ()) -> Any
     if name not in _MEMBERS:
         return value
     if isinstance(value, list):
-        return [with_numbers(name, item, (*path, index)) for index, item in enumerate(value)]
+        return [
+            parse_nested_numbers(name, item, (*path, index)) for index, item in enumerate(value)
+        ]
     if not isinstance(value, dict):
         return value
     members = {}
@@ -164,5 +166,5 @@ def with_numbers(name: str, value: Any, path: tuple[str | int, ...] = ()) -> Any
             except UnreadableField as error:
                 raise UnreadableField((*path, key), error.reason) from None
         else:
-            members[key] = with_numbers(key, item, (*path, key))
+            members[key] = parse_nested_numbers(key, item, (*path, key))
     return members

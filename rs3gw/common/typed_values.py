@@ -175,7 +175,7 @@ def moment(text: str, *, now: datetime, where: tzinfo = UTC) -> datetime:
         rest, _, last = text.rpartition(" ")
         if rest and (last == "utc" or re.match(r"[a-z]+/", last)):
             text, where = rest, zone(last)
-        local = _wall_clock(text, today=now.astimezone(where).date())
+        local = _parse_wall_clock(text, today=now.astimezone(where).date())
         if local.tzinfo is None:
             local = local.replace(tzinfo=where)
         if local.utcoffset() != local.replace(fold=1).utcoffset():
@@ -185,7 +185,7 @@ def moment(text: str, *, now: datetime, where: tzinfo = UTC) -> datetime:
         raise Unreadable(_MOMENT_HINT) from None
 
 
-def _wall_clock(text: str, *, today: date) -> datetime:
+def _parse_wall_clock(text: str, *, today: date) -> datetime:
     if re.fullmatch(r"\d{4}-\d\d-\d\d[t ]\d\d:\d\d(:\d\d(\.\d+)?)? ?(z|[-+][\d:]+)?", text):
         with suppress(ValueError):
             return datetime.fromisoformat(text.upper())

@@ -14,7 +14,7 @@ def parse_count(text: str) -> int | None:
     return int(text) if _COUNT.fullmatch(text) else None
 
 
-def exact_size(size_bytes: int) -> str:
+def format_exact_size(size_bytes: int) -> str:
     """Return a size that a form reads back without loss, such as `5 MiB` or `1500`."""
     for step, unit in reversed(list(enumerate(_SIZE_STEPS[1:5], start=1))):
         if size_bytes and size_bytes % 1024**step == 0:
@@ -22,27 +22,27 @@ def exact_size(size_bytes: int) -> str:
     return str(size_bytes)
 
 
-def exact_number(number: float) -> str:
+def format_exact_number(number: float) -> str:
     """Format a number so that it cannot be read as thousands: `1.1250`, not `1.125`."""
     text = f"{number:.9f}".rstrip("0").rstrip(".")
     return f"{text}0" if re.fullmatch(r"[1-9]\d{0,2}\.\d{3}", text) else text
 
 
-def exact_rate(bytes_per_second: int) -> str:
+def format_exact_rate(bytes_per_second: int) -> str:
     """Return a rate that a form reads back without loss: `10 MiB/s`, `100 Mbit/s`, `no limit`."""
     if not bytes_per_second:
         return "no limit"
     if bytes_per_second % 125_000 == 0 and bytes_per_second % 2**20:
         return f"{bytes_per_second // 125_000} Mbit/s"
-    return exact_size(bytes_per_second) + (" B/s" if bytes_per_second % 1024 else "/s")
+    return format_exact_size(bytes_per_second) + (" B/s" if bytes_per_second % 1024 else "/s")
 
 
-def exact_duration(seconds: float) -> str:
+def format_exact_duration(seconds: float) -> str:
     """Return a duration in the largest unit that needs no fraction, such as `5 min`."""
     for unit, length in (("d", 86_400), ("h", 3600), ("min", 60)):
         if seconds and seconds % length == 0:
             return f"{seconds // length:.0f} {unit}"
-    return f"{exact_number(seconds)} s"
+    return f"{format_exact_number(seconds)} s"
 
 
 def format_bytes(size_bytes: float) -> str:

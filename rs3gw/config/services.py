@@ -22,11 +22,11 @@ from rs3gw.config.core.document import (
     read_document,
     write_document,
 )
-from rs3gw.config.core.mirrored_objects import keep_fields, without_unnamed
+from rs3gw.config.core.mirrored_objects import keep_mirrored_fields, without_omitted_mirrored
 from rs3gw.config.core.plan import Action, Change, Plan, make_plan, with_changes
 from rs3gw.config.sections import SECTIONS
 from rs3gw.config.sections.section import SECRET, TOKEN
-from rs3gw.config.yaml_text import read_yaml, with_positions
+from rs3gw.config.yaml_text import add_line_numbers, read_yaml
 
 KINDS = tuple(section.kind for section in SECTIONS)
 REGION = "region"
@@ -74,9 +74,9 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
     homes = {name: section.homes() for name, section in _SECTIONS.items()}
     current: Document = _current_document()
     mirrored = {name: _SECTIONS[name].mirrored() for name in wanted}
-    wanted, of_mirrors = keep_fields(current, wanted, mirrored)
+    wanted, of_mirrors = keep_mirrored_fields(current, wanted, mirrored)
     if is_pruning:
-        current = without_unnamed(current, wanted, mirrored)
+        current = without_omitted_mirrored(current, wanted, mirrored)
     result = make_plan(current, wanted, KINDS, is_pruning=is_pruning, homes=homes)
     if incomplete := [change for change in result.changes if _lacks_secret_name(change)]:
         raise BadConfiguration(
@@ -110,7 +110,7 @@ def plan_file(text: str, *, is_pruning: bool = False) -> Plan:
     try:
         return plan(document, is_pruning=is_pruning)
     except BadConfiguration as error:
-        raise BadConfiguration(with_positions(error.problems, text)) from None
+        raise BadConfiguration(add_line_numbers(error.problems, text)) from None
 
 
 def required_permissions(wanted: Plan) -> dict[str, str]:

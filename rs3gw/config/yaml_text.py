@@ -147,17 +147,17 @@ def _format_position(mark: Any) -> str:
     return f"line {mark.line + 1}, column {mark.column + 1}"
 
 
-def with_positions(problems: Iterable[Problem], text: str) -> Iterator[Problem]:
+def add_line_numbers(problems: Iterable[Problem], text: str) -> Iterator[Problem]:
     """Put the line and column in valid YAML before each problem that has a place in it."""
     root = yaml.compose(_without_json_tabs(text), Loader=_Loader)
     for number, problem in enumerate(problems):
-        mark = _find_mark(root, problem.path) if number < PROBLEMS_MAX else None
+        mark = _find_yaml_position(root, problem.path) if number < PROBLEMS_MAX else None
         yield (
             problem._replace(text=f"{_format_position(mark)}: {problem.text}") if mark else problem
         )
 
 
-def _find_mark(node: Node | None, path: Path) -> Any:
+def _find_yaml_position(node: Node | None, path: Path) -> Any:
     """Return where a value's name is, or its closest parent's; None if its object is missing."""
     marks = []
     for step in path:

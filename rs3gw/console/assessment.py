@@ -37,10 +37,10 @@ from rs3gw.console.core.headline_and_findings import (
     TONES_WORST_FIRST,
     Finding,
     ProblemSignals,
+    format_past_time,
     format_waiting_count,
     list_problems,
     overview_headline,
-    since_text,
 )
 from rs3gw.console.risks import risk_findings, unconfirmed_node_finding
 from rs3gw.console.task_findings import task_findings
@@ -91,19 +91,24 @@ class Assessment:
 def assess() -> Assessment:
     tasks, now = task_states.local_statuses(), clock.utcnow()
     nodes = node_facts(cluster.members(), evicted=failures.evicted_nodes())
-    reports, watch = link_reports.recent_reports(), region_watch.report(tasks)
+    reports, watch = link_reports.recent_reports(), region_watch.contact_report(tasks)
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
     signals = _collect_signals(tasks)
     links = _with_targets_and_limits(link_facts(lanes, reported_links(reports, nodes)))
-    links = [_with_contact(link, nodes, watch, signals) for link in _with_rule_limit(links)]
+    links = [
+        _with_reachability(link, nodes, watch, signals)
+        for link in _with_rule_bandwidth_limit(links)
+    ]
     links.sort(key=_worst_first)
-    regions, jobs = list(ReplicationRegion.objects.all()), work.open_jobs()
-    copies = _remote_copies(watch)
+    regions, jobs = list(ReplicationRegion.objects.all()), work.unfinished_jobs()
+    copies = _remote_copy_summary(watch)
     warnings = [
         *(region_findings.missing_copy_findings(copies) if regions else ()),
         *risk_findings(links, jobs),
-        *region_findings.contact_findings(watch, reports, has_worker=signals.idle_since is None),
-        *region_findings.check_findings(canaries.link_statuses(lanes, tasks), links, signals),
+        *region_findings.reachability_findings(
+            watch, reports, has_worker=signals.idle_since is None
+        ),
+        *region_findings.sync_check_findings(canaries.link_statuses(lanes, tasks), links, signals),
     ]
     signals = replace(
         signals,
@@ -128,7 +133,7 @@ def assess() -> Assessment:
     )
 
 
-def _remote_copies(watch: WatchReport) -> RemoteCopies:
+def _remote_copy_summary(watch: WatchReport) -> RemoteCopies:
     """A bucket that was made here can be the destination of another region's rule, too."""
     copies = remote_copies.summary()
     received = topology.received_buckets(watch.contacts) if copies.missing else set()
@@ -161,7 +166,7 @@ def _with_targets_and_limits(links: Sequence[LinkFacts]) -> list[LinkFacts]:
     return completed
 
 
-def _with_contact(
+def _with_reachability(
     link: LinkFacts, nodes: Sequence[NodeFacts], watch: WatchReport, signals: ProblemSignals
 ) -> LinkFacts:
     """Mark a link whose destination is silent, or whose facts are old; it must not be green."""
@@ -173,13 +178,13 @@ def _with_contact(
     if link.node in signals.without_worker:
         stale = f"last reported {format_duration(signals.without_worker[link.node])} ago"
     elif signals.idle_since is not None:
-        stale = f"no worker since {since_text(signals.idle_since, clock.utcnow())}"
+        stale = f"no worker since {format_past_time(signals.idle_since, clock.utcnow())}"
     elif contact is not None and watch.is_stale:
         stale = region_findings.last_check_text(watch)
     return replace(link, is_cut=is_down or (contact is not None and contact.is_lost), stale=stale)
 
 
-def _with_rule_limit(links: list[LinkFacts]) -> list[LinkFacts]:
+def _with_rule_bandwidth_limit(links: list[LinkFacts]) -> list[LinkFacts]:
     """Give the slowest link to a region the bandwidth limit of a rule, if that is tighter."""
     to_regions = [link for link in links if link.kind == "region" and not link.node]
     slowest = max(to_regions, key=lambda link: link.lag_seconds, default=None)
@@ -220,10 +225,10 @@ def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
         degraded=bucket_consistency.degraded_buckets(),
         differs_from=failures.divergent_peer(),
         newcomers=join_tokens.waiting_count(),
-        wrong_seed=next(iter(foreign_seeds.problems()), ""),
+        wrong_seed=next(iter(foreign_seeds.seed_warnings()), ""),
         certificate=certificates.expiry_warning(),
         differing_settings=region_wide_settings.describe(cluster.differing_settings()),
-        late_rule=_late_rule_text(link_samples.late_rules(sample)),
+        late_rule=_late_rule_text(link_samples.rules_missing_rpo(sample)),
         parked=_refusal_findings(),
         refusals=list(refusals.incoming_refusal_findings()),
     )
@@ -234,7 +239,9 @@ def _refusal_findings() -> list[Finding]:
     buckets = list(RefusedBucket.objects.all())
     explained = {("region", one.region, Cause.NOT_ALLOWED.value) for one in buckets}
     parked = [
-        one for one in failures.parked() if (one.kind, one.destination, one.cause) not in explained
+        one
+        for one in failures.parked_failures()
+        if (one.kind, one.destination, one.cause) not in explained
     ]
     return [
         *refusals.outgoing_refusal_findings(buckets),
@@ -245,7 +252,7 @@ def _refusal_findings() -> list[Finding]:
 def _parked_finding(failure: failures.Failure) -> Finding:
     """Return the finding about changes that a destination refuses for one cause."""
     names = {"kind": failure.kind, "destination": failure.destination, "cause": failure.cause}
-    since = since_text(failure.since, clock.utcnow())
+    since = format_past_time(failure.since, clock.utcnow())
     reason = f" It says “{failure.said[:REASON_CHARS_MAX]}”." if failure.said else ""
     waiting = format_waiting_count(failure.count, "change")
     detail = f"{waiting} since {since}.{reason} {failure.advice.fix}"
@@ -263,7 +270,7 @@ def _alert_findings(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> lis
         Finding(
             tone=alert.tone,
             headline=alert.text,
-            detail=f"Alert “{alert.rule.title}”, since {since_text(alert.since, now)}.",
+            detail=f"Alert “{alert.rule.title}”, since {format_past_time(alert.since, now)}.",
             buttons=[Button("Open alerts", "admin:alerts")],
         )
         for alert in alerts.firing_alerts()

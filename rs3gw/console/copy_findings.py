@@ -9,10 +9,10 @@ from rs3gw.console.core.headline_and_findings import Finding
 
 FRESH_SECONDS = 5.0
 BUCKETS_NAMED_MAX = 3
-_unreturned = Expiring(bucket_copies.unreturned_writes, FRESH_SECONDS)
+_unreturned = Expiring(bucket_copies.writes_missing_at_source, FRESH_SECONDS)
 
 
-def copy_findings() -> list[Finding]:
+def unreturned_write_findings() -> list[Finding]:
     copies = _unreturned.get()
     if not copies:
         return []

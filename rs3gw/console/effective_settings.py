@@ -16,7 +16,7 @@ from replication.core.schedule_text import format_window
 from replication.log.writes import member_backlog
 from replication.models import BandwidthLimit, Register
 from rs3gw.common import clock
-from rs3gw.common.environment.env import Reading, readings
+from rs3gw.common.environment.env import Reading, recorded_reads
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import HOME
 from rs3gw.common.units import format_bytes, format_duration, format_rate
@@ -103,7 +103,9 @@ def effective_settings() -> list[Setting]:
     manual = _load_manual()
     order = {name: position for position, name in enumerate(manual)}
     listed = []
-    for reading in sorted(readings(), key=lambda reading: order.get(reading.name, len(order))):
+    for reading in sorted(
+        recorded_reads(), key=lambda reading: order.get(reading.name, len(order))
+    ):
         section, meaning = manual.get(reading.name, ("Others", ""))
         listed.append(Setting(reading.name, section, _value_text(reading), reading.origin, meaning))
     return listed

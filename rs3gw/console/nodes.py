@@ -36,7 +36,7 @@ from replication.regions.outages.core.removal_effects import Step
 from replication.repair.healing import healing_jobs
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.common.web.buttons import Button, open_list
+from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
@@ -70,10 +70,10 @@ SUCCESS_MESSAGES = {
 MORE_PAGES = (
     Button("Replace a disk, back up, upgrade", "admin:maintenance"),
     Button("What if a node fails?", "admin:outage"),
-    open_list("Node details and cluster secret", "cluster_node"),
-    open_list("Join tokens", "cluster_jointoken"),
-    open_list("State history", "cluster_nodetransition"),
-    open_list("Removed nodes", "cluster_removednode"),
+    changelist_button("Node details and cluster secret", "cluster_node"),
+    changelist_button("Join tokens", "cluster_jointoken"),
+    changelist_button("State history", "cluster_nodetransition"),
+    changelist_button("Removed nodes", "cluster_removednode"),
 )
 JOIN_ACTIONS: dict[str, tuple[Callable[..., object], str]] = {
     "approve": (join_tokens.approve, "The node is approved and joins within a few seconds."),
@@ -131,13 +131,18 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
     plan, rows = body_holders.current_plan(), _node_rows()
     warnings = [
         selectors.write_refusal_reason(),
-        *foreign_seeds.problems(),
+        *foreign_seeds.seed_warnings(),
         plan.withheld,
         secret_rotation.status_text(),
     ]
     context = {
         "title": "Nodes",
-        "tiles": [_nodes_up_tile(rows), majority_tile(), _copies_tile(plan), _disk_tile(rows)],
+        "tiles": [
+            _nodes_up_tile(rows),
+            quorum_tile(),
+            _replication_factor_tile(plan),
+            _disk_tile(rows),
+        ],
         "rows": rows,
         "newcomers": join_tokens.waiting_tokens(),
         "warnings": list(filter(None, warnings)),
@@ -161,9 +166,11 @@ def maintenance_page(request: HttpRequest) -> HttpResponse:
 def _node_rows() -> list[NodeRow]:
     """Return the nodes as this one knows them, in a constant number of queries."""
     members = selectors.members()
-    names, views = reachability.matrix()
+    names, views = reachability.reachability_matrix()
     by_name = {node.node_id: node for node in members}
-    shares = _object_shares(body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR)
+    shares = _object_fraction_by_node(
+        body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR
+    )
     _, total_bytes = total_usage()
     db_rows = selectors.snapshot().rows
     rows = []
@@ -172,7 +179,7 @@ def _node_rows() -> list[NodeRow]:
         row = NodeRow(
             node=facts,
             pk=db_rows[node.node_id].pk if node.node_id in db_rows else None,
-            disk=disk_of(node),
+            disk=node_disk_space(node),
             share_percent=100 * share if share else None,
             share_bytes=int(share * total_bytes),
             reachable=_reachability_label(
@@ -187,14 +194,14 @@ def _node_rows() -> list[NodeRow]:
 
 
 @lru_cache(maxsize=4)
-def _object_shares(plan: Plan, factor: int) -> Mapping[str, float]:
+def _object_fraction_by_node(plan: Plan, factor: int) -> Mapping[str, float]:
     """Return each member's share of all objects: hashes are spread evenly over the shards."""
     sample = dict.fromkeys(range(0, SHARDS, SHARD_SAMPLE_STEP), Load(1, 0))
     loads = body_placement.load_by_member(sample, plan, factor)
     return {name: load.bodies / len(sample) for name, load in loads.items()}
 
 
-def disk_of(node: NodeInfo) -> Disk | None:
+def node_disk_space(node: NodeInfo) -> Disk | None:
     if node.is_self:
         return Disk(*disk_space.measure())
     if node.disk_free_bytes is None or node.disk_total_bytes is None:
@@ -230,7 +237,7 @@ def _failure_impact_label(node: NodeInfo) -> Label:
 
 def _activity_note(node: NodeInfo) -> str:
     if node.is_self and node.lifecycle == Lifecycle.LEAVING:
-        run = leave_progress.open_run()
+        run = leave_progress.unfinished_run()
         return "" if run is None else f"{run.step}: {run.done:,} of {run.total:,}"
     if node.waits_because:
         return node.waits_because
@@ -276,7 +283,7 @@ def _nodes_up_tile(rows: Sequence[NodeRow]) -> Tile:
     )
 
 
-def majority_tile() -> Tile:
+def quorum_tile() -> Tile:
     members, answering = selectors.quorum_size(), len(selectors.routable())
     needed = majority(members)
     spare = answering - needed
@@ -291,7 +298,7 @@ def majority_tile() -> Tile:
     return Tile(label="Majority", value=f"{needed} of {members}", detail=detail, tone=tone)
 
 
-def _copies_tile(plan: Plan) -> Tile:
+def _replication_factor_tile(plan: Plan) -> Tile:
     label = "Copies of each object"
     if not conf.is_enabled():
         return Tile(label=label, value="1", detail="on this node")
@@ -325,7 +332,7 @@ def node_step_view(request: HttpRequest, node_id: str, step: str) -> HttpRespons
     with errors_as_messages(request):
         if request.method != "POST":
             return _confirmation_page(request, node_id, wanted)
-        _run_step(request, node_id, wanted)
+        _run_node_action(request, node_id, wanted)
         messages.success(request, SUCCESS_MESSAGES[wanted].format(node_id))
     return redirect("admin:nodes")
 
@@ -342,7 +349,7 @@ def _confirmation_page(request: HttpRequest, node_id: str, step: Step) -> HttpRe
     return respond(request, "console/node_step.html", context)
 
 
-def _run_step(request: HttpRequest, node_id: str, step: Step) -> None:
+def _run_node_action(request: HttpRequest, node_id: str, step: Step) -> None:
     author = request.user.get_username()
     node_removal.check_step(node_id, step)
     if step is Step.LEAVE:
@@ -350,7 +357,7 @@ def _run_step(request: HttpRequest, node_id: str, step: Step) -> None:
     elif step is Step.RESUME:
         leaving.cancel_leave()
     elif step is Step.REBUILD:
-        healing_jobs.start_walk(
+        healing_jobs.start_body_scan(
             JobKind.AUDIT, "asked for", body_holders.current_plan(), author=author
         )
     else:

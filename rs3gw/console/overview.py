@@ -19,7 +19,7 @@ from rs3gw.console import replication_map
 from rs3gw.console.assessment import assess
 from rs3gw.console.core.charts import Chart, Sparkline, lag_chart, sparkline
 from rs3gw.console.first_steps import first_steps
-from rs3gw.console.storage_tiles import silent_nodes_text, storage_tiles
+from rs3gw.console.storage_tiles import storage_tiles, unresponsive_nodes_text
 from rs3gw.console.tiles import overview_tiles
 from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.usage.region_figures import storage_figures
@@ -74,7 +74,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "verdict": state.headline,
         "steps": first_steps(has_others=len(nodes) > 1, has_regions=bool(regions)),
         "storage_tiles": storage_tiles(storage),
-        "storage_silent": silent_nodes_text(storage),
+        "storage_silent": unresponsive_nodes_text(storage),
         "tiles": overview_tiles(links, signals, last_hour),
         "needs": problems[:problems_shown],
         "needs_left_out": max(0, len(problems) - problems_shown),

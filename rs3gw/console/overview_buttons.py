@@ -35,7 +35,7 @@ PARKED_MAX = 10_000
 def change_link(request: HttpRequest, action: str) -> HttpResponse:
     link = request.POST.get("link", "")
     kind, _, destination = link.partition(":")
-    lanes = failures.lanes_of(kind, destination)
+    lanes = failures.lanes_to_destination(kind, destination)
     if action not in LINK_ACTIONS or not lanes:
         messages.error(request, "This link no longer exists.")
         return redirect_back(request)

@@ -5,7 +5,7 @@ from urllib.parse import urlencode
 
 from replication.models import RefusedBucket
 from replication.regions.openings import selectors
-from rs3gw.common.web.buttons import Button, open_list
+from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.console.core.headline_and_findings import Finding
 
 SHOWN_MAX = 5
@@ -28,7 +28,7 @@ def outgoing_refusal_findings(rows: Sequence[RefusedBucket]) -> list[Finding]:
 
 
 def _rules_button(query: str) -> Button:
-    return open_list("Open rules", "replication_bucketreplicationconfig", query)
+    return changelist_button("Open rules", "replication_bucketreplicationconfig", query)
 
 
 def incoming_refusal_findings() -> Iterator[Finding]:
@@ -46,6 +46,6 @@ def incoming_refusal_findings() -> Iterator[Finding]:
         buttons = [open_bucket, show] if one.can_be_opened else [show]
         yield Finding("warn", one.title, one.fix, buttons)
     if (more := len(problems) - SHOWN_MAX) > 0:
-        regions = open_list("Open regions", "replication_replicationregion")
+        regions = changelist_button("Open regions", "replication_replicationregion")
         headline = f"Other refusals of changes from paired regions: {more:,}"
         yield Finding("warn", headline, "The page of each region lists them.", [regions])

@@ -16,14 +16,14 @@ from replication.regions.sync_status.region_watch import WatchReport
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.common import clock
 from rs3gw.common.units import format_duration
-from rs3gw.common.web.buttons import Button, open_list
+from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.console.core.headline_and_findings import (
     Finding,
     ProblemSignals,
     abbreviated_list,
     format_change_count,
+    format_past_time,
     format_waiting_count,
-    since_text,
 )
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState
 from rs3gw.monitoring.link_and_node_states import link_from_report
@@ -48,8 +48,8 @@ _ADVICE = {
 }
 
 
-def _open_region(name: str) -> Button:
-    return open_list("Open region", "replication_replicationregion", f"?q={quote(name)}")
+def _open_region_button(name: str) -> Button:
+    return changelist_button("Open region", "replication_replicationregion", f"?q={quote(name)}")
 
 
 def lost_region_findings(
@@ -68,10 +68,10 @@ def lost_region_findings(
 def _lost_region_finding(
     name: str, contact: Contact, links: Sequence[LinkFacts], now: datetime
 ) -> Finding:
-    since = since_text(clock.from_ms(contact.since_ms), now)
+    since = format_past_time(clock.from_ms(contact.since_ms), now)
     if contact.state is not ContactState.SILENT:
         detail = f"The contact last worked at {since}. {_ADVICE[contact.state]}"
-        buttons = [_open_region(name), OPEN_FAILOVER]
+        buttons = [_open_region_button(name), OPEN_FAILOVER]
         return Finding("bad", f"{name} {contact.problem}", detail, buttons)
     waiting = sum(link.waiting for link in links if link.key == ("region", name))
     tail = f": {format_waiting_count(waiting, 'change')} for it" if waiting else ""
@@ -83,7 +83,7 @@ def _lost_region_finding(
 def _failover_advice(name: str) -> tuple[str, list[Button]]:
     buckets = Bucket.objects.filter(delete_hlc=None)
     is_main_there = buckets.filter(writes_held_for=name).exists()
-    mains = {decision.current_main for decision in main_sites.decisions_with(name).values()}
+    mains = {decision.current_main for decision in main_sites.decisions_for_region(name).values()}
     has_copies = buckets.filter(region=name).exists() and mains != {settings.RS3GW_REGION}
     advice = "This region keeps working. New writes have no copy there until it is back."
     if name not in report_exchange.partners():
@@ -96,8 +96,8 @@ def _failover_advice(name: str) -> tuple[str, list[Button]]:
     elif is_main_there or has_copies:
         first = "Its buckets cannot be written here. " if is_main_there else ""
         advice = "If it is lost, fail over to this region. The page shows what would be missing."
-        return first + advice, [OPEN_FAILOVER, _open_region(name)]
-    return advice, [_open_region(name), OPEN_FAILOVER]
+        return first + advice, [OPEN_FAILOVER, _open_region_button(name)]
+    return advice, [_open_region_button(name), OPEN_FAILOVER]
 
 
 def last_check_text(watch: WatchReport) -> str:
@@ -106,7 +106,7 @@ def last_check_text(watch: WatchReport) -> str:
     return f"checked {format_duration(watch.age_seconds)} ago"
 
 
-def link_of_region(report: LinkReport, reported: ReportedLink, watch: WatchReport) -> LinkFacts:
+def remote_link_facts(report: LinkReport, reported: ReportedLink, watch: WatchReport) -> LinkFacts:
     """Return a link that another region reported, marked if that report cannot be trusted."""
     contact = watch.contacts.get(report.name)
     is_lost = contact is not None and contact.is_lost
@@ -119,7 +119,7 @@ def link_of_region(report: LinkReport, reported: ReportedLink, watch: WatchRepor
     )
 
 
-def contact_findings(
+def reachability_findings(
     watch: WatchReport, reports: Sequence[LinkReport], *, has_worker: bool
 ) -> Iterator[Finding]:
     """Yield what else is known, or not known, about the regions that are not lost."""
@@ -141,12 +141,14 @@ def contact_findings(
             yield from _incoming_link_findings(by_name[name], watch)
         if contact.nodes_up < contact.nodes:
             headline = f"{name} has {contact.nodes_up} of {contact.nodes} nodes up"
-            yield Finding("info", headline, "The region still answers.", [_open_region(name)])
+            yield Finding(
+                "info", headline, "The region still answers.", [_open_region_button(name)]
+            )
 
 
 def _incoming_link_findings(report: LinkReport, watch: WatchReport) -> Iterator[Finding]:
     for reported in report.links:
-        link = link_of_region(report, reported, watch)
+        link = remote_link_facts(report, reported, watch)
         is_late = link.state in (LinkState.FAILING, LinkState.HELD, LinkState.BEHIND)
         if is_late and link.waiting and link.destination == settings.RS3GW_REGION:
             yield Finding(
@@ -158,7 +160,7 @@ def _incoming_link_findings(report: LinkReport, watch: WatchReport) -> Iterator[
             )
 
 
-def check_findings(
+def sync_check_findings(
     statuses: Sequence[LinkSyncStatus], links: Sequence[LinkFacts], signals: ProblemSignals
 ) -> Iterator[Finding]:
     """Yield the failed canaries and comparisons of `rs3gw sync` that no other finding explains."""
@@ -177,7 +179,7 @@ def check_findings(
                 "warn",
                 f"The last comparison with {name} left differences",
                 f"It ended {age} ago, and lists the keys with the reasons.",
-                [open_list("Open comparisons", model)],
+                [changelist_button("Open comparisons", model)],
             )
 
 

@@ -22,7 +22,7 @@ from rs3gw.console.core.map_drawing import (
     draw_matrix,
     draw_ring,
 )
-from rs3gw.console.region_findings import last_check_text, link_of_region
+from rs3gw.console.region_findings import last_check_text, remote_link_facts
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
 
 NODE_PAGE = "admin:nodes"
@@ -124,7 +124,7 @@ def _region_routes(
         rate = link.rate_bytes_per_second + (so_far.rate_bytes_per_second if so_far else 0)
         worst[link.destination] = replace(worse, rate_bytes_per_second=rate)
     of_other_regions = [
-        _route_from_link(name, link_of_region(report, link, watch))
+        _route_from_link(name, remote_link_facts(report, link, watch))
         for name, report in by_region.items()
         for link in report.links
         if name != here

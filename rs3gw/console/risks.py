@@ -18,9 +18,9 @@ from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
 from rs3gw.common import clock, confirmation
 from rs3gw.common.units import format_bytes
-from rs3gw.common.web.buttons import OPEN_NODES, Button, open_list, resume_regions
+from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.console import nodes
-from rs3gw.console.copy_findings import copy_findings
+from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import Finding, abbreviated_list, format_change_count
 from rs3gw.console.work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
@@ -42,14 +42,14 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_disk_and_quota_findings(),
         *_certificate_findings(),
         *_quorum_findings(),
-        *copy_findings(),
+        *unreturned_write_findings(),
         *stuck,
     ]
 
 
 def unconfirmed_node_finding() -> Finding | None:
     """Return the headline of a restored or copied node, which explains its other findings."""
-    mark = confirmation.current_mark()
+    mark = confirmation.unconfirmed_mark()
     if mark is None:
         return None
     return Finding(
@@ -74,7 +74,7 @@ def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=True)
     if names := list(rules.values_list("name", flat=True)):
         query = "?is_paused__exact=1"
-        button = open_list("Open rules", "replication_bucketreplicationconfig", query)
+        button = changelist_button("Open rules", "replication_bucketreplicationconfig", query)
         detail = "Their changes wait until somebody resumes them."
         yield Finding("info", f"Paused rules: {abbreviated_list(names)}", detail, [button])
 
@@ -85,7 +85,7 @@ def _failover_findings() -> Iterator[Finding]:
         if drill.state == drills.FAILED:
             headline = f"The fail-over drill with {region} failed"
             yield Finding("warn", headline, drill.problem, [button])
-    for conflict in mirror_reports.conflicts():
+    for conflict in mirror_reports.split_brain_warnings():
         yield Finding("bad", "Two regions are the main region at once", conflict, [button])
     for region, by_bucket in main_sites.decisions_by_region().items():
         real = [one for name, one in sorted(by_bucket.items()) if not name.startswith(DRILL_PREFIX)]
@@ -116,7 +116,7 @@ def _mirror_offer_findings() -> Iterator[Finding]:
 
 
 def _held_change_findings() -> Iterator[Finding]:
-    button, waiting = Button("Decide", "admin:held-changes"), held_changes.waiting()
+    button, waiting = Button("Decide", "admin:held-changes"), held_changes.awaiting_approval()
     if names := [one.bucket for one in waiting if one.kind == held_changes.DELETION]:
         headline = f"Deleted in the mirror's other region: {abbreviated_list(names)}"
         detail = "The copies stay here until an admin approves their removal."
@@ -131,7 +131,7 @@ def _redundancy_findings() -> Iterator[Finding]:
     summary = body_health.summary()
     if lost := summary.lost + summary.damaged + summary.damaged_entries:
         model = "replication_healingitem" if summary.lost else "replication_damagedbody"
-        button = open_list("Show them", model)
+        button = changelist_button("Show them", model)
         detail = (
             "Start the nodes that are down. If no node is down, restore the objects from a backup."
         )
@@ -153,7 +153,7 @@ def _redundancy_findings() -> Iterator[Finding]:
 def _quorum_findings() -> Iterator[Finding]:
     if closed := cluster.write_refusal_reason():
         yield Finding("bad", "This node refuses writes", closed, [OPEN_NODES])
-    if nodes.majority_tile().tone == "warn":
+    if nodes.quorum_tile().tone == "warn":
         tone = "info" if settings.RS3GW_REPLICATION_MODE == "async" else "warn"
         detail = (
             "If another node fails, there is no majority and quorum writes stop. Add or start a "
@@ -163,8 +163,8 @@ def _quorum_findings() -> Iterator[Finding]:
 
 
 def _disk_and_quota_findings() -> Iterator[Finding]:
-    for node in cluster.registered():
-        if (disk := nodes.disk_of(node)) and disk.is_nearly_full:
+    for node in cluster.registered_members():
+        if (disk := nodes.node_disk_space(node)) and disk.is_nearly_full:
             headline = f"The disk of {node.node_id} is {disk.used_percent} % full"
             detail = f"{format_bytes(disk.free_bytes)} are free. Delete objects, or add a node."
             yield Finding("bad", headline, detail, [OPEN_NODES])

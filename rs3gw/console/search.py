@@ -6,7 +6,7 @@ from django.http import HttpRequest, HttpResponse
 
 from rs3gw.common.web.page_matching import Match, match
 from rs3gw.common.web.pages import page, respond
-from rs3gw.common.web.search import Hit, finder, search
+from rs3gw.common.web.search import Hit, register_finder, search
 from rs3gw.console import page_catalog
 
 
@@ -23,13 +23,13 @@ def search_page(request: HttpRequest) -> HttpResponse:
     return respond(request, "console/search.html", context, live=("found",))
 
 
-@finder("Pages and actions", icon="overview", rank=0)
+@register_finder("Pages and actions", icon="overview", rank=0)
 def find_pages_by_label(text: str) -> Iterator[Hit]:
     return _best_first(text, (Match.WHOLE_LABEL, Match.LABEL))
 
 
 # Listed last, so that a bucket named "backups" comes before the page about backups.
-@finder("Related pages", icon="overview", rank=90)
+@register_finder("Related pages", icon="overview", rank=90)
 def find_pages_by_keyword(text: str) -> Iterator[Hit]:
     return _best_first(text, (Match.KEYWORDS, Match.MEANING))
 

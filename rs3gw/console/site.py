@@ -27,7 +27,7 @@ def node_name() -> str:
 
 def _unconfirmed_banner(request: HttpRequest) -> dict[str, object] | None:
     """Return the contents of the banner of a restored or copied node."""
-    mark = confirmation.current_mark()
+    mark = confirmation.unconfirmed_mark()
     if mark is None:
         return None
     is_confirmable = not confirmation.why_not_confirmable() and request.user.has_perm(CONFIRM_NODE)

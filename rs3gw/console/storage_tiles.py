@@ -20,7 +20,7 @@ def storage_tiles(figures: StorageFigures) -> list[Tile]:
     return [_used_tile(figures), _free_tile(figures), _objects_tile(figures), *rates]
 
 
-def silent_nodes_text(figures: StorageFigures) -> str:
+def unresponsive_nodes_text(figures: StorageFigures) -> str:
     """Name the members whose figures are missing or old; "" if all have answered."""
     silent = figures.silent_nodes
     if not silent:
@@ -47,7 +47,7 @@ def _used_tile(figures: StorageFigures) -> Tile:
 
 
 def _objects_tile(figures: StorageFigures) -> Tile:
-    detail = f"in {_count(figures.bucket_count, 'bucket')}"
+    detail = f"in {_format_count(figures.bucket_count, 'bucket')}"
     if figures.uncounted_bucket_count:
         detail += f", {figures.uncounted_bucket_count:,} not counted yet"
     return Tile(label="Objects", value=f"{figures.object_count:,}", detail=detail)
@@ -63,7 +63,7 @@ def _free_tile(figures: StorageFigures) -> Tile:
         label="Space free",
         value=format_bytes(figures.free_bytes),
         detail=forecast_text(figures),
-        note=f"on {_count(figures.disk_count, 'disk')}",
+        note=f"on {_format_count(figures.disk_count, 'disk')}",
         tone=tone,
     )
 
@@ -78,13 +78,13 @@ def forecast_text(figures: StorageFigures) -> str:
         return f"shrinking by {format_bytes(-growth)} a day" if growth < 0 else "not growing"
     if days > FORECAST_DAYS_MAX:
         return "enough for more than 2 years"
-    return "full within a day" if days < 1 else f"full in about {_count(round(days), 'day')}"
+    return "full within a day" if days < 1 else f"full in about {_format_count(round(days), 'day')}"
 
 
 def _requests_tile(figures: StorageFigures) -> Tile:
     return Tile(
         label="Requests a second",
-        value=_rate(figures.requests_per_second),
+        value=_format_rate(figures.requests_per_second),
         detail="S3, in the last 10 s",
     )
 
@@ -92,15 +92,15 @@ def _requests_tile(figures: StorageFigures) -> Tile:
 def _errors_tile(figures: StorageFigures) -> Tile:
     return Tile(
         label="Errors a second",
-        value=_rate(figures.errors_per_second),
-        detail=f"status 5xx; {_rate(figures.client_errors_per_second)} with 4xx",
+        value=_format_rate(figures.errors_per_second),
+        detail=f"status 5xx; {_format_rate(figures.client_errors_per_second)} with 4xx",
         tone="warn" if figures.errors_per_second else "off",
     )
 
 
-def _rate(per_second: float) -> str:
+def _format_rate(per_second: float) -> str:
     return f"{per_second:,.1f}" if 0 < per_second < 10 else f"{per_second:,.0f}"
 
 
-def _count(number: int, noun: str) -> str:
+def _format_count(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -27,11 +27,11 @@ def task_findings(tasks: Sequence[TaskStatus], *, reports_stopped: bool) -> Iter
         headline = f"{len(affected)} background tasks {plural}"
         if len(affected) == 1:
             headline = f"The background task {affected[0].name} {singular}"
-        detail = f"{_describe(affected)} {advice}"
+        detail = f"{_describe_task_problem(affected)} {advice}"
         yield Finding("warn", headline, detail, [OPEN_TASKS])
 
 
-def _describe(affected: Sequence[TaskStatus]) -> str:
+def _describe_task_problem(affected: Sequence[TaskStatus]) -> str:
     task = affected[0]
     if task_states.is_scheduler_stopped(affected):
         return "The worker does not answer."

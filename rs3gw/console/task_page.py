@@ -8,7 +8,7 @@ from rs3gw.common import identity
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import PROBLEM_STATES, TaskState
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.units import exact_duration
+from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.pages import page, respond
 from rs3gw.monitoring import task_list
 
@@ -42,4 +42,4 @@ def tasks_page(request: HttpRequest) -> HttpResponse:
 
 
 def _interval_text(seconds: float | None) -> str:
-    return exact_duration(seconds) if seconds else "on demand"
+    return format_exact_duration(seconds) if seconds else "on demand"

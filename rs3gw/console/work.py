@@ -220,7 +220,7 @@ def _comparison_fields(job: Comparison) -> dict[str, Any]:
     }
 
 
-def _leave_fields(run: LeaveRun) -> dict[str, Any]:
+def _node_leave_job_fields(run: LeaveRun) -> dict[str, Any]:
     rate = run.rate_per_second
     return {
         "title": f"This node leaves the cluster: {run.step}" if run.step else "This node leaves",
@@ -243,7 +243,7 @@ JOB_TYPES = {
     "leave": JobType(
         LeaveRun,
         "cluster.change_node",
-        _leave_fields,
+        _node_leave_job_fields,
         {"cancel": lambda run, author: leaving.cancel_leave()},
         open_states=("waiting", "running"),
     ),
@@ -273,7 +273,7 @@ def _summarize_job(kind_name: str, row: Model) -> JobSummary:
     )
 
 
-def open_jobs() -> list[JobSummary]:
+def unfinished_jobs() -> list[JobSummary]:
     """Return open jobs, running ones first, with one query for each kind."""
     jobs = []
     for name, kind in JOB_TYPES.items():
@@ -329,7 +329,7 @@ def apply_job_action(
 
 @page("work/", "work")
 def work_page(request: HttpRequest) -> HttpResponse:
-    context = {"title": "Running work", "under_way": open_jobs(), "ended": ended_jobs()}
+    context = {"title": "Running work", "under_way": unfinished_jobs(), "ended": ended_jobs()}
     return respond(request, "console/work.html", context, live=("under_way", "ended"))
 
 

@@ -69,7 +69,7 @@ class IdentityImport:
         """Compare an item with its register; raise `Skipped` if that has other values."""
         stored = registers.read(scope, item.name)
         if stored is None:
-            if registers.hlc_of(scope, item.name):
+            if registers.last_write_hlc(scope, item.name):
                 raise Skipped("It was deleted here.")
             return not self.report.is_dry_run
         stored = {**stored, "account_id": users.account_id_of(stored)}
@@ -136,7 +136,7 @@ class IdentityImport:
                 "of its user, remove the policy."
             )
         if stored := access_keys.find_key(item.name):
-            is_same = hmac.compare_digest(access_keys.secret_of(stored), key.secret)
+            is_same = hmac.compare_digest(access_keys.decrypt_secret(stored), key.secret)
             if not is_same or stored.owner != owner:
                 raise Skipped(
                     "A key with this name exists here with another user or secret, and is kept."

@@ -40,7 +40,7 @@ def import_targets(
 def _new_target_fields(
     spec: ImportRequest, item: Item, source: MinioTarget, fields: dict[str, Any] | None
 ) -> dict[str, Any]:
-    if registers.hlc_of(targets.SCOPE, item.name):
+    if registers.last_write_hlc(targets.SCOPE, item.name):
         raise Skipped("It was deleted here.")
     if source.kind not in KINDS:
         raise Skipped(
@@ -68,7 +68,7 @@ def _existing_target_changes(
     item.result = Result.EXISTS
     changes: dict[str, Any] = {}
     kind, is_unused = (
-        target_settings.kind_of(stored.endpoint),
+        target_settings.kind_from_url(stored.endpoint),
         not status.target_status(stored).buckets,
     )
     if stored.message_format == target_settings.S3 and is_unused:
@@ -104,7 +104,7 @@ def _validate_target(name: str, before: Mapping[str, Any], changes: Mapping[str,
     fields = target_settings.validate_settings(
         name, {field: changes.get(field, before[field]) for field in before}
     )
-    kind = target_settings.kind_of(fields["endpoint"])
+    kind = target_settings.kind_from_url(fields["endpoint"])
     clients.require_library(kind)
     if changes.get("token"):
         target_settings.check_token(changes["token"], kind)

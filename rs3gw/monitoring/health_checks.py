@@ -35,7 +35,7 @@ def why_not_ready() -> str:
     try:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
-        node, removal = cluster.self_info(), cluster.own_removal()
+        node, removal = cluster.self_info(), cluster.own_removal_record()
     except DatabaseError:
         return "database"
     except IdentityError:
@@ -44,4 +44,4 @@ def why_not_ready() -> str:
         return "removed"
     if node.waits_because:
         return f"{node.state}: {node.waits_because}"
-    return catch_up.why_not_ready() if node.state == NodeState.ACTIVE else node.state.value
+    return catch_up.not_ready_reason() if node.state == NodeState.ACTIVE else node.state.value

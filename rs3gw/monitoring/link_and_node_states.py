@@ -52,7 +52,7 @@ def link_facts(
 def _link_from_lanes(
     kind: str, destination: str, group: list[replication.LaneStatus], cause: failures.BlockedLink
 ) -> LinkFacts:
-    sums = replication.summarise(group)
+    sums = replication.summarise_lanes(group)
     lanes = [status.lane for status in group]
     failing = [lane for lane in lanes if lane.attempts and lane.last_error]
     held = [lane for lane in lanes if lane.state in ("held", "resync")]

@@ -41,7 +41,7 @@ class NodeCollector(Collector):
         yield from overview_metrics()
         yield from _cluster_metrics()
         yield from _peer_metrics()
-        yield from _replication_metrics(replication.summarise(statuses))
+        yield from _replication_metrics(replication.summarise_lanes(statuses))
         yield from _link_metrics(statuses)
         yield from _conflict_metrics()
         yield from _maintenance_metrics(statuses)
@@ -273,7 +273,7 @@ def _maintenance_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator
         float(bool(failures.tombstone_retention_reason())),
     )
     removed = _counter_family("rs3gw_upkeep_removed", "Rows removed by garbage collection.", "kind")
-    for kind, total in sorted(failures.removed_counts().items()):
+    for kind, total in sorted(failures.purged_row_counts().items()):
         removed.add_metric([kind], total)
     yield removed
 
@@ -351,7 +351,7 @@ def _healing_metrics() -> Iterator[Metric]:
         jobs.add_metric(kind_and_state, count)
     bodies = _counter_family("rs3gw_healing_bodies", "Bodies that healing has processed.", "what")
     size_bytes = _counter_family("rs3gw_healing_bytes", "Bytes that healing has processed.", "what")
-    for name, load in body_health.counts().items():
+    for name, load in body_health.healing_counts().items():
         bodies.add_metric([name], load.bodies)
         size_bytes.add_metric([name], load.size_bytes)
     yield from (jobs, bodies, size_bytes)

@@ -73,7 +73,7 @@ def _unwritable_reasons(bucket: Bucket) -> list[str]:
 
 
 @cached
-def _requirements_met(name: str) -> dict[str, bool] | None:
+def _evaluate_requirements(name: str) -> dict[str, bool] | None:
     """Return which requirements a bucket meets, or all buckets for ""; None if it is not here."""
     bucket = selectors.find_bucket(name)
     if name and bucket is None:
@@ -97,7 +97,7 @@ def site_health_check(request: HttpRequest, name: str = "") -> HttpResponse:
     if required - REQUIREMENTS or request.GET.keys() - {"require"}:
         status, text = 400, "Use require=fresh, require=writable or require=fresh,writable."
     else:
-        met = None if why_not_ready() else _requirements_met(name)
+        met = None if why_not_ready() else _evaluate_requirements(name)
         is_ok = met is not None and all(met[one] for one in required)
         status, text = (200, "ok") if is_ok else (503, "unavailable")
     return HttpResponse(

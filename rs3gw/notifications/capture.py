@@ -21,7 +21,7 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.log import entries
 from replication.log.notification_hooks import NOTIFY
 from replication.regions import mirror_terms
-from replication.regions.standby.notifying_region import is_notified_here
+from replication.regions.standby.notifying_region import should_notify_locally
 from rs3gw.common import clock, database, hlc, identity, process_state
 from rs3gw.common.logs import request_ids
 from rs3gw.notifications import queue
@@ -87,7 +87,7 @@ def caused_by(cause: Callable[[], Cause]) -> Iterator[None]:
 
 def attach_notifications(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
     """Queue the notifications of an event, and return the event with them."""
-    if not is_notified_here(event, bucket):
+    if not should_notify_locally(event, bucket):
         return event
     cause = cause_of(event, _cause.get()())
     name = event_name(event, cause)
@@ -156,7 +156,7 @@ def queue_event(
         etag=etag,
         hlc=event.hlc,
         actor=event.actor,
-        request_id=request_ids.request_of(event.event_id),
+        request_id=request_ids.request_id_of_event(event.event_id),
         node=event.origin_node,
         storage_class=TierMark.from_json(event.payload["value"]).name if is_moved else "",
         seq=seq,
@@ -178,7 +178,7 @@ def attached_notifications(event: ReplicationEvent) -> Mapping[str, Sequence[Any
     return note["targets"] if note and note["region"] == settings.RS3GW_REGION else {}
 
 
-def queue_attached(event: ReplicationEvent) -> None:
+def queue_attached_notifications(event: ReplicationEvent) -> None:
     """Queue the notifications that a member has attached to an event."""
     for target, item in attached_notifications(event).items():
         queue.add(target, [queue.Item(*item)])
@@ -238,7 +238,7 @@ def _serialize_facts(facts: EventFacts, match: Match, cause: Cause, entry: Entry
             user_agent=cause.user_agent[:USER_AGENT_CHARS_MAX],
             user_metadata=user_metadata(entry.headers) if entry else None,
         )
-    return rows.dump(facts)
+    return rows.compact_json(facts)
 
 
 def event_name(event: ReplicationEvent, cause: Cause) -> str:

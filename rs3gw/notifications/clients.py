@@ -26,7 +26,7 @@ from rs3gw.notifications.core.target_settings import (
     SCHEMES,
     BadTarget,
     authorization_header,
-    path_of,
+    path_with_query,
 )
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 
@@ -58,7 +58,7 @@ class _Endpoint:
 
     def checked_address(self) -> str:
         """Return `host:port` with an allowed IP address; with TLS, the name of the certificate."""
-        allowed = addresses.resolve_allowed(self.host, self.port, called=self.host)
+        allowed = addresses.resolve_and_check_host(self.host, self.port, called=self.host)
         host = self.host if self.has_tls else allowed[0]
         if len(allowed) > 1 and not self.has_tls:
             with webhook.connect_to_any(allowed, self.port) as sock:
@@ -78,12 +78,12 @@ def connect(target: NotificationTarget) -> Iterator[Send]:
     """Yield a function that sends a message. Connecting and sending raise `TargetFailed`."""
     stack = ExitStack()
     try:
-        with _as_target_failure():
+        with _translate_client_errors():
             confirmation.require_confirmed()
             endpoint = _Endpoint(target)
             require_library(endpoint.kind)
             send = _CLIENTS[endpoint.kind](endpoint, stack)
-        yield _as_target_failure()(send)
+        yield _translate_client_errors()(send)
     finally:
         # A broken connection may fail to close, which changes nothing.
         with suppress(Exception):
@@ -91,7 +91,7 @@ def connect(target: NotificationTarget) -> Iterator[Send]:
 
 
 @contextmanager
-def _as_target_failure() -> Iterator[None]:
+def _translate_client_errors() -> Iterator[None]:
     ends_at = clock.monotonic() + TIMEOUT_SECONDS
     try:
         yield
@@ -123,7 +123,7 @@ def _connect_webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
         if endpoint.token:
             headers["Authorization"] = authorization_header(endpoint.token)
         connection.request(
-            "POST", "/" + path_of(endpoint.url).removeprefix("/"), message.body, headers
+            "POST", "/" + path_with_query(endpoint.url).removeprefix("/"), message.body, headers
         )
         with connection.getresponse() as response:
             if not 200 <= response.status < 300:
@@ -144,7 +144,7 @@ def _connect_nats(endpoint: _Endpoint, stack: ExitStack) -> Send:
 
         @property
         def ssl_context(self) -> ssl.SSLContext:
-            return trust.context()
+            return trust.client_ssl_context()
 
     runner, client = stack.enter_context(asyncio.Runner()), TrustingClient()
 

@@ -98,7 +98,7 @@ def deliver_to_target(name: str) -> None:
     if region.senders or not region.head or not free.update(sending_until=now + LEASE_SECONDS):
         return
     try:
-        _send_rounds(target, region.head)
+        _send_pending_batches(target, region.head)
     except clients.TargetFailed as error:
         failures = row.values_list("failures", flat=True).first() or 0
         if not failures:
@@ -109,7 +109,7 @@ def deliver_to_target(name: str) -> None:
         row.update(sending_until=0.0)
 
 
-def _send_rounds(target: NotificationTarget, seen: list[queue.Item]) -> None:
+def _send_pending_batches(target: NotificationTarget, seen: list[queue.Item]) -> None:
     # Each change of a target encrypts its secret again, which ends this loop.
     unchanged = NotificationTarget.objects.filter(pk=target.pk, sealed_secret=target.sealed_secret)
     ends_at, send = clock.monotonic() + TURN_SECONDS, None

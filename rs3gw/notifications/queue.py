@@ -78,7 +78,7 @@ def pending_rows(target: str) -> QuerySet[Notification]:
     return Notification.objects.filter(target=target)
 
 
-def head(target: str) -> list[Item]:
+def oldest_pending(target: str) -> list[Item]:
     rows = pending_rows(target).order_by("hlc", "stream").values_list(*Item._fields)
     return [Item(*row) for row in rows[:HEAD_ROWS]]
 
@@ -99,12 +99,12 @@ def mark_done(target: str, items: list[Item]) -> None:
     numbers: dict[str, list[int]] = {}
     for item in items:
         numbers.setdefault(item.stream, []).append(item.number)
-    merge_done(
+    merge_done_ranges(
         target, [{name: AppliedRanges().add_all(numbers[name]).to_json() for name in numbers}]
     )
 
 
-def merge_done(
+def merge_done_ranges(
     target: str, reports: Iterable[Mapping[str, Mapping[str, Any]]]
 ) -> dict[str, AppliedRanges]:
     """Merge reported done ranges, delete their rows, and return all done ranges."""
@@ -112,7 +112,7 @@ def merge_done(
     for report in reports:
         for name, value in report.items():
             if name not in known or _union(known[name], value) != known[name]:
-                known[name] = commit.run(partial(_save_done, target, name, value))
+                known[name] = commit.run(partial(_save_done_ranges, target, name, value))
     for name, ranges in known.items():
         rows = pending_rows(target).filter(stream=name)
         first = rows.order_by("number").values_list("number", flat=True).first()
@@ -131,7 +131,7 @@ def _union(ranges: AppliedRanges, other: Mapping[str, Any]) -> AppliedRanges:
     return ranges
 
 
-def _save_done(target: str, name: str, more: Mapping[str, Any]) -> AppliedRanges:
+def _save_done_ranges(target: str, name: str, more: Mapping[str, Any]) -> AppliedRanges:
     stream, _ = Stream.objects.select_for_update().get_or_create(target=target, name=name)
     ranges = _union(AppliedRanges.from_json(stream.done or more), more)
     stream.done = ranges.to_json()

@@ -73,8 +73,12 @@ def handle_queue_request(caller: Caller, request: QueueRequest) -> QueueResponse
     # Read first: a sender saves its done ranges before it releases its lease.
     leased = NotificationTarget.objects.filter(name=name, sending_until__gt=clock.now())
     is_sending = leased.exists()
-    queue.merge_done(name, [request["done"]])
-    return {"sending": is_sending, "head": queue.head(name), "done": queue.done_ranges(name)}
+    queue.merge_done_ranges(name, [request["done"]])
+    return {
+        "sending": is_sending,
+        "head": queue.oldest_pending(name),
+        "done": queue.done_ranges(name),
+    }
 
 
 def sync_with_members(
@@ -91,9 +95,9 @@ def sync_with_members(
         target,
         wait_for_unresponsive=wait_for_unresponsive,
     )
-    done = queue.merge_done(target, [one["done"] for one in answers.values()])
+    done = queue.merge_done_ranges(target, [one["done"] for one in answers.values()])
     heads = {name: {Item(*row) for row in one["head"]} for name, one in answers.items()}
-    heads[cluster.self_info().node_id] = set(queue.head(target))
+    heads[cluster.self_info().node_id] = set(queue.oldest_pending(target))
     # Cut first: a node may have more items that belong before the later ones.
     head = [
         item
@@ -135,13 +139,13 @@ def _members_missing_items(
     proof. If it got the change in another way, such as by joining, its reported progress shows it.
     """
     missing: dict[Item, list[str]] = {}
-    for node in cluster.registered():
+    for node in cluster.registered_members():
         has = heads.get(node.node_id, set())
         absent = [
             one for one in head if one not in has and not one.stream.endswith(queue.READS_SUFFIX)
         ]
         if absent and (node.is_routable or node.node_id in heads):
-            frontiers = _frontiers_of(node)
+            frontiers = _member_frontiers(node)
             for item in absent:
                 facts = EventFacts.from_text(item.facts)
                 if not 0 < facts.seq <= frontiers.get(facts.actor, 0):
@@ -149,7 +153,7 @@ def _members_missing_items(
     return missing
 
 
-def _frontiers_of(node: NodeInfo) -> Mapping[int, int]:
+def _member_frontiers(node: NodeInfo) -> Mapping[int, int]:
     """Return the number up to which a member is known to have each writer's changes."""
     if node.is_self:
         return log.frontiers()

@@ -16,7 +16,7 @@ from replication.log.status import member_progress
 from replication.log.writes import bucket_writes
 from replication.models import RegisterRevision, ReplicationEventRecord
 from replication.regions import mirror_terms
-from replication.regions.standby.notifying_region import is_notified_here
+from replication.regions.standby.notifying_region import should_notify_locally
 from rs3gw.common import clock, hlc, identity, stopping
 from rs3gw.notifications import capture, queue
 from rs3gw.notifications.core.event_filters import Rule, parse_rules
@@ -97,7 +97,7 @@ def _start_scan(scan: LogScan) -> None:
     # With MIN, the database would read the whole log instead of the index of times.
     first_id = min(later.values_list("pk", flat=True).iterator(), default=scan.last_id + 1)
     is_late = clock.now_ms() - since_ms > TRIM_CHECK_SECONDS * 1000
-    lost = _count_trimmed(scan) if is_late else Counter()
+    lost = _count_trimmed_versions(scan) if is_late else Counter()
 
     def change() -> None:
         if not LogScan.objects.filter(pk=scan.pk, after_id=0).update(after_id=first_id - 1):
@@ -109,7 +109,7 @@ def _start_scan(scan: LogScan) -> None:
     commit.run(change)
 
 
-def _count_trimmed(scan: LogScan) -> Counter[str]:
+def _count_trimmed_versions(scan: LogScan) -> Counter[str]:
     """Count, by target, the versions that a scan should find but whose rows have left the log."""
     lost: Counter[str] = Counter()
     buckets = [selectors.find_incarnation(scan.bucket)] if scan.bucket else selectors.list_buckets()
@@ -123,12 +123,14 @@ def _count_trimmed(scan: LogScan) -> Counter[str]:
         for actor, last_trimmed in member_progress.local_trimmed_frontiers().items():
             trimmed = versions.filter(actor=actor, seq__lte=last_trimmed)
             for key, written_hlc in trimmed.values_list("key", "hlc").iterator():
-                wanted = _targets_of(history.at(written_hlc), key) - _targets_of(known, key)
+                wanted = _matching_targets(history.at(written_hlc), key) - _matching_targets(
+                    known, key
+                )
                 lost.update(wanted & {scan.target} if scan.target else wanted)
     return lost
 
 
-def _targets_of(rules: Sequence[Rule], key: str) -> set[str]:
+def _matching_targets(rules: Sequence[Rule], key: str) -> set[str]:
     return {r.target for r in rules if any(r.matches(name, key) for name in r.event_names)}
 
 
@@ -152,7 +154,7 @@ def _scan_page(scan_id: int) -> None:
         history = histories[incarnation]
         if history and (scan.target or history.bucket == only):
             rules = [r for r in history.at(event.hlc) if scan.target in ("", r.target)]
-            if (queued := _queue_missing(event, history.bucket, rules)) is not event:
+            if (queued := _queue_missed_notifications(event, history.bucket, rules)) is not event:
                 log.filter(pk=row.row_id).update(payload=queued.payload)
     if len(ids) < PAGE_ROWS:
         scan.delete()
@@ -169,10 +171,10 @@ def _causes_notifications(event: ReplicationEvent) -> bool:
     return event.kind in entries.KEY_KINDS and not is_import
 
 
-def _queue_missing(
+def _queue_missed_notifications(
     event: ReplicationEvent, bucket: Bucket, rules: Sequence[Rule]
 ) -> ReplicationEvent:
-    if not is_notified_here(event, bucket, is_late=True):
+    if not should_notify_locally(event, bucket, is_late=True):
         return event
     for name, cause in _possible_event_names(event):
         missing = [

@@ -18,7 +18,7 @@ from rs3gw.notifications.core.target_settings import DEFAULTS, TARGETS_MAX, BadT
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 
 
-def home_of(name: str) -> str:
+def owning_region(name: str) -> str:
     """Return the home of a target that is being saved; "" if it stays in this region."""
     former = registers.read(TARGET_SCOPE, name)
     if former is not None and former.get("home"):
@@ -27,15 +27,15 @@ def home_of(name: str) -> str:
     return "" if is_own or not pairing_keys.partners(Share.TARGETS) else settings.RS3GW_REGION
 
 
-def mark_shared(author: str) -> None:
+def assign_owning_region(author: str) -> None:
     """Give a home to the targets that existed before sharing began."""
     for name, value in registers.read_all([TARGET_SCOPE]).items():
-        if not value.get("home") and (home := home_of(name)):
+        if not value.get("home") and (home := owning_region(name)):
             marked = {**value, "home": home}
             put_register(scope=TARGET_SCOPE, name=name, value=marked, author=author)
 
 
-def admit_target(name: str, value: registers.Value) -> registers.Value | Refusal:
+def validate_remote_target(name: str, value: registers.Value) -> registers.Value | Refusal:
     """Validate another region's target; raises `ValueError`."""
     if value is None:
         return None
@@ -50,7 +50,7 @@ def admit_target(name: str, value: registers.Value) -> registers.Value | Refusal
                 str(value["token_secret"]), purpose=SECRET_PURPOSE
             )
             target_settings.check_token(
-                token.decode(), target_settings.kind_of(str(fields["endpoint"]))
+                token.decode(), target_settings.kind_from_url(str(fields["endpoint"]))
             )
     except BadTarget as error:
         raise ValueError(error.message) from None

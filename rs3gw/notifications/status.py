@@ -8,7 +8,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from rs3gw.common import clock, hlc
 from rs3gw.notifications import queue
 from rs3gw.notifications.core.event_filters import parse_rules
-from rs3gw.notifications.core.target_settings import kind_of
+from rs3gw.notifications.core.target_settings import kind_from_url
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
@@ -55,7 +55,7 @@ def target_status(target: NotificationTarget) -> TargetStatus:
         **target.to_fields(),
         name=target.name,
         arn=target.arn,
-        kind=kind_of(target.endpoint),
+        kind=kind_from_url(target.endpoint),
         has_token=bool(target.sealed_token),
         buckets=[
             name

@@ -54,7 +54,7 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     fields = target_settings.validate_settings(
         name, {field: changes.get(field, before[field]) for field in before}
     )
-    kind = target_settings.kind_of(fields["endpoint"])
+    kind = target_settings.kind_from_url(fields["endpoint"])
     clients.require_library(kind)
     for account in {*fields["accounts"]} - {
         *before["accounts"],
@@ -74,7 +74,7 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
         raise BadTarget(
             f"Upgrade {', '.join(older)} first: it would send S3's format, and no token."
         )
-    if home := shared_targets.home_of(name):
+    if home := shared_targets.owning_region(name):
         fields["home"] = home
     event = register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
     write_modes.wait_for_members(event)
@@ -85,9 +85,9 @@ def _resolve_secret(
     changes: Mapping[str, Any], former: NotificationTarget | None, fields: Mapping[str, Any]
 ) -> tuple[str, str]:
     """Return the secret that a target has after a change, and the same if it is generated."""
-    kind = target_settings.kind_of(fields["endpoint"])
+    kind = target_settings.kind_from_url(fields["endpoint"])
     secret, generated = changes.get("secret", ""), ""
-    if not secret and former and target_settings.kind_of(former.endpoint) == kind:
+    if not secret and former and target_settings.kind_from_url(former.endpoint) == kind:
         secret = secretbox.unseal(former.sealed_secret, purpose=SECRET_PURPOSE).decode()
     if not secret and kind == "webhook":
         secret = generated = secrets.token_urlsafe(32)
@@ -120,7 +120,7 @@ def delete(name: str, *, author: str) -> None:
     discarded = queue.ranges_through_pending(name)
     register_writes.delete_register(scope=SCOPE, name=name, author=author)
     # A member that misses the delete must not pass its events to a later target of this name.
-    queue.merge_done(name, [discarded])
+    queue.merge_done_ranges(name, [discarded])
 
 
 def revoke_account(account: str, *, author: str) -> None:

@@ -45,8 +45,8 @@ class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
 class SecondFactorAdapter(DefaultMFAAdapter):  # type: ignore[misc]
     """Encrypts the secrets of second factors in the database."""
 
-    encrypt = staticmethod(services.encrypt_factor)
-    decrypt = staticmethod(services.decrypt_factor)
+    encrypt = staticmethod(services.encrypt_second_factor)
+    decrypt = staticmethod(services.decrypt_second_factor)
 
 
 class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]

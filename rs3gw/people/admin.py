@@ -18,7 +18,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
-from rs3gw.common.web.search import HITS_MAX, Hit, finder
+from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
 from rs3gw.people import services
 from rs3gw.people.core.roles import ROLE_DESCRIPTIONS, Role
 from rs3gw.people.models import ApiToken
@@ -60,7 +60,7 @@ class RoleForm(forms.ModelForm):  # type: ignore[type-arg]
     )
 
 
-def _reword(fields: Mapping[str, forms.Field]) -> None:
+def _override_field_labels(fields: Mapping[str, forms.Field]) -> None:
     """Replace the labels and help texts of Django's fields."""
     for name, (label, help_text) in WORDING.items():
         if name in fields:
@@ -72,13 +72,13 @@ def _reword(fields: Mapping[str, forms.Field]) -> None:
 class NewPersonForm(_CreationForm, RoleForm):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        _reword(self.fields)
+        _override_field_labels(self.fields)
 
 
 class NewPasswordForm(_PasswordForm):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        _reword(self.fields)
+        _override_field_labels(self.fields)
 
 
 class PersonForm(RoleForm):
@@ -87,9 +87,11 @@ class PersonForm(RoleForm):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        _reword(self.fields)
+        _override_field_labels(self.fields)
         self.initial.setdefault("role", services.role_of(self.instance))
-        self.initial["needs_second_factor"] = services.person_of(self.instance).needs_second_factor
+        self.initial["needs_second_factor"] = services.person_for_user(
+            self.instance
+        ).needs_second_factor
 
     def clean(self) -> dict[str, Any]:
         cleaned: dict[str, Any] = super().clean() or self.cleaned_data
@@ -187,7 +189,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     def nodes(self, user: User) -> str:
         if services.is_shared_with_regions(user):
             return "all nodes, and regions that share people"
-        return "all nodes" if services.person_of(user).shared_name else "this node only"
+        return "all nodes" if services.person_for_user(user).shared_name else "this node only"
 
     @admin.action(
         description="Use on all nodes, replacing people with the same name", permissions=["change"]
@@ -237,7 +239,7 @@ class ApiTokenAdmin(ReadOnlyModelAdmin):
             services.revoke_token(token)
 
 
-@finder("People", icon="people", right="auth.view_user", rank=70)
+@register_finder("People", icon="people", right="auth.view_user", rank=70)
 def find_people(text: str) -> Iterator[Hit]:
     users = User.objects.filter(Q(username__icontains=text) | Q(email__icontains=text))
     for user in users.order_by("username")[:HITS_MAX]:

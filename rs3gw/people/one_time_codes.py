@@ -11,20 +11,20 @@ from django.contrib.auth.models import User
 
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
-from rs3gw.people.core.time_steps import step_of
+from rs3gw.people.core.time_steps import matching_time_step
 
 # Records for all nodes that a person has used the code of a time step; False if it was used before.
 claim_time_step: Slot[[User, int], bool] = Slot()
 
 
-def _check_unused(form: Any, code: str) -> str:
+def _reject_reused_code(form: Any, code: str) -> str:
     if form.authenticator.type != Authenticator.Type.TOTP:
         return code
     now_step = int(clock.now() // app_settings.TOTP_PERIOD)
     # One more, because a step may have ended since allauth accepted the code.
     margin = app_settings.TOTP_TOLERANCE + 1
     steps = range(now_step - margin, now_step + margin + 1)
-    step = step_of(code, decrypt(form.authenticator.data["secret"]), steps)
+    step = matching_time_step(code, decrypt(form.authenticator.data["secret"]), steps)
     if step is not None and not claim_time_step(form.user, step):
         raise get_adapter().validation_error("incorrect_code")
     return code
@@ -32,9 +32,9 @@ def _check_unused(form: Any, code: str) -> str:
 
 class AuthenticateForm(forms.AuthenticateForm):  # type: ignore[misc]
     def clean_code(self) -> str:
-        return _check_unused(self, super().clean_code())
+        return _reject_reused_code(self, super().clean_code())
 
 
 class ReauthenticateForm(forms.ReauthenticateForm):  # type: ignore[misc]
     def clean_code(self) -> str:
-        return _check_unused(self, super().clean_code())
+        return _reject_reused_code(self, super().clean_code())

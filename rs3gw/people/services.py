@@ -86,18 +86,18 @@ def must_set_up_second_factor(user: User) -> bool:
     """Return whether a person must set up a second factor first."""
     policy = settings.RS3GW_SECOND_FACTOR
     is_required = policy == "all" or (policy == "admins" and user.is_superuser)
-    is_required = is_required or person_of(user).needs_second_factor
+    is_required = is_required or person_for_user(user).needs_second_factor
     # Users of single sign-on have no password here; their provider asks for a second factor.
     return is_required and user.has_usable_password() and not has_second_factor(user)
 
 
-def person_of(user: User) -> Person:
+def person_for_user(user: User) -> Person:
     """Return a user's row, or a new one that is not saved yet."""
     return getattr(user, "person", None) or Person(user_id=user.pk)
 
 
 def set_second_factor_required(user: User, *, is_needed: bool) -> None:
-    if person_of(user).needs_second_factor != is_needed:
+    if person_for_user(user).needs_second_factor != is_needed:
         fields = {"needs_second_factor": is_needed}
         audit_trail.record_change(
             "person", user.username, {"needs_second_factor": not is_needed}, fields
@@ -112,16 +112,16 @@ def can_be_shared(user: Any) -> bool:
 
 def is_shared_with_regions(user: Any) -> bool:
     """Return whether another region knows a person's login, and may change it."""
-    return person_of(user).is_shared_with_regions is True
+    return person_for_user(user).is_shared_with_regions is True
 
 
-def is_kept_in_region(user: Any) -> bool:
-    return person_of(user).is_shared_with_regions is False
+def is_local_to_region(user: Any) -> bool:
+    return person_for_user(user).is_shared_with_regions is False
 
 
 def may_manage(admin: Any, user: User) -> bool:
     """Return False if a login that another region controls would change a standby's own person."""
-    return not (is_shared_with_regions(admin) and is_kept_in_region(user))
+    return not (is_shared_with_regions(admin) and is_local_to_region(user))
 
 
 def inherit_sharing(user: User, *, creator: Any) -> None:
@@ -279,7 +279,7 @@ def check_not_last_admin(user: User) -> None:
     if user.is_superuser and not others.exists():
         raise LastAdminError
     own_admins = others.exclude(person__is_shared_with_regions=True)
-    if user.is_superuser and is_kept_in_region(user) and not own_admins.exists():
+    if user.is_superuser and is_local_to_region(user) and not own_admins.exists():
         raise LastAdminError(
             "This is the last admin whom no other region can change. Create another one first."
         )
@@ -296,11 +296,11 @@ def remove_second_factor(user: User) -> None:
     _authenticators(user).delete()
 
 
-def encrypt_factor(text: str) -> str:
+def encrypt_second_factor(text: str) -> str:
     return secretbox.seal(text.encode(), purpose="second-factor")
 
 
-def decrypt_factor(sealed: str) -> str:
+def decrypt_second_factor(sealed: str) -> str:
     return secretbox.unseal(sealed, purpose="second-factor").decode()
 
 

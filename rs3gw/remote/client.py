@@ -114,9 +114,9 @@ class Client:
 
 def _tls_context(ca_file: str) -> ssl.SSLContext:
     if not ca_file:
-        return trust.context()
+        return trust.client_ssl_context()
     try:
-        return trust.add_to(ssl.create_default_context(cafile=ca_file))
+        return trust.add_extra_cas(ssl.create_default_context(cafile=ca_file))
     except OSError as error:
         raise RemoteError(f"The CA file {ca_file} cannot be used: {error}") from None
 

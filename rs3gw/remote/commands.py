@@ -121,11 +121,11 @@ def _is_json() -> bool:
 def _client(*, needs_token: bool = True, seconds: float = 60) -> Client:
     """Return a client with the address and token from options, files or the environment."""
     options, token = _options(), ""
-    url = options.get("url") or env.raw(URL)
+    url = options.get("url") or env.raw_value(URL)
     if not url:
         raise click.UsageError(f"Specify the node: --url https://node:9000, or set {URL}.")
     if needs_token:
-        token = options.get("token") or _token_in_file() or env.raw("RS3GW_TOKEN") or ""
+        token = options.get("token") or _token_in_file() or env.raw_value("RS3GW_TOKEN") or ""
         if not token:
             raise click.UsageError("Set RS3GW_TOKEN_FILE; `rs3gw login` puts a token there.")
     seconds = options.get("timeout", seconds)
@@ -351,7 +351,7 @@ def _apply(file: BinaryIO, *, prune: bool, yes: bool) -> None:
         for field in ("secret_from_env", "token_from_env")
     ]
     names = [value["after"] for value in named if value and value["after"]]
-    secrets = {name: secret for name in names if (secret := env.raw(name))}
+    secrets = {name: secret for name in names if (secret := env.raw_value(name))}
     response = client.send("POST", "/api/config/apply/", body={**wanted, "secrets": secrets})
     if not _is_json() and response["changes"] != plan["changes"]:
         click.echo("The region changed in the meantime. These changes were applied:")

@@ -51,7 +51,7 @@ class Operation:
         return {one.partition("=")[0]: one.rpartition("=")[2] for one in self.takes.split()}
 
 
-def _actions(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]:
+def _post_operations(command: str, path: str, steps: Mapping[str, str]) -> list[Operation]:
     return [
         Operation(f"{command} {step}", "POST", f"{path}{step}/", help)
         for step, help in steps.items()
@@ -137,12 +137,12 @@ OPERATIONS: Sequence[Operation] = (
         switches="read_through",
     ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
-    *_actions("rules", "/api/rules/{name}/", _PAUSE),
+    *_post_operations("rules", "/api/rules/{name}/", _PAUSE),
     Operation(
         "held-changes", "GET", "/api/held-changes/", "List a mirror's changes that need approval.",
         columns="id region description state",
     ),
-    *_actions("held-changes", "/api/held-changes/{change_id}/", {
+    *_post_operations("held-changes", "/api/held-changes/{change_id}/", {
         "approve": "Let a weaker setting or a bucket's deletion take effect here.",
         "reject": "Keep the bucket as it is here.",
     }),
@@ -254,7 +254,7 @@ OPERATIONS: Sequence[Operation] = (
         switches="brings_back",
     ),
     Operation("storage-classes delete", "DELETE", _CLASS, "Remove an empty storage class."),
-    *_actions(
+    *_post_operations(
         "storage-classes", _CLASS, {"confirm-restore": "Confirm the original node is gone."},
     ),
     Operation("jobs", "GET", "/api/jobs/", "List copying and comparing jobs.", columns=_JOB),
@@ -264,7 +264,7 @@ OPERATIONS: Sequence[Operation] = (
         needs="kind region",
         takes="bucket rule",
     ),
-    *_actions(
+    *_post_operations(
         "jobs", "/api/jobs/{name}/",
         {"pause": "Pause a job.", "resume": "Resume a job.", "cancel": "Cancel a job."},
     ),
@@ -272,7 +272,7 @@ OPERATIONS: Sequence[Operation] = (
         "imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers.",
         columns="bucket region state phase percent differing last_error advice",
     ),
-    *_actions("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes and finish."}),
+    *_post_operations("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes and finish."}),
     *(
         Operation(
             f"imports {command}", "POST", f"/api/minio/{path}/", help,
@@ -320,7 +320,7 @@ OPERATIONS: Sequence[Operation] = (
         switches="is_enabled has_token",
     ),
     Operation("targets delete", "DELETE", _TARGET, "Delete a target and its waiting events."),
-    *_actions(
+    *_post_operations(
         "targets", _TARGET,
         {"test": "Send a test message.", "skip": "Skip the oldest event of a failing target."},
     ),
@@ -400,7 +400,7 @@ ALSO_LOCAL = frozenset(
 COMMANDS = WITHOUT_OPERATION | {operation.command.split()[0] for operation in OPERATIONS}
 
 
-def is_remote(args: Sequence[str], environment: Mapping[str, str]) -> bool:
+def is_remote_command(args: Sequence[str], environment: Mapping[str, str]) -> bool:
     if COMPLETION_VARIABLE in environment or any(word.split("=")[0] == "--url" for word in args):
         return True
     first = args[0].split("=")[0] if args else ""

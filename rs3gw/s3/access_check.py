@@ -12,21 +12,21 @@ from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.core import name_checks, routes
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import action_names, condition_keys
-from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
+from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, required_actions
 from rs3gw.s3.core.policies.decision import AccessQuery
 from rs3gw.s3.core.policies.explanation import Explanation, explain
 from rs3gw.s3.core.policies.model import IDENTITY_KEYS, Context
 from rs3gw.s3.core.policies.request_facts import RequestDocument
 from rs3gw.s3.core.policies.suggestions import did_you_mean, suggest_action, suggest_key
 from rs3gw.s3.operations import OPERATIONS
-from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, checked_version
+from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, validate_version_id
 from rs3gw.storage import selectors
 
 _BYPASS = "s3:BypassGovernanceRetention"
 _LISTINGS = frozenset({"ListMultipartUploads", "ListObjects", "ListObjectVersions"})
 # The plainest operation that needs each action; later entries win.
 _OPERATION_BY_ACTION = {
-    **{actions_of(name, has_version=False)[0]: name for name in OPERATIONS},
+    **{required_actions(name, has_version=False)[0]: name for name in OPERATIONS},
     **{f"s3:{name}": name for name in OPERATIONS if action_names.find(f"s3:{name}")},
     _BYPASS: "DeleteObject",
 }
@@ -67,7 +67,7 @@ class _OverriddenContext:
         return self.given.get(key) or self.rest.get(key, default)
 
 
-def explain_attempt(attempt: Attempt) -> Explanation:
+def explain_access(attempt: Attempt) -> Explanation:
     """Return whether this node would allow a request now, and why.
 
     Raises:
@@ -95,7 +95,7 @@ def explain_attempt(attempt: Attempt) -> Explanation:
             raise
         last = explain(questions[-1]) if questions else None
         if last is not None and not last.is_allowed:
-            return _with_deciding_action(last, action, request)
+            return _mention_deciding_action(last, action, request)
         summary = "The bucket's owner is not the one in x-amz-expected-bucket-owner."
         return Explanation(False, "other_account", summary, action, resource)
     if blocked := _acl_refusal(request):
@@ -104,10 +104,10 @@ def explain_attempt(attempt: Attempt) -> Explanation:
         summary = "The account owns the bucket, which has no policy."
         return Explanation(True, "owner", summary, action, resource)
     asked = next((one for one in questions if one.action == action), questions[0])
-    return _with_deciding_action(explain(asked), action, request)
+    return _mention_deciding_action(explain(asked), action, request)
 
 
-def _with_deciding_action(found: Explanation, action: str, request: S3Request) -> Explanation:
+def _mention_deciding_action(found: Explanation, action: str, request: S3Request) -> Explanation:
     """Add to the summary why an action other than the requested one decides."""
     if found.action == action:
         return found
@@ -173,7 +173,7 @@ def _build_request(attempt: Attempt, action: str) -> S3Request:
         request.query = {"prefix": attempt.key}
     if request.target.bucket and operation != "CreateBucket":
         request.bucket = selectors.get_bucket(attempt.bucket)
-    request.version_id = checked_version(attempt.version_id or None)
+    request.version_id = validate_version_id(attempt.version_id or None)
     if request.version_id is None and action in (_BYPASS, *VERSION_ACTIONS.values()):
         current = request.find_version(request.bucket, attempt.key, None)
         request.version_id = current.version_id if current else "null"
@@ -243,7 +243,7 @@ def _resolve_caller(attempt: Attempt) -> tuple[Identity, str]:
                 f"This access key belongs to {row.owner}, not to {attempt.user}."
             )
         try:
-            key = authentication.usable_key(key_id, "")
+            key = authentication.require_usable_key(key_id, "")
         except S3Error as error:
             return ANONYMOUS, error.message
         return Identity(key_id, key.user_id, key.account_id, b"", claim, key.rights), ""
@@ -258,5 +258,5 @@ def _resolve_caller(attempt: Attempt) -> tuple[Identity, str]:
     if not user.is_account():
         stored = users.get_user(user.user_id)
         named = cached_users.policies_of(stored.attached_policies, stored.groups)
-        rights = cached_users.rights_of(user.account_id, user.user_id, stored.policies, named)
+        rights = cached_users.build_rights(user.account_id, user.user_id, stored.policies, named)
     return Identity("any", user.user_id, user.account_id, b"", claim, rights), ""

@@ -21,7 +21,7 @@ def is_logged(bucket: Bucket) -> bool:
     return SETTING in bucket_settings.for_bucket(bucket).texts
 
 
-def request_access(
+def entry_for_request(
     request: S3Request, operation: str, response: HttpResponseBase, bytes_in: int
 ) -> AccessLogEntry:
     """Return the log entry of a completed request, for the bucket that it was sent to."""

@@ -43,7 +43,7 @@ def session_token_of(request: S3Request) -> str:
     return request.headers.get(TOKEN) or query.get("X-Amz-Security-Token") or query.get(TOKEN, "")
 
 
-def usable_key(access_key_id: str, token: str) -> cached_users.CachedKey:
+def require_usable_key(access_key_id: str, token: str) -> cached_users.CachedKey:
     """Return an access key or a session that is accepted now; else raise the reason."""
     key = cached_users.find_key(access_key_id) if _KEY_ID.fullmatch(access_key_id) else None
     if key is None and sessions.KEY_ID.fullmatch(access_key_id):
@@ -75,7 +75,11 @@ def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Ide
         if signature_v2.KEY_PARAMETER in query:
             return _authenticate_url_v2(request)
     is_in_header = headers.get("authorization", "").startswith("AWS4-")
-    claim = signature_v4.parse_header_signature(headers) if is_in_header else _claim_in_url(request)
+    claim = (
+        signature_v4.parse_header_signature(headers)
+        if is_in_header
+        else _presigned_signature(request)
+    )
     if declared not in _PAYLOAD_KINDS and not _SHA256.fullmatch(declared):
         raise _unknown_payload_error(declared)
     if claim is None:
@@ -88,7 +92,7 @@ def authenticate(request: S3Request, service: str = signature_v4.SERVICE) -> Ide
         else None
     )
     if key is None or key.ends_at or not (key.is_enabled and key.is_user_enabled):
-        key = usable_key(claim.access_key_id, session_token_of(request))
+        key = require_usable_key(claim.access_key_id, session_token_of(request))
     if not "".join(headers.values()).isascii():
         headers = {name: decode_header_utf8(value) for name, value in headers.items()}
     signature_v4.check_time(claim, clock.now())
@@ -126,7 +130,7 @@ def _mismatch_advice(
     def is_signed_for(host: str) -> bool:
         other = canonical.replace(line, f"\nhost:{host}\n", 1)
         text = signature_v4.string_to_sign(claim.amz_date, claim.scope, other)
-        return signature_v4.matches(signature_v4.sign(signing_key, text), claim.signature)
+        return signature_v4.signatures_match(signature_v4.sign(signing_key, text), claim.signature)
 
     return hosts.signature_advice(request.headers, is_signed_for)
 
@@ -136,9 +140,9 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
         raise S3Error("InvalidRequest", f"Signature version 2 is switched off here. {USE_V4}")
     claim = signature_v2.parse_query_signature(request.query)
     token = session_token_of(request)
-    key = usable_key(claim.access_key_id, token)
+    key = require_usable_key(claim.access_key_id, token)
     signature_v2.check_time(claim, clock.now())
-    _check_coverage_v2(request)
+    _reject_unsigned_parts_v2(request)
     own_bucket = hosts.bucket_from_host(request.headers.get("host", ""))
     headers = {**request.headers_of_url, **request.headers, **({TOKEN: token} if token else {})}
     texts = signature_v2.strings_to_sign(
@@ -150,7 +154,8 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
     )
     secret = _decrypt_secret(key.sealed_secret)
     if not any(
-        signature_v4.matches(signature_v2.sign(secret, text), claim.signature) for text in texts
+        signature_v4.signatures_match(signature_v2.sign(secret, text), claim.signature)
+        for text in texts
     ):
         details = {"AWSAccessKeyId": claim.access_key_id, "SignatureProvided": claim.signature}
         may_show = _CUSTOMER_KEY not in texts[0]
@@ -159,7 +164,7 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
     return Identity(claim.access_key_id, key.user_id, key.account_id, b"", URL_V2, key.rights)
 
 
-def _check_coverage_v2(request: S3Request) -> None:
+def _reject_unsigned_parts_v2(request: S3Request) -> None:
     """Refuse parameters and chunks that a signature of version 2 does not cover."""
     loose = routes.SUB_RESOURCES & request.query.keys() - signature_v2.SIGNED_PARAMETERS
     if loose:
@@ -216,7 +221,7 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
             "x-amz-signature, or AWSAccessKeyId and signature.",
         )
     key_id = fields["awsaccesskeyid"]
-    key = usable_key(key_id, fields.get(TOKEN, ""))
+    key = require_usable_key(key_id, fields.get(TOKEN, ""))
     secret = _decrypt_secret(key.sealed_secret).encode()
     expected = hmac.new(secret, policy.encode("utf-8", "replace"), hashlib.sha1).digest()
     _check_signature(base64.b64encode(expected).decode(), fields["signature"].strip())
@@ -225,7 +230,7 @@ def authenticate_form(fields: Mapping[str, str]) -> Identity:
 
 def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
     claim = signature_v4.parse_form_signature(fields)
-    key = usable_key(claim.access_key_id, fields.get(TOKEN, ""))
+    key = require_usable_key(claim.access_key_id, fields.get(TOKEN, ""))
     signing_key = _signing_key(key.sealed_secret, claim.scope, signature_v4.SERVICE)
     _check_signature(signature_v4.sign(signing_key, policy), claim.signature)
     return Identity(
@@ -234,7 +239,7 @@ def _authenticate_form_v4(policy: str, fields: Mapping[str, str]) -> Identity:
 
 
 def _check_signature(expected: str, given: str) -> None:
-    if not signature_v4.matches(expected, given):
+    if not signature_v4.signatures_match(expected, given):
         raise _signature_mismatch()
 
 
@@ -259,7 +264,7 @@ def _check_single_signature(request: S3Request) -> None:
         )
 
 
-def _claim_in_url(request: S3Request) -> signature_v4.SignatureParams | None:
+def _presigned_signature(request: S3Request) -> signature_v4.SignatureParams | None:
     """Return a presigned URL's signature, None without one; refuse other kinds of signatures."""
     authorization = request.headers.get("authorization", "")
     if authorization.startswith("AWS "):

@@ -9,7 +9,7 @@ from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import allows, without_public_grants
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
-from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
+from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, required_actions
 from rs3gw.s3.core.policies.condition_keys import RequestContext, depends_on_content
 from rs3gw.s3.core.policies.decision import AccessQuery, Rights, could_allow, decide
 from rs3gw.s3.core.policies.model import Context, PolicyQuery, Principal
@@ -65,7 +65,7 @@ class Target(NamedTuple):
 def authorize(request: S3Request, operation: str) -> None:
     """Refuse an operation that the caller may not do."""
     if operation in _NO_BUCKET:
-        _check_without_bucket(request, operation)
+        _authorize_without_bucket(request, operation)
         return
     bucket, headers = request.bucket, request.headers
     expected = headers.get("x-amz-expected-bucket-owner")
@@ -83,7 +83,7 @@ def authorize(request: S3Request, operation: str) -> None:
         and request.settings.is_open
         and (not target.key or operation in _KEY_WRITE_OPERATIONS)
     ):
-        for action in actions_of(operation, has_version=version_id is not None):
+        for action in required_actions(operation, has_version=version_id is not None):
             require_action(request, action, target)
     if operation in _WRITES and not _EXTRA_ACTIONS.keys().isdisjoint(headers):
         _check_extra_actions(request, target)
@@ -104,7 +104,7 @@ def _check_extra_actions(request: S3Request, target: Target) -> None:
     for action in sorted(asked):
         is_implied = not principal.is_user and (
             (action in _IMPLIED_BY_ACL_WRITE and _acl_allows_write(principal, target.bucket))
-            or (action == "s3:PutObjectAcl" and _grants_owners_only(request, principal))
+            or (action == "s3:PutObjectAcl" and _is_owners_only_acl(request, principal))
         )
         require_action(request, action, target, is_implied=is_implied)
 
@@ -117,7 +117,7 @@ def _acl_allows_write(principal: Principal, bucket: Bucket) -> bool:
     return config.ownership != "BucketOwnerEnforced" and allows(acl, principal, "WRITE")
 
 
-def _grants_owners_only(request: S3Request, principal: Principal) -> bool:
+def _is_owners_only_acl(request: S3Request, principal: Principal) -> bool:
     """Return whether the new object's list is for its writer and the bucket's owner only.
 
     Bucket policies that let other accounts put objects, and nothing more, often demand such a list.
@@ -253,9 +253,9 @@ def _default_rights(caller: Identity) -> Rights:
     return Rights(Principal(caller.owner, caller.user_id, caller.user_id))
 
 
-def _check_without_bucket(request: S3Request, operation: str) -> None:
+def _authorize_without_bucket(request: S3Request, operation: str) -> None:
     rights = request.caller.rights or _default_rights(request.caller)
-    [action] = actions_of(operation, has_version=False)
+    [action] = required_actions(operation, has_version=False)
     context: Context = _NO_CONTEXT
     if rights.policies or rights.limits:
         context = RequestContext(policy_context.request_facts(request, rights, operation))

@@ -125,7 +125,7 @@ def check_versioning(bucket: Bucket, status: str) -> None:
             "An Object Lock configuration is present on this bucket, so the versioning state "
             "cannot be changed.",
         )
-    rules = selectors.rules_of(bucket.name)
+    rules = selectors.bucket_rules(bucket.name)
     # A bucket that never had versions may have rules, too.
     if rules and bucket.versioning == "Enabled":
         if mirrored := next((rule for rule in rules if rule.is_mirror), None):

@@ -68,7 +68,7 @@ def for_new_object(headers: Mapping[str, str], bucket: Bucket) -> EncryptionPara
     """Return how a new object is encrypted: as its request says, else as the bucket says."""
     if REQUEST_HEADERS.isdisjoint(headers):
         return (
-            _with_server_key()
+            _new_sse_s3_params()
             if SETTING in bucket_settings.for_bucket(bucket).texts
             else UNENCRYPTED
         )
@@ -83,7 +83,7 @@ def for_new_object(headers: Mapping[str, str], bucket: Bucket) -> EncryptionPara
                 "Server Side Encryption with Customer provided key is incompatible with the "
                 "encryption method specified",
             )
-        return _with_customer_key(customer_key)
+        return _new_sse_c_params(customer_key)
     if asked is not None:
         check_algorithm(asked)
     if any(name in headers for name in KEY_SERVICE_HEADERS):
@@ -92,10 +92,10 @@ def for_new_object(headers: Mapping[str, str], bucket: Bucket) -> EncryptionPara
             f"Server Side Encryption with AWS KMS managed key requires HTTP header {HEADER} : "
             "aws:kms",
         )
-    return _with_server_key()
+    return _new_sse_s3_params()
 
 
-def _with_server_key() -> EncryptionParams:
+def _new_sse_s3_params() -> EncryptionParams:
     data_key = secrets.token_bytes(KEY_BYTES)
     key_id, wrapped = keyring.wrap(data_key)
     return EncryptionParams(data_key, {"alg": AES256, "key_id": key_id, "key": wrapped})
@@ -126,7 +126,7 @@ def check_algorithm(name: str) -> None:
         raise S3Error("InvalidArgument", "The encryption method specified is not supported")
 
 
-def _with_customer_key(customer_key: bytes) -> EncryptionParams:
+def _new_sse_c_params(customer_key: bytes) -> EncryptionParams:
     salt = secrets.token_bytes(SALT_BYTES)
     md5 = base64.b64encode(_md5(customer_key)).decode()
     description = {"alg": CUSTOMER_KIND, "key_md5": md5, "hkdf": base64.b64encode(salt).decode()}

@@ -12,7 +12,7 @@ _PROXY_FIX = (
 )
 
 
-def domain_for(host: str) -> str:
+def virtual_host_domain(host: str) -> str:
     """Return the domain of virtual-hosted buckets; "" when the host is a name of this node."""
     domain: str = settings.RS3GW_S3_DOMAIN
     return "" if domain and hostname_of(host) in _admin_hosts() else domain
@@ -20,7 +20,7 @@ def domain_for(host: str) -> str:
 
 def bucket_from_host(host: str) -> str:
     """Return the bucket that a Host header names, so that the path is the key; "" for none."""
-    return bucket_of_host(host, domain_for(host)) if settings.RS3GW_S3_DOMAIN else ""
+    return bucket_of_host(host, virtual_host_domain(host)) if settings.RS3GW_S3_DOMAIN else ""
 
 
 def _admin_hosts() -> frozenset[str]:
@@ -37,7 +37,7 @@ def signature_advice(headers: Mapping[str, str], is_signed_for: Callable[[str], 
         is_signed_for: Whether the signature would be right for another host.
     """
     host = headers.get("host", "")
-    for other in sorted(_hosts_before_proxy(headers) - {host}):
+    for other in sorted(_possible_original_hosts(headers) - {host}):
         if is_signed_for(other):
             return (
                 f"The request was signed for the host {other}, and a proxy in front of this node "
@@ -49,7 +49,7 @@ def signature_advice(headers: Mapping[str, str], is_signed_for: Callable[[str], 
     )
 
 
-def _hosts_before_proxy(headers: Mapping[str, str]) -> set[str]:
+def _possible_original_hosts(headers: Mapping[str, str]) -> set[str]:
     """Return the hosts that a client may have asked a proxy for."""
     forwarded = headers.get("x-forwarded-host", "").rpartition(",")[2].strip()
     public = settings.RS3GW_PUBLIC_URL.partition("://")[2].partition("/")[0]

@@ -37,12 +37,12 @@ def count_ignored(names: Iterable[str]) -> None:
     for name in names:
         # A request must not fail for the sake of a metric.
         with suppress(shared_state.SupervisorTimeout):
-            label = _label_of(name if _PLAIN_NAME.fullmatch(name) else OTHER)
+            label = _metric_label(name if _PLAIN_NAME.fullmatch(name) else OTHER)
             request_counters.IGNORED_HEADERS.labels(label).inc()
 
 
 @lru_cache(maxsize=4 * NAMES_MAX)
-def _label_of(name: str) -> str:
+def _metric_label(name: str) -> str:
     """Return the label of a header; log the header if its label is new."""
     label, is_new = _labels.assign(name)
     if is_new:

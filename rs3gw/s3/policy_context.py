@@ -55,7 +55,7 @@ def request_facts(
 def _tls_version(request: S3Request) -> str:
     protocol: str = request.environ.get("SSL_PROTOCOL", "")
     # The version that a proxy speaks to this node says nothing about its client.
-    if not protocol or request.client != forwarded.client_of(request.environ, ()):
+    if not protocol or request.client != forwarded.resolve_client(request.environ, ()):
         return ""
     return protocol.removeprefix("TLSv")
 

@@ -63,20 +63,20 @@ def check_write(bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1) 
     Raises:
         S3Error: QuotaExceeded.
     """
-    for held, added in _admit(bucket, key, Amount(objects, size_bytes)):
+    for held, added in _check_quotas(bucket, key, Amount(objects, size_bytes)):
         held.amount += added
 
 
 def check_new_upload(bucket: Bucket, key: str) -> None:
     """Refuse an upload if not even an empty object would fit; see `check_write`."""
-    _admit(bucket, key, Amount(1, 0))
+    _check_quotas(bucket, key, Amount(1, 0))
 
 
 def check_part(bucket: Bucket, upload: MultipartUpload, number: int, size_bytes: int) -> None:
     """Refuse a part that does not fit; see `check_write`. It replaces the part with its number."""
     if _has_quota(bucket):
         growth = size_bytes - uploads.bytes_of_parts(upload=upload, number=number)
-        for held, _ in _admit(bucket, upload.key, Amount(1, growth), upload):
+        for held, _ in _check_quotas(bucket, upload.key, Amount(1, growth), upload):
             # The object that the upload will replace is still there, and the new one is not.
             held.amount += Amount(0, growth)
 
@@ -91,7 +91,7 @@ def check_completion(bucket: Bucket, upload: MultipartUpload, size_bytes: int) -
 
 def invalidate_usage(bucket: Bucket) -> None:
     """Drop the cached usage of a bucket and its account, so the next write reads it again."""
-    for kind, name, _, _ in _quotas_of(bucket):
+    for kind, name, _, _ in _applicable_quotas(bucket):
         _usage_cache.pop(_quota_label(kind, name), None)
 
 
@@ -104,12 +104,12 @@ def _quota_label(kind: str, name: str) -> str:
     return f"The {kind} {name}"
 
 
-def _admit(
+def _check_quotas(
     bucket: Bucket, key: str, amount: Amount, upload: MultipartUpload | None = None
 ) -> list[tuple[_CachedUsage, Amount]]:
     """Return each quota's usage and the amount that a write adds, or raise QuotaExceeded."""
     accepted = []
-    for kind, name, quota, buckets in _quotas_of(bucket):
+    for kind, name, quota, buckets in _applicable_quotas(bucket):
         added, label = amount, _quota_label(kind, name)
         held = _cached_usage(label, buckets, is_exact=False)
         if quota.problem(held.amount, added):
@@ -138,11 +138,11 @@ def usage_of(bucket: Bucket) -> list[QuotaUsage]:
     """Return how full the quotas of a bucket and of its account are."""
     return [
         QuotaUsage(kind=kind, name=name, quota=quota, held=usage.current_usage(buckets()))
-        for kind, name, quota, buckets in _quotas_of(bucket)
+        for kind, name, quota, buckets in _applicable_quotas(bucket)
     ]
 
 
-def _quotas_of(
+def _applicable_quotas(
     bucket: Bucket,
 ) -> Iterator[tuple[Literal["bucket", "account"], str, Quota, Callable[[], Sequence[int]]]]:
     if bucket.quota:

@@ -199,7 +199,7 @@ class S3Request:
     @cached_property
     def target(self) -> routes.Target:
         host = self.headers.get("host", "")
-        domain = hosts.domain_for(host) if settings.RS3GW_S3_DOMAIN else ""
+        domain = hosts.virtual_host_domain(host) if settings.RS3GW_S3_DOMAIN else ""
         return routes.parse_target(self.raw_path, host, domain)
 
     @cached_property
@@ -231,7 +231,7 @@ class S3Request:
 
     @cached_property
     def version_id(self) -> str | None:
-        return checked_version(self.query.get("versionId"))
+        return validate_version_id(self.query.get("versionId"))
 
     def get_entry(self) -> Entry:
         """Return the object that the request names, in the version that it names."""
@@ -296,7 +296,7 @@ class S3Request:
     @cached_property
     def client(self) -> forwarded.Client:
         """The client's address, scheme and host, as trusted proxies report them."""
-        return forwarded.client_of(self.environ, settings.RS3GW_TRUSTED_PROXIES)
+        return forwarded.resolve_client(self.environ, settings.RS3GW_TRUSTED_PROXIES)
 
     def url_of(self, key: str) -> str:
         """Return the URL of an object of this bucket, as the client can reach it."""
@@ -349,7 +349,7 @@ def decode_header_utf8(value: str) -> str:
     return value.encode("latin-1", "replace").decode("utf-8", "surrogateescape")
 
 
-def checked_version(version_id: str | None) -> str | None:
+def validate_version_id(version_id: str | None) -> str | None:
     if version_id == "":
         raise S3Error("InvalidArgument", "Version id cannot be the empty string")
     if version_id is not None and not _VERSION_ID.fullmatch(version_id):

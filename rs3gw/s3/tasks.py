@@ -28,7 +28,7 @@ def _delete_expired() -> None:
 
 def _start_transitions() -> None:
     if moving := job.start():
-        turns.run_turn(moving)
+        turns.run_time_slice(moving)
 
 
 @background_task("rs3gw.s3.tasks.deliver_access_logs", Every(60.0, "deliver-access-logs"))

@@ -68,7 +68,7 @@ def record_request(
     except DatabaseError:
         is_logged = False
     if is_logged:
-        access = access_log_lines.request_access(request, operation, response, bytes_in)
+        access = access_log_lines.entry_for_request(request, operation, response, bytes_in)
         spool.buffer_log_lines(access_log_lines.format_lines(request, [access], response, seconds))
     caller = request.caller
     spool.count_request(bucket.name, caller.user_id or caller.owner, bytes_in, bytes_out)

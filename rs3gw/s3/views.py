@@ -141,7 +141,7 @@ def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:  # n
     if len(key) * 4 > name_checks.KEY_BYTES_MAX or "\0" in key:
         name_checks.check_key(key)
     if SESSION_HEADER in request.headers:
-        _wait_for_seen_changes(request)
+        _wait_for_session_token(request)
     authorize = (
         history_reads.authorize if PAST_MARK in request.target.bucket else authorization.authorize
     )
@@ -161,7 +161,7 @@ def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:  # n
 def _refuse_change_at_standby(request: S3Request) -> None:
     """Refuse to delete a mirror's bucket or change its settings while its writes are refused."""
     bucket = request.bucket
-    if bucket.writes_held_for and mirror_terms.mirrors_of(bucket):
+    if bucket.writes_held_for and mirror_terms.mirrors_with_bucket(bucket):
         raise WritesHeld(bucket.writes_held_for)
 
 
@@ -173,7 +173,7 @@ def _check_query(request: S3Request) -> None:
             raise S3Error("InvalidArgument", message)
 
 
-def _wait_for_seen_changes(request: S3Request) -> None:
+def _wait_for_session_token(request: S3Request) -> None:
     """Wait until this node has the changes that the client has seen.
 
     If they do not arrive in time, a request for one key asks the other nodes for it.

@@ -21,7 +21,7 @@ from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
 from rs3gw.common import clock
-from rs3gw.common.database import own_connection, release_connections
+from rs3gw.common.database import release_connections, thread_connection
 from rs3gw.common.logs import request_ids, request_log
 from rs3gw.s3.core.errors import error_xml
 from rs3gw.s3.hosts import bucket_from_host
@@ -53,7 +53,7 @@ class LeanHandler:
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         """Answer one request."""
-        database: Any = own_connection()
+        database: Any = thread_connection()
         database.has_read = True
         try:
             response = self._view(
@@ -66,7 +66,11 @@ class LeanHandler:
             raise
         body = _StreamedBody() if response.streaming else _BufferedBody([response.content])  # type: ignore[attr-defined]
         body.response, body.file_slice = response, getattr(response, "file_to_stream", None)
-        if database.has_read and response.status_code < 500 and not _is_durable(database, environ):
+        if (
+            database.has_read
+            and response.status_code < 500
+            and not _wait_until_durable(database, environ)
+        ):
             body.close()
             return _disk_failure_response(start_response)
         try:
@@ -104,7 +108,7 @@ class _StreamedBody(_ResponseBody):
         return iter(self.response)
 
 
-def _is_durable(database: Any, environ: dict[str, Any]) -> bool:
+def _wait_until_durable(database: Any, environ: dict[str, Any]) -> bool:
     """Wait until the data in a response is on the disk; return whether it may be sent.
 
     While the disk fails, clients can still read. Other nodes cannot: they would keep changes that
@@ -151,7 +155,9 @@ def s3_port_app() -> WsgiApp:
         ):
             set_urlconf(None)
             chunks: Iterable[bytes] = control(environ, start_response)
-            if _is_monitoring(environ["PATH_INFO"]) or _is_durable(own_connection(), environ):
+            if _is_monitoring(environ["PATH_INFO"]) or _wait_until_durable(
+                thread_connection(), environ
+            ):
                 return chunks
             chunks.close()  # type: ignore[attr-defined]
             return _disk_failure_response(start_response, is_s3=False)
@@ -195,14 +201,14 @@ def cluster_port_app() -> WsgiApp:
 
 # Nodes request the same few paths; only the paths of bodies vary.
 @lru_cache(maxsize=64)
-def _peer_match(path: str) -> ResolverMatch:
+def _resolve_peer_path(path: str) -> ResolverMatch:
     return resolve(path, urlconf="rs3gw.peer_urls")
 
 
 def peer_view(request: WSGIRequest) -> HttpResponseBase:
     """Answer a request of another node; anything else is not found."""
     try:
-        match = _peer_match(request.path_info)
+        match = _resolve_peer_path(request.path_info)
     except Resolver404:
         return HttpResponseNotFound(b"")
     started = clock.monotonic()

@@ -73,7 +73,7 @@ def prepare() -> FirstStart:
     if _has_access_key():
         _warn_of_changed_secret()
         return created
-    if keys_of_region := _keys_of_region():
+    if keys_of_region := _region_keys_message():
         return replace(created, keys_of_region=keys_of_region)
     key, secret = access_keys.create_access_key(
         name="first",
@@ -148,7 +148,7 @@ def _warn_of_changed_secret() -> None:
         return
     key = AccessKey.objects.get(access_key_id=name)
     with contextlib.suppress(SealError):
-        if access_keys.secret_of(key) != secret:
+        if access_keys.decrypt_secret(key) != secret:
             logger.warning(
                 "the access key %s keeps its original secret: RS3GW_INIT_SECRET_KEY only applies "
                 "to a new key. Replace the key under Access keys in the admin",
@@ -156,7 +156,7 @@ def _warn_of_changed_secret() -> None:
             )
 
 
-def _keys_of_region() -> str:
+def _region_keys_message() -> str:
     """Return a message about the region's access keys; "" if this node creates the first key.
 
     Nodes of a new region that start together may all find no key. They all create a named key,

@@ -49,7 +49,7 @@ def wait_for_tables() -> None:
         TablesMissing: It has not for `WAIT_SECONDS_MAX`.
         TablesNewer: This release is older than the tables.
     """
-    if _is_ready():
+    if _are_tables_ready():
         return
     logger.info(
         "waiting for the web process to prepare the database, %.0f minutes at most",
@@ -60,7 +60,7 @@ def wait_for_tables() -> None:
     pool_logger.disabled = True
     deadline = clock.monotonic() + WAIT_SECONDS_MAX
     try:
-        while not _is_ready():
+        while not _are_tables_ready():
             if clock.monotonic() > deadline:
                 raise TablesMissing
             clock.sleep(POLL_SECONDS)
@@ -68,7 +68,7 @@ def wait_for_tables() -> None:
         pool_logger.disabled = False
 
 
-def _is_ready() -> bool:
+def _are_tables_ready() -> bool:
     try:
         return not pending() and ClockShard.objects.exists()
     except DatabaseError:

@@ -108,11 +108,11 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
     return outcome
 
 
-def find_lost() -> list[str]:
+def find_undecryptable_rows() -> list[str]:
     """Return the rows that this node cannot decrypt, among the first ones of each table."""
     outcome = Outcome()
     for column, purposes in NODE_SECRETS.items():
-        rows = _rows(column).order_by("pk")[:CHECKED_ROWS_MAX]
+        rows = _sealed_values(column).order_by("pk")[:CHECKED_ROWS_MAX]
         _resealed_rows(column, purposes, rows, outcome)
     return outcome.lost_rows
 
@@ -120,7 +120,7 @@ def find_lost() -> list[str]:
 def check(databases: Iterable[str] | None = None, **_: Any) -> list[CheckMessage]:
     """Warn of secrets that cannot be decrypted, in `rs3gw check --database default`."""
     try:
-        lost = find_lost() if databases else []
+        lost = find_undecryptable_rows() if databases else []
     except DatabaseError:
         # The database is not migrated yet.
         return []
@@ -136,7 +136,7 @@ def check(databases: Iterable[str] | None = None, **_: Any) -> list[CheckMessage
     ]
 
 
-def _rows(column: str) -> models.QuerySet[Any, Any]:
+def _sealed_values(column: str) -> models.QuerySet[Any, Any]:
     """Return primary keys and sealed texts, JSON as the database writes it."""
     model, _, name = column.rpartition(".")
     rows: models.QuerySet[Any, Any] = apps.get_model(model)._base_manager.annotate(
@@ -146,10 +146,10 @@ def _rows(column: str) -> models.QuerySet[Any, Any]:
 
 
 def _batches(column: str) -> Iterator[list[tuple[Any, str]]]:
-    rows = list(_rows(column).order_by("pk")[:BATCH_ROWS])
+    rows = list(_sealed_values(column).order_by("pk")[:BATCH_ROWS])
     while rows:
         yield rows
-        rows = list(_rows(column).filter(pk__gt=rows[-1][0]).order_by("pk")[:BATCH_ROWS])
+        rows = list(_sealed_values(column).filter(pk__gt=rows[-1][0]).order_by("pk")[:BATCH_ROWS])
 
 
 def _update_statement(column: str) -> str:
@@ -181,7 +181,7 @@ def _reseal_rows(
                     missed.append(pk)
         outcome.resealed += len(changes) - len(missed)
         # These rows were changed concurrently.
-        rows = list(_rows(column).filter(pk__in=missed))
+        rows = list(_sealed_values(column).filter(pk__in=missed))
 
 
 def _replace_headers(row_id: int, text: str, renewed: str, outcome: Outcome) -> bool:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from rs3gw.common.environment.systemd_node import DATA_DIR, SETTINGS, USER
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.installation import HOME, command
+from rs3gw.common.installation import HOME, management_command_line
 
 UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
 UNIT_DIR = Path("/etc/systemd/system")
@@ -35,7 +35,7 @@ class CannotInstall(Rs3gwError):
 def unit(name: str) -> str:
     """Return the text of a service that runs this installation."""
     text = (HOME / "docker" / "systemd" / name).read_text(encoding="utf-8")
-    text = text.replace("/usr/local/bin/rs3gw", " ".join(command()))
+    text = text.replace("/usr/local/bin/rs3gw", " ".join(management_command_line()))
     return text.replace("/opt/rs3gw/docs", str(HOME / "docs"))
 
 
@@ -57,8 +57,8 @@ def install() -> None:
     _make_folder(DATA_DIR, 0o700, owner=USER)
     _make_folder(SETTINGS.parent, 0o750, owner="root")
     for name, size_bytes in SECRET_BYTES.items():
-        _write_once(SETTINGS.parent / name, secrets.token_hex(size_bytes))
-    _write_once(SETTINGS, (HOME / "docker" / "env.example").read_text(encoding="utf-8"))
+        _write_if_missing(SETTINGS.parent / name, secrets.token_hex(size_bytes))
+    _write_if_missing(SETTINGS, (HOME / "docker" / "env.example").read_text(encoding="utf-8"))
     UNIT_DIR.mkdir(parents=True, exist_ok=True)
     for name in UNITS:
         (UNIT_DIR / name).write_text(unit(name), encoding="utf-8")
@@ -79,7 +79,7 @@ def _make_folder(folder: Path, mode: int, *, owner: str) -> None:
     shutil.chown(folder, owner, USER)
 
 
-def _write_once(file: Path, text: str) -> None:
+def _write_if_missing(file: Path, text: str) -> None:
     """Create a file that only root and the node can read, unless it exists."""
     if file.exists() and file.stat().st_size:
         return

@@ -20,7 +20,7 @@ def detect_restore_or_copy() -> None:
     """Mark this node as unconfirmed if there is a reason; call it before any task runs."""
     data_location.detect_copy()
     row, actor = member_table.own_row(), identity.load().actor
-    if not confirmation.is_marked():
+    if not confirmation.has_unconfirmed_mark():
         if settings.RS3GW_STAY_UNCONFIRMED:
             reason = "It was started with RS3GW_STAY_UNCONFIRMED."
             confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=actor)
@@ -35,10 +35,10 @@ def prepare() -> None:
     detect_restore_or_copy()
     row = member_table.own_row()
     former_address = "" if row is None else str(row.address)
-    if confirmation.is_confirmed() and _is_original_at(former_address):
+    if confirmation.is_confirmed() and _original_still_answers_at(former_address):
         reason = f"A node with the same name and data runs at {former_address}."
         confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
-    mark = confirmation.current_mark()
+    mark = confirmation.unconfirmed_mark()
     if mark is None:
         return
     # The members are asked again, and the node's row gets its new address in a moment.
@@ -54,16 +54,16 @@ def prepare() -> None:
     )
 
 
-def _is_original_at(address: str) -> bool:
+def _original_still_answers_at(address: str) -> bool:
     """Return whether this node has a new address while its name still answers at the old one.
 
     That reveals a cloned machine, whose files look the same as before.
     """
     has_moved = address not in {"", settings.RS3GW_CLUSTER_ADVERTISE_ADDR}
     can_probe = (
-        has_moved and bool(cluster_conf.initial_signing_key()) and not data_location.may_be_served()
+        has_moved and bool(cluster_conf.initial_signing_key()) and not data_location.may_be_in_use()
     )
-    return can_probe and readmission.occupant_of(address) == Occupant.ORIGINAL
+    return can_probe and readmission.identify_node_at(address) == Occupant.ORIGINAL
 
 
 def _has_own_database() -> bool:

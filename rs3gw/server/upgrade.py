@@ -38,13 +38,13 @@ BACKLOG_MIN = 1000
 
 def checks() -> list[Check]:
     """Return the checks to read before starting this release on this node's data."""
-    if _is_new():
+    if _is_database_empty():
         text = "there is no data yet; the first start creates the tables"
         return [*_settings_checks(), _release_check(f"{format_release(VERSION, commit())}; {text}")]
     return [*_settings_checks(), *_data_checks(), *_region_checks()]
 
 
-def _is_new() -> bool:
+def _is_database_empty() -> bool:
     """Return whether there are no tables, without creating a missing SQLite file."""
     file = Path(str(connection.settings_dict["NAME"]))
     if connection.vendor == "sqlite" and not file.exists():
@@ -102,13 +102,13 @@ def _describe_releases(pending: list[Migration]) -> str:
 
 def _migration_check(migration: Migration, rows: int) -> Check:
     """Describe a migration and estimate its downtime."""
-    steps = "; ".join(map(_describe, migration.operations))
+    steps = "; ".join(map(_describe_operation, migration.operations))
     time = f" ({rows} rows, at most {format_duration(rows / ROWS_PER_SECOND)})" if rows else ""
     title = f"Migration {migration.app_label}.{migration.name}"
     return Check(name="migration", title=title, verdict=Verdict.OK, found=steps + time)
 
 
-def _describe(operation: Operation) -> str:
+def _describe_operation(operation: Operation) -> str:
     if isinstance(operation, RunPython) and operation.code.__doc__:
         return operation.code.__doc__.partition("\n")[0].rstrip(".")
     return operation.describe()
@@ -153,24 +153,24 @@ def _region_checks() -> Iterator[Check]:
         yield from map(_compatibility_check, peers)
         silence = clock.utcnow() - max((peer.last_seen for peer in peers), default=clock.utcnow())
         if silence > 2 * settings.RS3GW_HEARTBEAT_TIMEOUT:
-            yield _unknown_absence_check(
+            yield _unknown_outage_check(
                 f"the last heartbeat came {format_duration(silence.total_seconds())} ago"
             )
         elif peers:
             yield _downtime_check(peers)
     except IdentityError as error:
-        yield _unknown_absence_check(error.message)
+        yield _unknown_outage_check(error.message)
     except DatabaseError:
-        yield _unknown_absence_check("this release cannot read the older tables")
+        yield _unknown_outage_check("this release cannot read the older tables")
 
 
-def _absence_check(verdict: Verdict, found: str, **texts: str) -> Check:
+def _node_outage_check(verdict: Verdict, found: str, **texts: str) -> Check:
     return Check(name="absence", title="Without this node", verdict=verdict, found=found, **texts)
 
 
-def _unknown_absence_check(why: str) -> Check:
+def _unknown_outage_check(why: str) -> Check:
     advice = "Ask a running node: rs3gw cluster_status, and rs3gw outage."
-    return _absence_check(Verdict.WARNING, f"not known: {why}", advice=advice)
+    return _node_outage_check(Verdict.WARNING, f"not known: {why}", advice=advice)
 
 
 def _compatibility_check(peer: NodeInfo) -> Check:
@@ -191,7 +191,7 @@ def _downtime_check(peers: list[NodeInfo]) -> Check:
     """Check what would be unavailable while this node restarts."""
     down = [peer for peer in peers if not peer.is_routable]
     if down:
-        return _absence_check(
+        return _node_outage_check(
             Verdict.FAILED,
             "; ".join(f"{peer.node_id} is {peer.state_label} as well" for peer in down),
             meaning=" ".join(peer.waits_because for peer in down).strip(),
@@ -208,5 +208,5 @@ def _downtime_check(peers: list[NodeInfo]) -> Check:
         )
     if effects:
         meaning = "That ends when this node is back."
-        return _absence_check(Verdict.WARNING, "; ".join(effects), meaning=meaning)
-    return _absence_check(Verdict.OK, "the other nodes serve all requests")
+        return _node_outage_check(Verdict.WARNING, "; ".join(effects), meaning=meaning)
+    return _node_outage_check(Verdict.OK, "the other nodes serve all requests")

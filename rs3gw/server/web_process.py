@@ -37,11 +37,11 @@ class NodeEncryption:
 
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> TlsChannel:
         context = certificates.node_tls().get().serving
-        is_optional = certificates.mode() is TlsMode.OPTIONAL
+        is_optional = certificates.tls_mode() is TlsMode.OPTIONAL
         return TlsChannel(sock, send_timeout_seconds, context, allows_plaintext=is_optional)
 
 
-def _allow_open_files(count: int) -> None:
+def _raise_open_file_limit(count: int) -> None:
     """Raise the limit of open files as far as allowed: the usual 1024 are too few for a port."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != resource.RLIM_INFINITY and soft < count:
@@ -56,7 +56,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
     declarations.load_all()
     process_metrics.create_wakeup_fds(settings.RS3GW_WEB_PROCESSES)
     # Two ports, and the files and outgoing connections of their requests.
-    _allow_open_files(2 * settings.RS3GW_CONNECTIONS_MAX + 4096)
+    _raise_open_file_limit(2 * settings.RS3GW_CONNECTIONS_MAX + 4096)
     limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
     s3 = ListenerConfig(
@@ -86,14 +86,14 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
         name="cluster",
         # Peers are authenticated, and a bandwidth limit may make them very slow.
         limits=replace(limits, body_rate_min=0),
-        certificate=None if certificates.mode() is TlsMode.OFF else NodeEncryption(),
+        certificate=None if certificates.tls_mode() is TlsMode.OFF else NodeEncryption(),
         admission=None,
     )
     return HttpServer([s3, cluster])
 
 
 def reload_certificates(certificate: Certificate | None) -> None:
-    if certificates.mode() is not TlsMode.OFF:
+    if certificates.tls_mode() is not TlsMode.OFF:
         certificates.node_tls().reload()
     if certificate is None:
         return

@@ -27,7 +27,7 @@ _SECRET_OF_FACTOR = {Authenticator.Type.TOTP: "secret", Authenticator.Type.RECOV
 _ORIGIN = re.compile("[0-9a-f]{32,64}")
 
 
-def admit_person(name: str, value: Any) -> registers.Value | Refusal:
+def validate_remote_person(name: str, value: Any) -> registers.Value | Refusal:
     """Return the value to store for another region's person; raises `ValueError`."""
     _validate(name, value)
     stored: Value = registers.read(SCOPE, name) or {}
@@ -35,7 +35,7 @@ def admit_person(name: str, value: Any) -> registers.Value | Refusal:
     is_returning = _is_returning(name, value, stored)
     if is_returning:
         stored = {**stored, "removed_origins": set(stored["removed_origins"]) - {value["origin"]}}
-    if _is_taken(value, stored, user):
+    if _is_username_taken(value, stored, user):
         return NAME_TAKEN
     rank, former = Rank(*value["rank"]), Rank(*stored.get("rank", ()))
     is_other = bool(stored) and stored["origin"] != value["origin"]
@@ -66,11 +66,11 @@ def _is_returning(name: str, value: Value, stored: Value) -> bool:
     return is_from_here and pairing_keys.is_removed_between_mirrors(stored)
 
 
-def _is_taken(value: Value, stored: Value, user: User | None) -> bool:
+def _is_username_taken(value: Value, stored: Value, user: User | None) -> bool:
     # The arriving person may succeed an earlier one of the name, whose removal is still on its way.
     may_replace = {value["origin"], *value["removed_origins"]}
     if user is not None:
-        person = services.person_of(user)
+        person = services.person_for_user(user)
         if not person.is_shared_with_regions or person.origin not in may_replace:
             return True
     if stored.get("login"):
@@ -93,7 +93,7 @@ def _validate(name: str, value: Value) -> None:
         "rank": len(rank) == len(Rank._fields) and all(isinstance(one, int) for one in rank),
         "origin": all(map(_ORIGIN.fullmatch, origins)),
         "removal": bool(rank[1]) != bool(value["login"]),
-        "login": _is_login(people_registers.decrypt_login(value))
+        "login": _is_valid_login(people_registers.decrypt_login(value))
         if value["login"]
         else value["login"] == "" and type(value["removed_ms"]) is int,
     }
@@ -101,18 +101,18 @@ def _validate(name: str, value: Value) -> None:
         raise ValueError(f"{', '.join(wrong)} of the person cannot be read")
 
 
-def _is_login(login: Value) -> bool:
+def _is_valid_login(login: Value) -> bool:
     rights = login["rights"]
     return (
         all(_is_text(login[field], most) for field, most in _PROFILE_CHARS_MAX.items())
         and rights.keys() == {*PERMISSION_FIELDS, "needs_second_factor", "groups"}
         and all(type(rights[field]) is bool for field in rights.keys() - {"groups"})
         and set(rights["groups"]) <= set(ROLES)
-        and all(_is_factor(kind, data) for kind, data in login["factors"].items())
+        and all(_is_valid_second_factor(kind, data) for kind, data in login["factors"].items())
     )
 
 
-def _is_factor(kind: str, data: Mapping[str, Any]) -> bool:
+def _is_valid_second_factor(kind: str, data: Mapping[str, Any]) -> bool:
     has_mask = kind == Authenticator.Type.TOTP or type(data["used_mask"]) is int
     return has_mask and _is_text(data[_SECRET_OF_FACTOR[kind]], 200)
 

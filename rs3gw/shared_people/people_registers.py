@@ -81,7 +81,7 @@ def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     may_begin = (has_partners or cluster.quorum_size() > 1) and not cluster.nodes_without("people")
     related = ("groups", "authenticator_set", "socialaccount_set")
     for user in User.objects.select_related("person").prefetch_related(*related):
-        person, value = services.person_of(user), shared.pop(user.username, {})
+        person, value = services.person_for_user(user), shared.pop(user.username, {})
         is_new = may_begin and services.can_be_shared(user) and _is_name_available(user, value)
         sharing = person.is_shared_with_regions
         if has_partners and sharing is None:
@@ -122,7 +122,7 @@ def _is_name_available(user: User, value: Value) -> bool:
 
 
 def _publish_person(user: User, former: Value) -> ReplicationEvent:
-    person, login = services.person_of(user), _login_data(user)
+    person, login = services.person_for_user(user), _login_data(user)
     rank, replaces = Rank(*former.get("rank", ())), person.replaces
     if person.shared_name and former and not replaces:
         rights_changes = rank.rights_changes + (login["rights"] != decrypt_login(former)["rights"])
@@ -142,13 +142,13 @@ def _publish_person(user: User, former: Value) -> ReplicationEvent:
         "origin": person.origin,
         "replaces": replaces,
         "removed_origins": removed_origins,
-        **_sharing_mark(person),
+        **_sharing_fields(person),
         "login": secretbox.seal_for_cluster(json.dumps(login).encode(), purpose=PURPOSE),
     }
     return put_register(scope=SCOPE, name=user.username, value=value)
 
 
-def _sharing_mark(person: Person) -> Value:
+def _sharing_fields(person: Person) -> Value:
     return {"is_shared": True} if person.is_shared_with_regions else {}
 
 
@@ -161,7 +161,7 @@ def _publish_removal(person: Person) -> ReplicationEvent:
         "removed_origins": [*former.get("removed_origins", []), person.origin],
         "removed_ms": clock.now_ms(),
         "login": "",
-        **_sharing_mark(person),
+        **_sharing_fields(person),
     }
     # A person who was renamed is a new one to the other nodes.
     Person.objects.filter(pk=person.pk).update(shared_name="", origin="", is_copy=False)
@@ -176,22 +176,22 @@ def _apply_register(name: str, value: Any) -> None:
     if user is not None:
         origin = _origin_id(user)
         is_same = origin == value["origin"]
-        is_obsolete = services.person_of(user).is_copy or origin in value["removed_origins"]
+        is_obsolete = services.person_for_user(user).is_copy or origin in value["removed_origins"]
         Person.objects.filter(user=user).update(shared_name="")
-        is_protected = value.get("is_shared") and services.is_kept_in_region(user)
+        is_protected = value.get("is_shared") and services.is_local_to_region(user)
         if is_protected or not (is_same or is_obsolete or value["replaces"]):
             return
         if not value["login"]:
             Person.objects.filter(user=user).delete()
             user.delete()
         elif not is_same:
-            _revoke_replaced_access(user, value)
+            _revoke_replaced_user_access(user, value)
     if value["login"]:
         _save_user(user or User(username=name), value)
-        token_registers.apply_tokens_of(value["origin"])
+        token_registers.apply_tokens_of_person(value["origin"])
 
 
-def _revoke_replaced_access(user: Any, value: Value) -> None:
+def _revoke_replaced_user_access(user: Any, value: Value) -> None:
     """Keep the tokens of scripts only where an admin has merged two people of the same role."""
     before, after = _login_data(user)["rights"], decrypt_login(value)["rights"]
     if not value["replaces"] or any(
@@ -204,7 +204,7 @@ def _revoke_replaced_access(user: Any, value: Value) -> None:
 
 def _save_user(user: Any, value: Value) -> None:
     login, origin = decrypt_login(value), value["origin"]
-    rights, person = login["rights"], services.person_of(user)
+    rights, person = login["rights"], services.person_for_user(user)
     person.is_copy |= user.pk is None
     for field in (*PERMISSION_FIELDS, *PROFILE_FIELDS):
         setattr(user, field, {**login, **rights}[field])
@@ -214,7 +214,7 @@ def _save_user(user: Any, value: Value) -> None:
     user.authenticator_set.exclude(type__in=login["factors"]).delete()
     factors = _with_used_recovery_codes(login["factors"], _login_data(user)["factors"])
     for kind, data in factors.items():
-        sealed = _convert_secrets(data, services.encrypt_factor)
+        sealed = _convert_secrets(data, services.encrypt_second_factor)
         user.authenticator_set.update_or_create(type=kind, defaults={"data": sealed})
     person.user, person.needs_second_factor = user, rights["needs_second_factor"]
     if value.get("is_shared") or person.origin != origin:
@@ -237,9 +237,9 @@ def _with_used_recovery_codes(arrived: Value, known: Value) -> Value:
 def _login_data(user: Any) -> dict[str, Any]:
     rights = {field: getattr(user, field) for field in PERMISSION_FIELDS}
     rights["groups"] = sorted(group.name for group in user.groups.all() if group.name in ROLES)
-    rights["needs_second_factor"] = services.person_of(user).needs_second_factor
+    rights["needs_second_factor"] = services.person_for_user(user).needs_second_factor
     factors = {
-        row.type: _convert_secrets(row.data, services.decrypt_factor)
+        row.type: _convert_secrets(row.data, services.decrypt_second_factor)
         for row in user.authenticator_set.all()
     }
     return {
@@ -262,7 +262,7 @@ def _origin_id(user: User) -> str:
     """
     is_first_admin = user.username == settings.RS3GW_INIT_ADMIN_USER
     new_origin = _digest(user.password) if is_first_admin else secrets.token_hex(16)
-    return services.person_of(user).origin or new_origin
+    return services.person_for_user(user).origin or new_origin
 
 
 def decrypt_login(value: Value) -> Any:

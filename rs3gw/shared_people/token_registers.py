@@ -34,7 +34,7 @@ def define_registers() -> None:
     registers.define(TOKEN_SCOPE, _apply, keeps=lambda current, other: bool(other and not current))
 
 
-def is_replicating() -> bool:
+def should_replicate_tokens() -> bool:
     """Return whether other nodes or regions need tokens and used codes, and can store them."""
     has_members = settings.RS3GW_CLUSTER_ENABLED and cluster.quorum_size() > 1
     if not has_members and not pairing_keys.partners(Share.PEOPLE):
@@ -44,37 +44,40 @@ def is_replicating() -> bool:
 
 def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     """Yield the steps that publish this node's tokens, and create those that it lacks."""
-    if not is_replicating():
+    if not should_replicate_tokens():
         return
     shared = registers.read_all([TOKEN_SCOPE])
     tokens = ApiToken.objects.filter(user__person__shared_name__gt="")
     for token in tokens.select_related("user__person"):
-        stored, value = shared.pop(token.digest, {}), _value_of(token)
+        stored, value = shared.pop(token.digest, {}), _to_register_value(token)
         is_unmarked = value["is_shared"] and not stored.get("is_shared")
         if is_unmarked or stored.get("person") != value["person"]:
             yield partial(_publish, token.digest, value)
     people = {person.origin: person for person in Person.objects.filter(shared_name__gt="")}
     for digest, stored in shared.items():
-        if _is_owner(people.get(str(stored["person"])), stored):
+        if _may_own_token(people.get(str(stored["person"])), stored):
             yield partial(_apply, digest, stored)
 
 
 def _publish(digest: str, value: Value) -> ReplicationEvent | None:
-    if registers.hlc_of(TOKEN_SCOPE, digest) and registers.read(TOKEN_SCOPE, digest) is None:
+    if (
+        registers.last_write_hlc(TOKEN_SCOPE, digest)
+        and registers.read(TOKEN_SCOPE, digest) is None
+    ):
         ApiToken.objects.filter(digest=digest).delete()
         return None
     return put_register(scope=TOKEN_SCOPE, name=digest, value=value)
 
 
 def publish_revocation(digest: str) -> None:
-    if is_replicating() or registers.read(TOKEN_SCOPE, digest):
+    if should_replicate_tokens() or registers.read(TOKEN_SCOPE, digest):
         # The audit log names the token itself; its hash would mean nothing there.
         with audit_trail.collect_changes():
             event = put_register(scope=TOKEN_SCOPE, name=digest, value=None)
         transaction.on_commit(partial(write_modes.wait_for_members, event))
 
 
-def apply_tokens_of(origin: str) -> None:
+def apply_tokens_of_person(origin: str) -> None:
     """Create the tokens that arrived before their person."""
     for digest, value in registers.read_all([TOKEN_SCOPE]).items():
         if value["person"] == origin:
@@ -88,7 +91,7 @@ def _apply(digest: str, value: Any) -> None:
         return
     rows.exclude(user__person__origin=value["person"]).delete()
     person = Person.objects.filter(origin=value["person"], shared_name__gt="").first()
-    if person is not None and _is_owner(person, value):
+    if person is not None and _may_own_token(person, value):
         expires_ms = value["expires_ms"]
         fields = {
             "user": User.objects.get(person=person),
@@ -100,14 +103,14 @@ def _apply(digest: str, value: Any) -> None:
         ApiToken.objects.get_or_create(digest=digest, defaults=fields)
 
 
-def _is_owner(person: Person | None, value: Value) -> bool:
+def _may_own_token(person: Person | None, value: Value) -> bool:
     """Return whether a token may act for a person; another region cannot make one for anybody."""
     if person is None or person.user_id is None:
         return False
     return bool(person.is_shared_with_regions or not value["is_shared"])
 
 
-def _value_of(token: ApiToken) -> Value:
+def _to_register_value(token: ApiToken) -> Value:
     person = token.user.person
     return {
         "person": person.origin,
@@ -120,7 +123,7 @@ def _value_of(token: ApiToken) -> Value:
     }
 
 
-def admit_token(digest: str, value: Any) -> registers.Value:
+def validate_remote_token(digest: str, value: Any) -> registers.Value:
     """Validate another region's token; raises `ValueError`."""
     if not re.fullmatch("[0-9a-f]{64}", digest):
         raise ValueError("the name of the token is not a hash")

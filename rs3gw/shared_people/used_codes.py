@@ -31,14 +31,14 @@ def define_registers() -> None:
 
 def claim_time_step(user: User, step: int) -> bool:
     """Record the use of a code; return False if it, or a later one, was used before."""
-    person = services.person_of(user)
+    person = services.person_for_user(user)
     if not person.shared_name:
         return True
     used: Any = registers.read(USED_CODE_SCOPE, person.origin)
     # A step far ahead comes from a wrong clock, and must not lock the person out.
     if used and step <= used["step"] <= _latest_step():
         return False
-    if token_registers.is_replicating() and not cluster.write_refusal_reason():
+    if token_registers.should_replicate_tokens() and not cluster.write_refusal_reason():
         value = {"step": step, "is_shared": bool(person.is_shared_with_regions)}
         with audit_trail.collect_changes():
             event = put_register(scope=USED_CODE_SCOPE, name=person.origin, value=value)
@@ -46,7 +46,7 @@ def claim_time_step(user: User, step: int) -> bool:
     return True
 
 
-def admit_used_code(origin: str, value: Any) -> registers.Value | Refusal:
+def validate_remote_used_code(origin: str, value: Any) -> registers.Value | Refusal:
     """Validate the use of a code in another region; raises `ValueError`."""
     step = value["step"]
     if type(step) is not int or not 0 <= step <= _latest_step():

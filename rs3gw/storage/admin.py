@@ -10,7 +10,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.units import format_bytes
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, titled, trace_url
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, titled_filter, trace_url
 from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.models import MultipartUpload, ObjectState, ObjectVersion
@@ -52,7 +52,7 @@ class ObjectVersionAdmin(KeyPrefixSearch):
         "origin_node",
         "trace",
     ]
-    list_filter = [titled("is_latest", "Latest version"), "state", "bucket"]
+    list_filter = [titled_filter("is_latest", "Latest version"), "state", "bucket"]
     list_select_related = ["bucket"]
     ordering = ["bucket_id", "key", "-hlc"]
     fields = [

@@ -101,12 +101,12 @@ def stage(
     if key is None:
         return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
     salt = secrets.token_bytes(encrypted_bodies.SALT_BYTES)
-    body = stage_stored(encrypted_bodies.encrypt_stream(_hashed(chunks, digests), key, salt))
+    body = stage_raw(encrypted_bodies.encrypt_stream(_hash_chunks(chunks, digests), key, salt))
     body.size_bytes, body.md5_hex, body.plain_sha256_hex, body.checksums = digests.finish()
     return body
 
 
-def stage_stored(chunks: Iterable[bytes]) -> StagedBody:
+def stage_raw(chunks: Iterable[bytes]) -> StagedBody:
     """Receive a body as a node stores it, encrypted or not; nothing but its name is computed.
 
     Raises:
@@ -117,7 +117,7 @@ def stage_stored(chunks: Iterable[bytes]) -> StagedBody:
     return _stage(chunks, Digests(also=["sha256"]), size_max_bytes)
 
 
-def _hashed(chunks: Iterable[bytes], digests: Digests) -> Iterator[bytes]:
+def _hash_chunks(chunks: Iterable[bytes], digests: Digests) -> Iterator[bytes]:
     for chunk in chunks:
         digests.update(chunk)
         if digests.size_bytes > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:

@@ -38,7 +38,7 @@ class CheckResult:
     is_certain: bool = True
 
 
-def is_in_upload(sha256: str) -> bool:
+def is_used_by_upload(sha256: str) -> bool:
     """Return whether an unfinished upload needs a body; only this node has such a body."""
     return database.fetch_one(_IN_UPLOAD, (sha256,)) is not None
 
@@ -51,7 +51,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
     is_gone = _drop_file(sha256, older_than=older_than)
     if settings.RS3GW_BODY_ENDPOINT is None:
         return is_gone
-    if blobs.file_path(sha256).exists() or is_in_upload(sha256):
+    if blobs.file_path(sha256).exists() or is_used_by_upload(sha256):
         return False
     return s3_bodies.drop(sha256, older_than=older_than)
 
@@ -68,7 +68,7 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
         is_old = trash.stat().st_mtime < older_than
     except FileNotFoundError:
         return False
-    if not is_old or is_in_upload(sha256):
+    if not is_old or is_used_by_upload(sha256):
         with suppress(FileNotFoundError):
             unused_bodies.restore_from_trash(trash)
         return False
@@ -166,7 +166,7 @@ def _quarantine_path(sha256: str, now_ms: int) -> Path:
     return directory / f"{sha256}.{now_ms}"
 
 
-def files_after(name: str) -> Iterator[str]:
+def file_names_after(name: str) -> Iterator[str]:
     """Yield the names of the bodies on disk that come after `name`, in order."""
     root = Path(settings.RS3GW_DATA_DIR) / "blobs"
     for directory in DIRECTORIES:
@@ -192,7 +192,7 @@ def count_files() -> tuple[int, int]:
     return bodies, size_bytes
 
 
-def inline_after(name: str, limit: int) -> list[str]:
+def inline_names_after(name: str, limit: int) -> list[str]:
     """Return the names of the next small bodies in the database, in order."""
     bodies = InlineBody.objects.filter(sha256__gt=name).order_by("sha256")
     return list(bodies.values_list("sha256", flat=True)[:limit])

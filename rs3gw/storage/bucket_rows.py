@@ -64,7 +64,7 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
         return
     stays = ObjectVersion.objects.filter(_covered_by_clock(but), bucket=source).exists()
     if not stays and not ObjectVersion.objects.filter(bucket=target).exists():
-        moving.update(**rows.bucket_move_fields(source.pk, target.pk))
+        moving.update(**rows.fields_for_bucket_move(source.pk, target.pk))
         ConflictRecord.objects.filter(bucket=source).update(bucket=target)
         return
     # Merging the values finds the unresolved conflicts again.
@@ -80,7 +80,7 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
             return
 
 
-def has_unseen_objects(bucket: Bucket, seen: VectorClock) -> bool:
+def has_objects_beyond_clock(bucket: Bucket, seen: VectorClock) -> bool:
     """Return whether a bucket holds an object that `seen` does not cover."""
     live = ObjectVersion.objects.filter(bucket=bucket, state=ObjectState.LIVE)
     return live.exclude(_covered_by_clock(seen)).exists()

@@ -40,7 +40,7 @@ def init_clock() -> None:
 
 def _finish_actor_renewal(stored: int) -> bool:
     """Adopt the writer id that the database took before a crash; return whether there was one."""
-    proposed = identity.proposed()
+    proposed = identity.load_proposed()
     if proposed is None or proposed.actor != stored:
         return False
     identity.adopt_proposed()

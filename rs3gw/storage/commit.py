@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 from django.db import DatabaseError, OperationalError, transaction
 
-from rs3gw.common.database import own_connection
+from rs3gw.common.database import thread_connection
 from rs3gw.common.sqlite.wal_sync import HAS_FAILED, WalSync
 from rs3gw.storage.errors import NotSynced, StorageBusy
 
@@ -63,7 +63,7 @@ def run(change: Callable[[], T], *, then: AfterCommit = None) -> T:
         StorageBusy: Too many changes wait.
         NotSynced: The disk fails or hangs; the change may stay.
     """
-    database: Any = own_connection()
+    database: Any = thread_connection()
     if database.in_atomic_block or database.vendor != "sqlite":
         result = _run_in_own_transaction(
             change, tries_max=1 if database.in_atomic_block else DEADLOCK_TRIES_MAX
@@ -86,7 +86,7 @@ def run(change: Callable[[], T], *, then: AfterCommit = None) -> T:
 
 def run_in_background(change: Callable[[], Any]) -> bool:
     """Like `run`, but without waiting, for a small change; return False if the queue is full."""
-    database = own_connection()
+    database = thread_connection()
     if database.vendor == "sqlite" and not database.in_atomic_block:
         return _enqueue(_Job(change))
     run(change)
@@ -104,7 +104,7 @@ def _enqueue(job: _Job) -> bool:
 
 
 def _commit_forever() -> None:
-    database: Any = own_connection()
+    database: Any = thread_connection()
     database.sync_later()
     while True:
         group = [_waiting.get()]

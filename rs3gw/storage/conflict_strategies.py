@@ -156,12 +156,12 @@ def _candidates(siblings: Sequence[Sibling]) -> list[Candidate]:
     stored = [s.row_id for s in siblings if s.row_id]
     entries = {entry.row_id: entry.as_written() for entry in rows.read_entries(stored)}
     return [
-        candidate_of(s.payload if isinstance(s.payload, Entry) else entries[s.row_id])
+        to_candidate(s.payload if isinstance(s.payload, Entry) else entries[s.row_id])
         for s in siblings
     ]
 
 
-def candidate_of(entry: Entry) -> Candidate:
+def to_candidate(entry: Entry) -> Candidate:
     """Return the facts about an entry that a resolver gets.
 
     A copy that a rule has transformed reports its original size and entity tag, so that both

@@ -84,7 +84,7 @@ def _open_record(identity: str, move: KeyChange, former: ConflictRecord | None) 
     record.detected_at = _latest_write_time(stamps)
     _apply_strategy(record, conflict_strategies.strategy_text(move.bucket_id), move.after)
     record.save()
-    _add_values(record, stamps, _entries(move.after))
+    _add_conflict_values(record, stamps, _sibling_entries(move.after))
     # A conflict that gains a value is not counted again.
     was_waiting = former is None or former.state == ConflictState.OPEN
     _increment_counters(
@@ -112,12 +112,14 @@ def _strategy_kind(rule: str) -> str:
         return str(ConflictResolution.CUSTOM)
 
 
-def _entries(siblings: Sequence[Sibling]) -> list[Entry]:
+def _sibling_entries(siblings: Sequence[Sibling]) -> list[Entry]:
     stored = rows.read_entries([s.row_id for s in siblings if s.row_id])
     return [*stored, *(s.payload for s in siblings if isinstance(s.payload, Entry))]
 
 
-def _add_values(record: ConflictRecord, stamps: Sequence[Stamp], known: Iterable[Entry]) -> None:
+def _add_conflict_values(
+    record: ConflictRecord, stamps: Sequence[Stamp], known: Iterable[Entry]
+) -> None:
     entries = {(entry.actor, entry.seq): entry for entry in map(Entry.as_written, known)}
     for stamp in stamps:
         entry = entries.get((stamp.actor, stamp.seq))
@@ -129,16 +131,16 @@ def _add_values(record: ConflictRecord, stamps: Sequence[Stamp], known: Iterable
             entry=None if entry is None else entry_to_json(entry),
         )
         if entry is not None:
-            _keep_bodies(record, entry)
+            _pin_bodies(record, entry)
 
 
-def _keep_bodies(record: ConflictRecord, entry: Entry) -> None:
+def _pin_bodies(record: ConflictRecord, entry: Entry) -> None:
     KeptBody.objects.bulk_create(
-        KeptBody(sha256=sha256, holder=_holder(record)) for sha256, _ in entry.contents()
+        KeptBody(sha256=sha256, holder=_body_holder_id(record)) for sha256, _ in entry.contents()
     )
 
 
-def _holder(record: ConflictRecord) -> str:
+def _body_holder_id(record: ConflictRecord) -> str:
     return f"conflict:{record.identity}"
 
 
@@ -176,7 +178,7 @@ def _create_resolved_record(
         strategy=_strategy_kind(rule),
         detected_at=_latest_write_time(stamps),
     )
-    _add_values(record, stamps, [*_entries_of_other_records(stamps), *gone])
+    _add_conflict_values(record, stamps, [*_entries_of_other_records(stamps), *gone])
     _increment_counters(record.strategy, detected=True, resolved=True)
     return record
 
@@ -200,13 +202,13 @@ def _close_record(record: ConflictRecord, at: datetime, *, is_by_person: bool = 
     record.save()
 
 
-def add_late_value(entry: Entry) -> None:
+def add_value_after_resolution(entry: Entry) -> None:
     """Add a value that arrives after the write that resolved its conflict."""
     waiting = ConflictValue.objects.filter(actor=entry.actor, seq=entry.seq, entry__isnull=True)
     for value in waiting.select_related("record"):
         value.entry = entry_to_json(entry)
         value.save(update_fields=["entry"])
-        _keep_bodies(value.record, entry)
+        _pin_bodies(value.record, entry)
 
 
 def read_entry(value: ConflictValue) -> Entry | None:
@@ -238,7 +240,7 @@ def delete_expired() -> int:
 
 def delete_records(records: Sequence[ConflictRecord]) -> int:
     """Delete records, and release the bodies that they keep."""
-    KeptBody.objects.filter(holder__in=[_holder(record) for record in records]).delete()
+    KeptBody.objects.filter(holder__in=[_body_holder_id(record) for record in records]).delete()
     ConflictRecord.objects.filter(pk__in=[record.pk for record in records]).delete()
     return len(records)
 

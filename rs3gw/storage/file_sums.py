@@ -47,8 +47,8 @@ def verify_range(file: IO[bytes], sha256: str, start: int, length: int) -> None:
     Raises:
         OSError: The file is damaged or cannot be read.
     """
-    state = _state_of(file, sha256)
-    sums = _sums_of(file, state)
+    state = _stat_file(file, sha256)
+    sums = _load_block_sums(file, state)
     if sums is not None:
         blocks = sums.blocks(start, length)
         checked_at = _checked_at.get((*state, blocks))
@@ -61,7 +61,7 @@ def verify_range(file: IO[bytes], sha256: str, start: int, length: int) -> None:
     sums = _verify_whole(file, sha256)
     store_sums(file, sums)
     # Writing the attribute changes the file's state.
-    state = _state_of(file, sha256)
+    state = _stat_file(file, sha256)
     _put_in_cache(_sums_in_memory, state, sums)
     _put_in_cache(_checked_at, (*state, sums.blocks(start, length)), clock.monotonic())
 
@@ -96,12 +96,12 @@ class _FileState(NamedTuple):
     size_bytes: int
 
 
-def _state_of(file: IO[bytes], sha256: str) -> _FileState:
+def _stat_file(file: IO[bytes], sha256: str) -> _FileState:
     status = os.fstat(file.fileno())
     return _FileState(sha256, status.st_dev, status.st_ino, status.st_ctime_ns, status.st_size)
 
 
-def _sums_of(file: IO[bytes], state: _FileState) -> BlockSums | None:
+def _load_block_sums(file: IO[bytes], state: _FileState) -> BlockSums | None:
     try:
         data = os.getxattr(file.fileno(), ATTRIBUTE)
     except OSError:
@@ -109,7 +109,7 @@ def _sums_of(file: IO[bytes], state: _FileState) -> BlockSums | None:
     return unpack(data, state.size_bytes)
 
 
-def _pieces(file: IO[bytes], start: int, end: int) -> Iterator[memoryview]:
+def _iter_chunks(file: IO[bytes], start: int, end: int) -> Iterator[memoryview]:
     """Yield a range of a file; each piece is valid until the next one is read."""
     while start < end:
         view = _buffer.view[: end - start]
@@ -124,7 +124,7 @@ def _blocks_match(file: IO[bytes], sums: BlockSums, blocks: range) -> bool:
     for number in blocks:
         block_crc = 0
         start = number * sums.block_bytes
-        for piece in _pieces(file, start, start + sums.block_bytes):
+        for piece in _iter_chunks(file, start, start + sums.block_bytes):
             block_crc = crc(piece, block_crc)
         if block_crc != sums.sums[number]:
             return False
@@ -138,7 +138,7 @@ def _verify_whole(file: IO[bytes], sha256: str) -> BlockSums:
         OSError: The hash does not match.
     """
     digest, summing = hashlib.sha256(), BlockHasher()
-    for piece in _pieces(file, 0, os.fstat(file.fileno()).st_size):
+    for piece in _iter_chunks(file, 0, os.fstat(file.fileno()).st_size):
         digest.update(piece)
         summing.update(piece)
     if digest.hexdigest() != sha256:

@@ -125,7 +125,9 @@ class _Scan(Generic[E]):
         bounds: list[str] = [position] if end is None else [position, end]
         op = ">=" if is_inclusive else ">"
         statement = self.template.format(columns=self.columns, op=op, upper=upper)
-        with _sqlite_read_lock if database.own_connection().vendor == "sqlite" else nullcontext():
+        with (
+            _sqlite_read_lock if database.thread_connection().vendor == "sqlite" else nullcontext()
+        ):
             batch = database.fetch_all(statement, (self.bucket_id, *bounds, limit))
         return self.convert(batch)
 
@@ -142,10 +144,12 @@ class _VersionScan(_Scan[Entry]):
     """Reads all versions of each key."""
 
     def shows(self, entry: Entry) -> bool:
-        return _is_listed(entry)
+        return _is_visible_in_listing(entry)
 
     def rest_of_key(self, last: Entry, limit: int) -> list[Entry]:
-        return _older_than(self.bucket_id, last.key, (last.hlc, last.actor, last.seq), limit)
+        return _versions_older_than(
+            self.bucket_id, last.key, (last.hlc, last.actor, last.seq), limit
+        )
 
 
 class _HistoryScan(_Scan[Entry]):
@@ -166,7 +170,9 @@ def list_keys(
 ) -> Page[Entry]:
     """Return one page of the objects in key order, as in ListObjects: now, or at a past time."""
     if as_of is None:
-        return _list(_Scan(bucket.pk, prefix, _KEYS, _entries), delimiter, start_after, max_keys)
+        return _list_page(
+            _Scan(bucket.pk, prefix, _KEYS, _entries), delimiter, start_after, max_keys
+        )
     page: Page[Entry] = Page(keys_max=max_keys)
     if max_keys:
         _fill_page(page, _history_scan(bucket, prefix, as_of), delimiter, start_after)
@@ -183,7 +189,7 @@ def _history_scan(bucket: Bucket, prefix: str, as_of: datetime) -> _HistoryScan:
         )
 
     state = "state <> 'tombstone'" if bucket.resolution else "state = 'live'"
-    template = _KEYS_AT.format(state=state, until=past_versions.last_hlc(as_of))
+    template = _KEYS_AT.format(state=state, until=past_versions.max_hlc_at(as_of))
     return _HistoryScan(
         bucket.pk, prefix, template, lambda batch: [winner(rows.to_entry(row)) for row in batch]
     )
@@ -199,14 +205,14 @@ def list_key_rows(
         return list(map(_to_listing_row, batch))
 
     scan = _Scan(bucket.pk, prefix, _KEYS, lines, columns=", ".join(ListingRow._fields))
-    return _list(scan, delimiter, start_after, max_keys)
+    return _list_page(scan, delimiter, start_after, max_keys)
 
 
 def _entries(batch: list[database.Row]) -> list[Entry]:
     return [rows.to_entry(row) for row in batch]
 
 
-def _list(scan: _Scan[E], delimiter: str, start_after: str, max_keys: int) -> Page[E]:
+def _list_page(scan: _Scan[E], delimiter: str, start_after: str, max_keys: int) -> Page[E]:
     page: Page[E] = Page(keys_max=max_keys)
     if max_keys > 0 and delimiter:
         _fill_page(page, scan, delimiter, start_after)
@@ -259,16 +265,16 @@ def all_versions(bucket: Bucket, prefix: str = "", *, after: str = "") -> Iterat
 
 def _older_versions(bucket: Bucket, key: str, version_id: str, limit: int) -> list[Entry]:
     marker = database.fetch_one(_POSITION, (bucket.pk, key, version_id))
-    return [] if marker is None else _older_than(bucket.pk, key, marker, limit)
+    return [] if marker is None else _versions_older_than(bucket.pk, key, marker, limit)
 
 
-def _older_than(bucket_id: int, key: str, dot: Sequence[int], limit: int) -> list[Entry]:
+def _versions_older_than(bucket_id: int, key: str, dot: Sequence[int], limit: int) -> list[Entry]:
     """Return the versions of a key before the one with this (hlc, actor, seq)."""
     older = database.fetch_all(_OLDER, (bucket_id, key, *dot, limit))
-    return [entry for entry in map(rows.to_entry, older) if _is_listed(entry)]
+    return [entry for entry in map(rows.to_entry, older) if _is_visible_in_listing(entry)]
 
 
-def _is_listed(entry: Entry) -> bool:
+def _is_visible_in_listing(entry: Entry) -> bool:
     """Return False for a `null` version that lost against a concurrent write."""
     if entry.version_id != NULL_VERSION or entry.is_latest:
         return True

@@ -40,7 +40,7 @@ def list_local_keys(bucket: Bucket, *, start: str = "", limit: int) -> LocalKeyP
     deadline = clock.monotonic() + SEARCH_SECONDS_MAX
     found: list[LocalKey] = []
     while True:
-        end = usage.end_of_step(bucket.pk, start)
+        end = usage.batch_end_key(bucket.pk, start)
         found += _keys_between(bucket, start, end, limit + 1 - len(found))
         if len(found) > limit:
             return LocalKeyPage(found[:limit], found[limit].key)

@@ -28,7 +28,11 @@ def move_all() -> Iterator[int]:
     if settings.RS3GW_BODY_ENDPOINT is None:
         return
     is_to_endpoint = settings.RS3GW_BODY_STORE == "s3"
-    names, move = (body_upkeep.files_after, _send) if is_to_endpoint else (s3_bodies.names, _fetch)
+    names, move = (
+        (body_upkeep.file_names_after, _move_to_endpoint)
+        if is_to_endpoint
+        else (s3_bodies.iter_body_names, _copy_to_disk)
+    )
     middle = f"{random.randrange(256):02x}"
     for sha256 in names(middle):
         yield move(sha256)
@@ -47,7 +51,7 @@ def move_with_time_limit(seconds_max: float) -> None:
                 return
 
 
-def _send(sha256: str) -> int:
+def _move_to_endpoint(sha256: str) -> int:
     """Send the file of a body to the endpoint and delete it."""
     path = blobs.file_path(sha256)
     if not unused_bodies.is_referenced(sha256):
@@ -68,14 +72,14 @@ def _send(sha256: str) -> int:
     return size_bytes
 
 
-def _fetch(sha256: str) -> int:
+def _copy_to_disk(sha256: str) -> int:
     """Copy a body to the disk; the collector deletes the other copy after the grace period."""
-    if unused_bodies.is_on_node(sha256) or not unused_bodies.is_referenced(sha256):
+    if unused_bodies.is_stored_locally(sha256) or not unused_bodies.is_referenced(sha256):
         return 0
     chunks = s3_bodies.read_whole(sha256)
     if chunks is None:
         return 0
-    staged = blobs.stage_stored(chunks)
+    staged = blobs.stage_raw(chunks)
     if staged.sha256_hex != sha256:
         staged.discard()
         logger.warning("the body %s is damaged at the endpoint, and is not moved", sha256)

@@ -8,19 +8,19 @@ from rs3gw.common import clock, hlc
 from rs3gw.storage import conflict_strategies, rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import latest
-from rs3gw.storage.core.version_at_time import History, needed_versions
+from rs3gw.storage.core.version_at_time import History, versions_visible_since
 from rs3gw.storage.errors import NoHistory, ProtectedByHistory
 from rs3gw.storage.models import Bucket
 
 
-def last_hlc(moment: datetime) -> int:
+def max_hlc_at(moment: datetime) -> int:
     """Return the greatest clock value of a write that was made by then."""
     return hlc.pack(max(0, (moment - clock.from_ms(0)) // timedelta(milliseconds=1)) + 1) - 1
 
 
 def entry_at(bucket: Bucket, key: str, moment: datetime) -> Entry | None:
     """Return the object that readers saw at a time; None if there was none."""
-    until = last_hlc(moment)
+    until = max_hlc_at(moment)
     # A permanently deleted version is hidden at earlier times too.
     values = [
         s for s in rows.read_siblings(bucket.pk, key) if s.stamp.hlc <= until or s.is_tombstone
@@ -37,7 +37,7 @@ def retention_start(bucket: Bucket) -> datetime:
     return clock.utcnow() - timedelta(seconds=seconds)
 
 
-def complete_since(bucket: Bucket) -> datetime | None:
+def history_complete_since(bucket: Bucket) -> datetime | None:
     """Return the time since which no version is missing; None if history is off."""
     history = History.from_text(bucket.history)
     return max(clock.from_ms(history.since_ms), retention_start(bucket)) if history.days else None
@@ -59,7 +59,9 @@ def validate_point_in_time(bucket: Bucket, moment: datetime) -> None:
 
 def protected_version_ids(bucket: Bucket, key: str) -> set[str]:
     """Return the ids of a key's versions that `check_delete` protects."""
-    return needed_versions(rows.read_siblings(bucket.pk, key), last_hlc(retention_start(bucket)))
+    return versions_visible_since(
+        rows.read_siblings(bucket.pk, key), max_hlc_at(retention_start(bucket))
+    )
 
 
 def check_delete(bucket: Bucket, key: str, version_id: str) -> None:
@@ -67,5 +69,7 @@ def check_delete(bucket: Bucket, key: str, version_id: str) -> None:
     siblings = rows.read_siblings(bucket.pk, key)
     # An unknown version may be on its way here, and the delete would remove it on every node.
     is_known = any(one.version_id == version_id for one in siblings)
-    if not is_known or version_id in needed_versions(siblings, last_hlc(retention_start(bucket))):
+    if not is_known or version_id in versions_visible_since(
+        siblings, max_hlc_at(retention_start(bucket))
+    ):
         raise ProtectedByHistory

@@ -30,12 +30,12 @@ def check_next_rows(after: int) -> tuple[int, list[int]]:
     page = database.fetch_all(_PAGE, (after, PAGE_ROWS))
     without_sums = [int(row[0]) for row in page if None in row[24:]]
     if without_sums and clock.now() >= damaged_rows.checksums_start_time():
-        commit.run(lambda: _add_sums(without_sums))
+        commit.run(lambda: _backfill_checksums(without_sums))
     damaged = [int(row[0]) for row in page if not row_sums.is_intact(row)]
     return (int(page[-1][0]) if page else 0), damaged
 
 
-def _add_sums(row_ids: list[int]) -> None:
+def _backfill_checksums(row_ids: list[int]) -> None:
     changes = []
     for row in _lock_and_read(row_ids):
         if None in row[24:]:

@@ -22,8 +22,8 @@ from rs3gw.common.database import (
     execute,
     execute_many,
     fetch_all,
-    fetch_in,
     fetch_one,
+    fetch_where_in,
     insert,
 )
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
@@ -107,7 +107,7 @@ _OBSERVE = (
 _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
-def dump(value: object) -> str:
+def compact_json(value: object) -> str:
     """Return compact JSON for columns outside the index."""
     return "{}" if value == {} else _encode(value)
 
@@ -154,7 +154,7 @@ def begin_write(bucket: Bucket, key: str, shard: int) -> tuple[Stamp, int, list[
     return Stamp(actor, seq, stamp), position, None if bucket_id is None else siblings
 
 
-def check_absence(bucket_id: int, key: str) -> None:
+def raise_if_key_has_damage(bucket_id: int, key: str) -> None:
     """Make sure that no damaged row hides a version that was not found."""
     for sibling in read_siblings(bucket_id, key):
         if sibling.is_latest is None:
@@ -300,7 +300,7 @@ def set_latest(row_id: int, *, is_latest: bool) -> None:
     execute(_SET_LATEST, (is_latest, int(is_latest), row_id))
 
 
-def bucket_move_fields(source_id: int, target_id: int) -> dict[str, Any]:
+def fields_for_bucket_move(source_id: int, target_id: int) -> dict[str, Any]:
     """Return the fields of an update that moves rows to another bucket."""
     further = (target_id - source_id) * row_sums.BUCKET_UNIT
     return {"bucket": target_id, "listed_sum": F("listed_sum") + further}
@@ -334,9 +334,9 @@ def read_inline_unchecked(sha256: str) -> bytes | None:
     return None if row is None else bytes(row[0])
 
 
-def read_inlines(names: Sequence[str]) -> dict[str, bytes]:
+def read_inline_bodies(names: Sequence[str]) -> dict[str, bytes]:
     """Return those of these small bodies, at most a few hundred, that this node has, by hash."""
-    found = fetch_in("SELECT sha256, data FROM storage_inlinebody WHERE sha256 IN", (), names)
+    found = fetch_where_in("SELECT sha256, data FROM storage_inlinebody WHERE sha256 IN", (), names)
     return {sha256: bytes(data) for sha256, data in found if matches_hash(sha256, data)}
 
 

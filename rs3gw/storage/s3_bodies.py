@@ -124,7 +124,7 @@ def is_intact(sha256: str) -> bool:
     return chunks is not None and digest.hexdigest() == sha256
 
 
-def names(after: str = "") -> Iterator[str]:
+def iter_body_names(after: str = "") -> Iterator[str]:
     """Yield the names of the bodies at the endpoint that come after `after`, in order."""
     store = endpoint()
     if store is not None:
@@ -184,7 +184,9 @@ def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool])
     """Delete the bodies that were unused for the grace period; return how many."""
     store = endpoint()
     swept = Path(settings.RS3GW_DATA_DIR) / "s3-unneeded" / "swept"
-    if store is None or not _is_older(swept, now - grace_seconds / SWEEPS_IN_GRACE, or_absent=True):
+    if store is None or not _is_marker_older(
+        swept, now - grace_seconds / SWEEPS_IN_GRACE, or_absent=True
+    ):
         return 0
     deleted, cutoff = 0, now - grace_seconds
     for sha256 in store.names():
@@ -196,7 +198,7 @@ def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool])
             _delete(store, sha256)
             deleted += 1
     for mark in _deleting_marker("").glob("*"):
-        if _is_older(mark, cutoff):
+        if _is_marker_older(mark, cutoff):
             mark.unlink(missing_ok=True)
     _touch(swept)
     store.abort_old_uploads(clock.utcnow())
@@ -206,12 +208,12 @@ def sweep(*, now: float, grace_seconds: float, is_needed: Callable[[str], bool])
 def _mark_for_deletion(sha256: str, cutoff: float, is_needed: Callable[[str], bool]) -> bool:
     """Mark a body that has been unneeded since before `cutoff`; return whether it was."""
     unneeded, deleting = _unused_marker(sha256), _deleting_marker(sha256)
-    if not _is_older(unneeded, cutoff):
+    if not _is_marker_older(unneeded, cutoff):
         return False
     deleting.parent.mkdir(exist_ok=True)
     unneeded.replace(deleting)
     # It may have been renewed or used since the check.
-    if _is_older(deleting, cutoff) and not is_needed(sha256):
+    if _is_marker_older(deleting, cutoff) and not is_needed(sha256):
         return True
     _touch(unneeded)
     deleting.unlink(missing_ok=True)
@@ -231,7 +233,7 @@ def _touch(mark: Path) -> None:
     mark.touch()
 
 
-def _is_older(mark: Path, cutoff: float, *, or_absent: bool = False) -> bool:
+def _is_marker_older(mark: Path, cutoff: float, *, or_absent: bool = False) -> bool:
     try:
         return mark.stat().st_mtime < cutoff
     except FileNotFoundError:

@@ -130,7 +130,7 @@ class S3Endpoint:
 
         def checked_parts() -> Iterator[mmap.mmap]:
             whole = hashlib.sha256()
-            for part in _parts(file, size_bytes):
+            for part in _map_file_parts(file, size_bytes):
                 whole.update(part)
                 yield part
             self._check_hash(whole.hexdigest(), sha256)
@@ -377,7 +377,7 @@ class S3Endpoint:
         return self._failure(message, is_refused=refusal is Refusal.FORBIDDEN_ADDRESS)
 
 
-def _parts(file: IO[bytes], size_bytes: int) -> Iterator[mmap.mmap]:
+def _map_file_parts(file: IO[bytes], size_bytes: int) -> Iterator[mmap.mmap]:
     """Yield the parts of a file; none of them is read into memory as a whole."""
     pieces = -(-size_bytes // PARTS_MAX) // PART_BYTES + 1
     part_bytes = pieces * PART_BYTES

@@ -64,10 +64,10 @@ def get_bucket(name: str) -> Bucket:
 def find_bucket(name: str) -> Bucket | None:
     """Return the bucket that currently has this name, or None."""
     row = database.fetch_one(_BUCKET_SQL, (name,))
-    return None if row is None else _bucket_of(row)
+    return None if row is None else _bucket_from_row(row)
 
 
-def find_generation(incarnation: str, *, only: bool = False) -> Bucket | None:
+def find_exact_incarnation(incarnation: str, *, only: bool = False) -> Bucket | None:
     """Return one incarnation of a bucket, even a deleted one; None if it is unknown.
 
     Args:
@@ -79,10 +79,10 @@ def find_generation(incarnation: str, *, only: bool = False) -> Bucket | None:
     """
     value = Bucket._meta.get_field("incarnation").get_db_prep_value(UUID(incarnation), connection)
     row = database.fetch_one(_GENERATION_SQL + (_IS_ONLY_GENERATION if only else ""), (value,))
-    return None if row is None else _bucket_of(row)
+    return None if row is None else _bucket_from_row(row)
 
 
-def _bucket_of(row: database.Row) -> Bucket:
+def _bucket_from_row(row: database.Row) -> Bucket:
     """Return a new model instance for a row, without the cost of the ORM."""
     bucket = Bucket.__new__(Bucket)
     bucket.__dict__.update(_bucket_values(row))
@@ -123,7 +123,7 @@ def search_buckets(part: str, *, limit: int) -> list[Bucket]:
     return list(Bucket.objects.filter(state__in=SERVED_STATES, name__icontains=part)[:limit])
 
 
-def list_measured_buckets() -> list[Bucket]:
+def list_buckets_with_usage() -> list[Bucket]:
     """Return the buckets that are served, by name, each with its `usage` where it was counted."""
     return list(Bucket.objects.filter(state__in=SERVED_STATES).select_related("usage"))
 
@@ -170,7 +170,7 @@ def find_version(bucket: Bucket, key: str, version_id: str | None = None) -> Ent
         parameters = (bucket.pk, key, version_id)
     row = database.fetch_one(_FIND_SQL + condition, parameters)
     if row is None:
-        rows.check_absence(bucket.pk, key)
+        rows.raise_if_key_has_damage(bucket.pk, key)
         return None
     entry = rows.to_entry(row)
     if entry.is_tombstone:
@@ -210,11 +210,11 @@ def _with_merged_labels(entry: Entry) -> Entry:
     row_ids = [s.row_id for s in rivals if not s.is_delete()]
     if entry.is_delete_marker or entry.row_id not in row_ids:
         return entry
-    metadata, tags = merge_labels(_labels(rival) for rival in rows.read_entries(row_ids))
+    metadata, tags = merge_labels(_metadata_and_tags(rival) for rival in rows.read_entries(row_ids))
     return replace(entry, headers=replace(entry.headers, metadata=metadata, tags=tags))
 
 
-def _labels(entry: Entry) -> Labels:
+def _metadata_and_tags(entry: Entry) -> Labels:
     changes = {a.name: a.stamp for a in version_attributes.read(VersionDot(entry.actor, entry.seq))}
     return Labels(
         order=(entry.hlc, entry.actor, entry.seq),

@@ -58,7 +58,7 @@ def collect(*, now: float, grace_seconds: float) -> int:
             return 0
         cutoff = now - grace_seconds
         deleted = _collect_files(cutoff)
-        for path in _files(blobs.incoming_directory().parent / "incoming"):
+        for path in _walk_files(blobs.incoming_directory().parent / "incoming"):
             if _is_older(path, cutoff):
                 path.unlink(missing_ok=True)
         deleted += _collect_inline(now=now, grace_seconds=grace_seconds)
@@ -84,16 +84,16 @@ def collect_if_disk_full(*, now: float) -> int:
 
 def pause_collection() -> AbstractContextManager[bool]:
     """Keep the collector from deleting any body while the context is open."""
-    return _locked(fcntl.LOCK_SH)
+    return _collector_flock(fcntl.LOCK_SH)
 
 
 def try_collector_lock() -> AbstractContextManager[bool]:
     """Take the lock for deleting bodies without waiting; its value is whether that worked."""
-    return _locked(fcntl.LOCK_EX | fcntl.LOCK_NB)
+    return _collector_flock(fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
 @contextmanager
-def _locked(flags: int) -> Iterator[bool]:
+def _collector_flock(flags: int) -> Iterator[bool]:
     """Take the lock that keeps sweeps and users of `pause_collection` apart."""
     path = Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
     with path.open("w") as file:
@@ -107,7 +107,7 @@ def _locked(flags: int) -> Iterator[bool]:
 
 def _collect_files(cutoff: float) -> int:
     deleted = _empty_trash(cutoff)
-    for path in _files(Path(settings.RS3GW_DATA_DIR) / "blobs"):
+    for path in _walk_files(Path(settings.RS3GW_DATA_DIR) / "blobs"):
         if _is_older(path, cutoff) and not is_referenced(path.name):
             _move_to_trash(path, cutoff)
     return deleted
@@ -115,11 +115,11 @@ def _collect_files(cutoff: float) -> int:
 
 def _is_needed_at_endpoint(sha256: str) -> bool:
     """Return whether a body must stay at the endpoint: not when it has moved back to this node."""
-    has_moved = settings.RS3GW_BODY_STORE == "file" and is_on_node(sha256)
+    has_moved = settings.RS3GW_BODY_STORE == "file" and is_stored_locally(sha256)
     return not has_moved and is_referenced(sha256)
 
 
-def is_on_node(sha256: str) -> bool:
+def is_stored_locally(sha256: str) -> bool:
     """Return whether a body is on the disk or in the database, not only at the endpoint."""
     return blobs.file_path(sha256).exists() or rows.read_inline(sha256) is not None
 
@@ -147,7 +147,7 @@ def restore_from_trash(trashed: Path) -> None:
 
 def _empty_trash(cutoff: float) -> int:
     deleted = 0
-    for path in _files(Path(settings.RS3GW_DATA_DIR) / "trash"):
+    for path in _walk_files(Path(settings.RS3GW_DATA_DIR) / "trash"):
         if is_referenced(path.name):
             restore_from_trash(path)
         elif path.stat().st_ctime < cutoff:
@@ -174,7 +174,7 @@ def _collect_inline(*, now: float, grace_seconds: float) -> int:
         last = batch[-1]
 
 
-def _files(directory: Path) -> Iterator[Path]:
+def _walk_files(directory: Path) -> Iterator[Path]:
     for root, _, names in os.walk(directory):
         for name in names:
             yield Path(root) / name

@@ -134,7 +134,7 @@ def bytes_of_parts(**only: object) -> int:
     return int(parts.aggregate(size=Sum("size_bytes", default=0))["size"])
 
 
-def choose_parts(
+def select_completion_parts(
     stored: Mapping[int, PartInfo], listed: Sequence[tuple[int, str]]
 ) -> tuple[PartInfo, ...]:
     """Return the parts that complete an upload, in order.
@@ -218,13 +218,13 @@ def end_upload(
         )
 
 
-def mark_confirmed(upload_id: str, *, untold: Sequence[str]) -> None:
+def mark_outcome_confirmed(upload_id: str, *, untold: Sequence[str]) -> None:
     """Record that an upload's outcome is confirmed, and which members must still be notified."""
     ended = EndedUpload.objects.filter(upload_id=upload_id)
     commit.run(lambda: ended.update(is_confirmed=True, untold=sorted(untold)))
 
 
-def find_ended(upload_id: str) -> EndedUpload | None:
+def find_ended_upload(upload_id: str) -> EndedUpload | None:
     """Return the outcome of an upload; None if it is running or its record has expired."""
     return EndedUpload.objects.filter(upload_id=upload_id).first()
 

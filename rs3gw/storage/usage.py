@@ -101,7 +101,7 @@ def measure(*, seconds_max: float = TURN_SECONDS) -> int:
         if not usage.next_key:
             usage.through_id, usage.counting_to_id = _newest.before, _newest.now
         while clock.monotonic() - started < seconds_max:
-            if _count_step(usage):
+            if _count_next_batch(usage):
                 done += 1
                 break
         else:
@@ -131,10 +131,10 @@ def _stale_buckets() -> list[Bucket]:
     return list(due.order_by(F("usage__measured_at").asc(nulls_first=True), "pk"))
 
 
-def _count_step(usage: BucketUsage) -> bool:
+def _count_next_batch(usage: BucketUsage) -> bool:
     """Count the next rows of a bucket; return whether it was the last step."""
     start = usage.next_key
-    end = end_of_step(usage.bucket_id, start)
+    end = batch_end_key(usage.bucket_id, start)
     upper = "" if end is None else "AND key < %s"
     bound = [] if end is None else [end]
     regions = [settings.RS3GW_REGION] * _ORIGINS.count("%s")
@@ -149,14 +149,14 @@ def _count_step(usage: BucketUsage) -> bool:
     if start:
         origins = Origins(*usage.counted_origins or ()) + origins
     if end is None:
-        _finish(usage, origins)
+        _finish_count(usage, origins)
     else:
         usage.next_key, usage.counted_origins = end, astuple(origins)
     commit.run(usage.save)
     return end is None
 
 
-def end_of_step(bucket_id: int, start: str) -> str | None:
+def batch_end_key(bucket_id: int, start: str) -> str | None:
     """Return the key that is about `STEP_ROWS` versions after `start`; None if there is none."""
     row = database.fetch_one(_END_OF_STEP, (bucket_id, start, STEP_ROWS))
     if row is None:
@@ -165,7 +165,7 @@ def end_of_step(bucket_id: int, start: str) -> str | None:
     return start + "\x01" if row[0] == start else str(row[0])
 
 
-def _finish(usage: BucketUsage, origins: Origins) -> None:
+def _finish_count(usage: BucketUsage, origins: Origins) -> None:
     usage.local_version_count, usage.source_region = origins.local_count, origins.source_region
     usage.counted_origins = None
     usage.object_count, usage.counted_objects = usage.counted_objects, 0
@@ -209,7 +209,7 @@ def _recount(buckets: Sequence[int]) -> None:
             # The worker counts it.
             continue
         usage.counting_to_id = newest_id
-        _count_step(usage)
+        _count_next_batch(usage)
 
 
 def count_under_prefix(bucket: Bucket, prefix: str, **only: object) -> tuple[int, int]:

@@ -53,7 +53,7 @@ def dots_with_attributes(dots: Iterable[Dot]) -> set[Dot]:
     return {
         (actor, row[0])
         for actor, seqs in by_actor.items()
-        for row in database.fetch_in(_CHANGED, (actor,), seqs)
+        for row in database.fetch_where_in(_CHANGED, (actor,), seqs)
     }
 
 
@@ -73,7 +73,7 @@ def write(version: VersionDot, attribute: Attribute) -> bool:
             version.actor,
             version.seq,
             attribute.name,
-            rows.dump(dict(attribute.value)),
+            rows.compact_json(dict(attribute.value)),
             stamp.actor,
             stamp.seq,
             stamp.hlc,

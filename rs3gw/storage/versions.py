@@ -26,10 +26,10 @@ from rs3gw.storage.core.siblings import (
     Outcome,
     Sibling,
     Stamp,
+    causal_context,
     concurrent_winner,
     conflicting_values,
     join,
-    key_context,
     latest,
 )
 from rs3gw.storage.models import (
@@ -81,7 +81,7 @@ def write_entry(
     """
     if siblings is None:
         siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    context = key_context(siblings) if siblings else EMPTY_CLOCK
+    context = causal_context(siblings) if siblings else EMPTY_CLOCK
     entry.actor, entry.seq, entry.hlc = stamp.actor, stamp.seq, stamp.hlc
     entry.context = context.merge(seen) if seen else context
     entry.last_modified = clock.from_ms(hlc.physical_ms(stamp.hlc))
@@ -129,7 +129,7 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> MergeResult:
     """
     siblings = rows.read_siblings(entry.bucket_id, entry.key)
     complete = version_attributes.with_stored_attributes(entry)
-    if _replaces_all(complete, siblings):
+    if _supersedes_all_siblings(complete, siblings):
         if siblings:
             rows.delete_versions([siblings[0].row_id])
         rows.insert_entry(complete, is_latest=True)
@@ -138,7 +138,7 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> MergeResult:
         return MergeResult("applied")
     stored, outcome = _join_and_store(complete, siblings, inline)
     if outcome == "superseded":
-        conflicts.add_late_value(complete.as_written())
+        conflicts.add_value_after_resolution(complete.as_written())
         if entry.settles is not None:
             conflicts.record_resolution(complete.as_written(), entry.settles)
         return MergeResult(outcome)
@@ -146,7 +146,7 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> MergeResult:
     return MergeResult(outcome, None if is_seen else concurrent_winner_of(complete))
 
 
-def _replaces_all(entry: Entry, siblings: Sequence[Sibling]) -> bool:
+def _supersedes_all_siblings(entry: Entry, siblings: Sequence[Sibling]) -> bool:
     """Return whether the key is new, or its only value is the one that the entry overwrote."""
     if entry.settles or len(siblings) > 1:
         return False
@@ -164,7 +164,7 @@ def _replaces_all(entry: Entry, siblings: Sequence[Sibling]) -> bool:
 
 def is_replaced(bucket: Bucket, key: str, change: Sibling) -> bool:
     """Return whether a value on this node has already replaced a change."""
-    return _join(rows.read_siblings(bucket.pk, key), change).outcome == "superseded"
+    return _join_same_version(rows.read_siblings(bucket.pk, key), change).outcome == "superseded"
 
 
 def sibling_of(entry: Entry) -> Sibling:
@@ -193,7 +193,7 @@ def _join_and_store(
     entry: Entry, siblings: Sequence[Sibling], inline: bytes | None
 ) -> tuple[Entry, Outcome]:
     incoming = sibling_of(entry)
-    result = _join(siblings, incoming)
+    result = _join_same_version(siblings, incoming)
     if result.outcome != "applied":
         return entry, result.outcome
     others = [s for s in siblings if s not in result.dropped]
@@ -225,7 +225,7 @@ def _join_and_store(
     return replace(entry, row_id=row_id, is_latest=best is incoming), "applied"
 
 
-def _join(siblings: Sequence[Sibling], change: Sibling) -> JoinResult:
+def _join_same_version(siblings: Sequence[Sibling], change: Sibling) -> JoinResult:
     return join([s for s in siblings if s.version_id == change.version_id], change)
 
 
@@ -296,7 +296,7 @@ def keys_without_versions(wanted: Sequence[Key]) -> frozenset[Key]:
             by_bucket[bucket_id].append(key)
     free: set[Key] = set()
     for bucket_id, keys in by_bucket.items():
-        held = {row[0] for row in database.fetch_in(_EXISTING_KEYS, (bucket_id,), keys)}
+        held = {row[0] for row in database.fetch_where_in(_EXISTING_KEYS, (bucket_id,), keys)}
         free.update((bucket_id, key) for key in keys if key not in held)
     return frozenset(free)
 
@@ -318,7 +318,7 @@ def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> fro
     return frozenset((entry.actor, entry.seq) for entry in new)
 
 
-def merge_copy(entry: Entry, *, may_be_elsewhere: bool = False) -> MergeResult:
+def merge_replica(entry: Entry, *, may_be_elsewhere: bool = False) -> MergeResult:
     """Merge a copy from another node, and remove it from the key that it had before.
 
     Rules of other regions never move or remove what was written in this region.
@@ -341,7 +341,9 @@ def _apply_placing(entry: Entry) -> bool:
     is_own = region == settings.RS3GW_REGION
     if (bucket_id, key) == (entry.bucket_id, entry.key):
         return not is_own or placing == entry.placing
-    if is_own or _rank(placing, bucket_id, key) >= _rank(entry.placing, entry.bucket_id, entry.key):
+    if is_own or _replica_location_rank(placing, bucket_id, key) >= _replica_location_rank(
+        entry.placing, entry.bucket_id, entry.key
+    ):
         return False
     dot = (entry.actor, entry.seq)
     purge_values(
@@ -353,7 +355,7 @@ def _apply_placing(entry: Entry) -> bool:
     return True
 
 
-def _rank(placing: int, bucket_id: int, key: str) -> tuple[int, str, str]:
+def _replica_location_rank(placing: int, bucket_id: int, key: str) -> tuple[int, str, str]:
     """Return the rank of a copy's place; all members keep the copy in the highest."""
     return placing, Bucket.objects.values_list("name", flat=True).get(pk=bucket_id), key
 

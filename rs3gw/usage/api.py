@@ -52,7 +52,7 @@ class UsageRowSerializer(serializers.Serializer[Any]):
     bytes_out = serializers.IntegerField(help_text="Bytes downloaded by S3 clients.")
 
 
-def _report_and_step(request: Request) -> tuple[Report, str]:
+def _parse_usage_query(request: Request) -> tuple[Report, str]:
     query = UsageQuerySerializer(data=request.query_params)
     query.is_valid(raise_exception=True)
     step = query.validated_data.pop("step")
@@ -71,7 +71,7 @@ class UsageView(APIView):
     )
     def get(self, request: Request) -> Response:
         """Return size, growth and traffic by bucket or user."""
-        report, step = _report_and_step(request)
+        report, step = _parse_usage_query(request)
         return Response(report.rows(step))
 
 
@@ -87,7 +87,7 @@ class UsageCsvView(APIView):
     )
     def get(self, request: Request) -> HttpResponse:
         """Return size, growth and traffic by bucket or user as CSV."""
-        report, step = _report_and_step(request)
+        report, step = _parse_usage_query(request)
         return report.csv(step)
 
 

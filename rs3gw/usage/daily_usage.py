@@ -64,12 +64,12 @@ def update() -> None:
             commit.run(old.delete)
 
 
-def _query_by_key(row: dict[str, Any]) -> Any:
+def _matching_local_rows(row: dict[str, Any]) -> Any:
     return UsageDay.objects.filter(**{name: row[name] for name in KEY_FIELDS})
 
 
 def _replace_row(row: dict[str, Any]) -> None:
-    _query_by_key(row).delete()
+    _matching_local_rows(row).delete()
     UsageDay.objects.create(**row)
 
 
@@ -80,7 +80,7 @@ def _add_traffic(counts: list[Any]) -> None:
         sums[day, identity.load().actor, bucket, user].update(added)
     for key, traffic in sums.items():
         row = dict(zip(KEY_FIELDS, key, strict=True))
-        traffic.update(_query_by_key(row).values(*TRAFFIC_FIELDS).first())
+        traffic.update(_matching_local_rows(row).values(*TRAFFIC_FIELDS).first())
         _replace_row({**row, **traffic})
 
 
@@ -94,7 +94,7 @@ def _changed_sizes(today: date) -> list[dict[str, Any]]:
         before[last.bucket, last.user] = last.size_bytes
     # A deleted bucket gets a last row, in which it shrinks to nothing.
     now = {name: (0, 0) for name, size_bytes in before.items() if size_bytes or name in known}
-    for bucket in selectors.list_measured_buckets():
+    for bucket in selectors.list_buckets_with_usage():
         name, usage = (bucket.name, bucket.owner), selectors.usage_of(bucket)
         if usage is None:
             now.pop(name, None)
@@ -134,14 +134,14 @@ def _fetch_from_peer(peer: NodeInfo, today: date) -> None:
         if not page["rows"]:
             return
         for row in page["rows"]:
-            if _is_newer(row, today):
+            if _is_newer_than_local(row, today):
                 commit.run(partial(_replace_row, {name: row[name] for name in _FIELDS}))
         cursor.source, cursor.row_id = page["source"], page["rows"][-1]["id"]
         commit.run(cursor.save)
 
 
-def _is_newer(row: dict[str, Any], today: date) -> bool:
+def _is_newer_than_local(row: dict[str, Any], today: date) -> bool:
     if row["source"] == SIZES:
         # Each node measures sizes itself, and takes those of days that it has missed.
-        return row["day"] < today.isoformat() and not _query_by_key(row).exists()
-    return not _query_by_key(row).filter(requests__gte=row["requests"]).exists()
+        return row["day"] < today.isoformat() and not _matching_local_rows(row).exists()
+    return not _matching_local_rows(row).filter(requests__gte=row["requests"]).exists()

@@ -99,7 +99,7 @@ class AnswerStore:
 _store = process_state.resettable(shared_state.in_supervisor(__name__, AnswerStore()))
 
 
-def own_figures() -> NodeFigures:
+def local_figures() -> NodeFigures:
     disk: DiskFigures | None = None
     if settings.RS3GW_BODY_STORE != "s3":
         free, total = disk_space.measure()
@@ -125,10 +125,10 @@ def _disk_id() -> str:
 
 @serve(FIGURES)
 def handle_figures_request(_: Caller, __: None) -> NodeFigures:
-    return own_figures()
+    return local_figures()
 
 
-def latest_answers(peers: Sequence[NodeInfo]) -> dict[str, Answer]:
+def latest_peer_figures(peers: Sequence[NodeInfo]) -> dict[str, Answer]:
     """Return the last answers, and ask for new ones. Only a first reader waits, and briefly."""
     if not peers:
         return {}

@@ -92,8 +92,8 @@ _growth = Expiring(_read_growth, GROWTH_FRESH_SECONDS)
 def storage_figures() -> StorageFigures:
     own_id, peers = identity.load().node_id, cluster.peers()
     answers = {
-        **member_figures.latest_answers(peers),
-        own_id: Answer(member_figures.own_figures(), clock.monotonic()),
+        **member_figures.latest_peer_figures(peers),
+        own_id: Answer(member_figures.local_figures(), clock.monotonic()),
     }
     silent = [
         SilentNode(peer.node_id, _age_seconds(peer, answers.get(peer.node_id)))
@@ -105,7 +105,9 @@ def storage_figures() -> StorageFigures:
     fresh = [answers[node_id].figures for node_id in heard]
     shares = {own_id: 1.0}
     if peers:
-        shares = _shares(body_holders.current_plan().members, settings.RS3GW_REPLICATION_FACTOR)
+        shares = _object_fraction_by_node(
+            body_holders.current_plan().members, settings.RS3GW_REPLICATION_FACTOR
+        )
     # Of nodes that share a disk, the first one counts: the one with the newest figures.
     disks = {
         node_id: disk
@@ -113,7 +115,7 @@ def storage_figures() -> StorageFigures:
         if (disk := answers[node_id].figures["disk"])
     }
     for peer in peers:
-        if peer.node_id not in heard and (disk := _last_disk(peer, answers, disks)):
+        if peer.node_id not in heard and (disk := _last_known_disk(peer, answers, disks)):
             disks[peer.node_id] = disk
     capacity = capacity_of(_node_disk(disk, shares.get(name, 0.0)) for name, disk in disks.items())
     growth, free_bytes = _growth.get(), capacity.free_bytes if capacity else None
@@ -142,7 +144,7 @@ def _age_seconds(peer: NodeInfo, answer: Answer | None) -> float | None:
     return round(max(0.0, (clock.utcnow() - peer.last_seen).total_seconds()), 1)
 
 
-def _last_disk(
+def _last_known_disk(
     peer: NodeInfo, answers: Mapping[str, Answer], known: Mapping[str, DiskFigures]
 ) -> DiskFigures | None:
     """Return a silent member's disk from its last answer, or else from gossip."""
@@ -174,7 +176,9 @@ def _node_disk(disk: DiskFigures, share: float) -> NodeDisk:
 
 
 @lru_cache(maxsize=2)
-def _shares(members: tuple[placement.Member, ...], replication_factor: int) -> dict[str, float]:
+def _object_fraction_by_node(
+    members: tuple[placement.Member, ...], replication_factor: int
+) -> dict[str, float]:
     """Return the fraction of all objects of which each member keeps a copy."""
     shards: Counter[str] = Counter()
     for shard in range(placement.SHARDS):

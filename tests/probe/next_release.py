@@ -67,8 +67,8 @@ def _say_more():
     GossipMessage.to_json = with_more(GossipMessage.to_json, {"weather": ["rain"]})
     GossipReply.to_json = with_more(GossipReply.to_json, {"weather": ["rain"]})
     gossip_sections["weather"] = (lambda: {"rain": 1}, lambda sender, value: None)
-    metadata, encode_results = conf.metadata, envelope.encode_results
-    conf.metadata = lambda: {**metadata(), "weather": "rain"}
+    metadata, encode_results = conf.configured_labels, envelope.encode_results
+    conf.configured_labels = lambda: {**metadata(), "weather": "rain"}
 
     def encode_more_results(results):
         rows = json.loads(encode_results(results))
@@ -129,7 +129,7 @@ def main():
     from replication.log import registers
     from rs3gw.common import installation
 
-    installation.command = lambda *words: [sys.executable, __file__, *words]
+    installation.management_command_line = lambda *words: [sys.executable, __file__, *words]
     protocol_versions.NEWEST = 2
     registers.define(MOOD, lambda name, value: None)
     _know_a_new_kind()

@@ -14,7 +14,7 @@ from replication.log.core.applied_by_all import (
     common_progress,
     exceeded_limit,
     may_evict,
-    ranges_of,
+    numbers_to_ranges,
 )
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.repair.core.rejoin_decisions import (
@@ -411,7 +411,7 @@ class Member(Replica):
             if event.key and event.seq <= old and position not in {*self.disk.gone, *sent}
         ]
         self.disk.gone |= set(dropped)
-        self.disk.skipped += [(self.actor, low, high) for low, high in ranges_of(dropped)]
+        self.disk.skipped += [(self.actor, low, high) for low, high in numbers_to_ranges(dropped)]
         for lane in self.disk.lanes.values():
             lane.retry = {p: plan for p, plan in lane.retry.items() if p not in self.disk.gone}
 

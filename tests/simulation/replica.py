@@ -29,7 +29,7 @@ from replication.log.core.bucket_names import (
     BucketFamily,
     BucketGeneration,
     FamilyState,
-    delete_context,
+    bucket_delete_context,
     group_into_families,
 )
 from replication.log.core.consistency_levels import AckTracker, acks_needed
@@ -79,7 +79,7 @@ class Rules:
     tick: Callable = hlc.tick
     observe: Callable = hlc.observe
     join: Callable = siblings.join
-    context: Callable = siblings.key_context
+    context: Callable = siblings.causal_context
     add_applied: Callable = AppliedRanges.add
     settle: Callable = classify_results
     acks_needed: Callable = acks_needed

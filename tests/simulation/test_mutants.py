@@ -10,10 +10,10 @@ import pytest
 
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_results import classify_results
-from replication.log.core.bucket_names import delete_context
+from replication.log.core.bucket_names import bucket_delete_context
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import JoinResult, join, key_context
+from rs3gw.storage.core.siblings import JoinResult, causal_context, join
 from tests.simulation import checkers, workloads
 from tests.simulation.replica import Rules
 from tests.simulation.world import Weather, World
@@ -91,7 +91,7 @@ def forget_silence(batch, results, **kwargs):
 
 def delete_without_looking(contents, frontiers):
     """Claim all up to the highest number of each writer, whether or not all of it came."""
-    return delete_context(contents, {})
+    return bucket_delete_context(contents, {})
 
 
 def everything_seen(contents, frontiers):
@@ -156,6 +156,6 @@ def reversed_join(current, incoming):
     return join(list(reversed(current)), incoming)
 
 
-@pytest.mark.parametrize("rules", [Rules(join=reversed_join), Rules(context=key_context)])
+@pytest.mark.parametrize("rules", [Rules(join=reversed_join), Rules(context=causal_context)])
 def test_simulator_accepts_equivalent_replication_logic(rules):
     assert survived(rules, workloads.objects)

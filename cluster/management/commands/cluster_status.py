@@ -18,7 +18,7 @@ class Command(ReportCommand):
     help = "Show the nodes of the cluster, as this node knows them."
 
     def handle(self, *args: Any, **options: Any) -> None:
-        cluster = selectors.read()
+        cluster = selectors.read_fresh_snapshot()
         health = selectors.health()
         summary = {
             **asdict(health),

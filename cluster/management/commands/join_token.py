@@ -67,5 +67,5 @@ class Command(ReportCommand):
 
 def _cells(row: JoinToken) -> tuple[str, ...]:
     expires = f"{row.expires_at:%Y-%m-%d %H:%M}"
-    state = join_tokens.shown_state(row)
+    state = join_tokens.display_state(row)
     return row.token_id, state, row.node_id, row.address, row.fingerprint, expires, row.created_by

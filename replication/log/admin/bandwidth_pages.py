@@ -10,12 +10,12 @@ from django.utils.safestring import SafeString
 
 from replication.core.schedule_text import format_window
 from replication.log.admin.schedule_field import ScheduleField
-from replication.log.bucket_owners import is_limit_of_former_owner
+from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.writes import bandwidth_limits
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.common import clock
 from rs3gw.common.units import format_rate
-from rs3gw.common.web.admin import ServiceModelAdmin, badge, titled
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, titled_filter
 from rs3gw.common.web.form_fields import RateField
 
 
@@ -48,7 +48,7 @@ class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
 class BandwidthLimitAdmin(ServiceModelAdmin):
     form = LimitForm
     list_display = ["title", "now", "rate", "hours", "lifted", "changed_by"]
-    list_filter = [titled("scope", "Applies to")]
+    list_filter = [titled_filter("scope", "Applies to")]
     search_fields = ["name"]
     search_help_text = "Search by region, bucket or rule"
     actions = ["lift", "bring_back"]
@@ -72,7 +72,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
 
     @admin.display(description="Now")
     def now(self, limit: BandwidthLimit) -> SafeString:
-        if is_limit_of_former_owner(limit):
+        if is_limit_for_former_owner(limit):
             return badge("Bucket has another owner", "off")
         if clock.now() < limit.to_limit().lifted_until:
             return badge("Lifted", "warn")

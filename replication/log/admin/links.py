@@ -13,7 +13,7 @@ from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.sending import link_breakers, operator_actions
 from replication.models import LinkState, PeerLink
 from rs3gw.common import clock
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, truncated_cell
 
 MINUTES_MAX = operator_actions.FORCE_SECONDS_MAX // 60
 MINUTES_DIGITS = 5
@@ -63,7 +63,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="State", ordering="state")
     def status(self, link: PeerLink) -> SafeString:
-        wanted = link_breakers.breaker_of(link).forced(clock.now())
+        wanted = link_breakers.breaker_from_row(link).forced(clock.now())
         if wanted is not None:
             return badge("Forced off" if wanted is BreakerState.OPEN else "Forced on", "info")
         return state_badge(link, "state", TONES)
@@ -71,7 +71,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
     @admin.display(description="Why")
     def why(self, link: PeerLink) -> SafeString | str:
         cause = CAUSES.get(Outcome(link.cause), "") if link.cause else ""
-        return long_text(": ".join(part for part in (cause, link.reason) if part))
+        return truncated_cell(": ".join(part for part in (cause, link.reason) if part))
 
     @admin.display(description="Next probe")
     def next_probe(self, link: PeerLink) -> Any:
@@ -79,7 +79,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Forced")
     def forced(self, link: PeerLink) -> str:
-        if link_breakers.breaker_of(link).forced(clock.now()) is None:
+        if link_breakers.breaker_from_row(link).forced(clock.now()) is None:
             return "–"
         assert link.force_until is not None
         return f"until {link.force_until:%Y-%m-%d %H:%M} UTC by {link.force_by}"

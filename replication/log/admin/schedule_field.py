@@ -13,8 +13,8 @@ from replication.core import schedule_text
 from replication.core.schedule import parse_schedule
 from rs3gw.common import clock, typed_values
 from rs3gw.common.json_text import NotJson, read_json
-from rs3gw.common.typed_fields import with_numbers
-from rs3gw.common.units import exact_rate
+from rs3gw.common.typed_fields import parse_nested_numbers
+from rs3gw.common.units import format_exact_rate
 from rs3gw.common.web.pages import page
 
 
@@ -61,7 +61,7 @@ class ScheduleField(forms.Field):
     def to_python(self, value: Any) -> list[dict[str, Any]]:
         try:
             if value.text.lstrip().startswith("["):
-                windows = with_numbers("schedule", read_json(value.text))
+                windows = parse_nested_numbers("schedule", read_json(value.text))
                 return [window.to_json() for window in parse_schedule(windows)]
             return [window.to_json() for window in schedule_text.parse_windows(*value)]
         except NotJson as error:
@@ -84,7 +84,7 @@ def week_preview(request: HttpRequest) -> HttpResponse:
         return JsonResponse({"hours": [], "error": error.args[0]})
     monday = now.replace(hour=0, minute=30) - timedelta(days=now.weekday())
     hours = [
-        next((exact_rate(w.bytes_per_second) for w in windows if w.covers(at)), "")
+        next((format_exact_rate(w.bytes_per_second) for w in windows if w.covers(at)), "")
         for at in (monday + timedelta(hours=hour) for hour in range(7 * 24))
     ]
     return JsonResponse({"hours": hours, "error": ""})

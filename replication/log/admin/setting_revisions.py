@@ -11,7 +11,7 @@ from django.utils.safestring import SafeString
 
 from replication.models import Register, RegisterRevision
 from rs3gw.common.crypto.secretbox import PREFIX
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, titled
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, titled_filter, truncated_cell
 
 SCOPES_MAX = 1000
 
@@ -58,7 +58,11 @@ class RegisterRevisionAdmin(_ValueDisplayAdmin):
     list_title = "Changes of settings"
     nouns = ("change", "changes")
     list_display = ["created_at", "scope", "name", "status", "author", "summary"]
-    list_filter = [ScopeFilter, titled("is_winner", "In effect"), titled("is_deleted", "Deleted")]
+    list_filter = [
+        ScopeFilter,
+        titled_filter("is_winner", "In effect"),
+        titled_filter("is_deleted", "Deleted"),
+    ]
     list_select_related = ["register"]
     search_fields = ["register__name", "author"]
     search_help_text = "Search by name or author"
@@ -81,13 +85,13 @@ class RegisterRevisionAdmin(_ValueDisplayAdmin):
 
     @admin.display(description="Value")
     def summary(self, revision: RegisterRevision) -> SafeString | str:
-        return "–" if revision.is_deleted else long_text(_as_json(revision.value))
+        return "–" if revision.is_deleted else truncated_cell(_as_json(revision.value))
 
 
 @admin.register(Register)
 class RegisterAdmin(_ValueDisplayAdmin):
     list_display = ["scope", "name", "status", "author", "updated_at"]
-    list_filter = [titled("is_deleted", "Deleted")]
+    list_filter = [titled_filter("is_deleted", "Deleted")]
     search_fields = ["scope", "name", "author"]
     fields = ["scope", "name", "status", "author", "updated_at", "whole"]
 

@@ -5,7 +5,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.core.schedule import RATE_MAX
-from replication.log.bucket_owners import is_limit_of_former_owner
+from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.writes import bandwidth_limits
 from replication.log.writes.bandwidth_limits import (
     LIFT_SECONDS_DEFAULT,
@@ -41,7 +41,7 @@ class LimitSerializer(ModelSerializer):
         ]
 
     def get_bytes_per_second_now(self, limit: BandwidthLimit) -> int:
-        return 0 if is_limit_of_former_owner(limit) else limit.to_limit().rate_at(clock.now())
+        return 0 if is_limit_for_former_owner(limit) else limit.to_limit().rate_at(clock.now())
 
 
 class BandwidthSerializer(Serializer):

@@ -7,7 +7,7 @@ from rest_framework.views import APIView
 
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.sending import operator_actions
-from replication.log.sending.link_breakers import breaker_of
+from replication.log.sending.link_breakers import breaker_from_row
 from replication.log.sending.operator_actions import FORCE_SECONDS_DEFAULT, FORCE_SECONDS_MAX
 from replication.models import LinkTraffic, PeerLink
 from rs3gw.common import clock
@@ -47,7 +47,7 @@ class LinkSerializer(ModelSerializer):
         ]
 
     def get_effective_state(self, link: PeerLink) -> str:
-        return breaker_of(link).effective_state(clock.now()).value
+        return breaker_from_row(link).effective_state(clock.now()).value
 
 
 class LinksSerializer(Serializer):

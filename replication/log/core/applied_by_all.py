@@ -89,7 +89,7 @@ def common_progress(
     reported = {name: report for name, report in others.items() if report is not None}
     everyone = [own, *reported.values()]
     stable = VectorClock() if silent else _min_frontiers([report.frontiers for report in everyone])
-    ahead = tuple(sorted(name for name, report in reported.items() if _is_ahead(report, own)))
+    ahead = tuple(sorted(name for name, report in reported.items() if _is_peer_ahead(report, own)))
     return CommonProgress(
         stable=stable, settled=_trimmed_frontiers(everyone), silent=silent, ahead=ahead
     )
@@ -100,7 +100,7 @@ def _min_frontiers(frontiers: Sequence[Mapping[int, int]]) -> VectorClock:
     return VectorClock({actor: min(known[actor] for known in frontiers) for actor in actors})
 
 
-def _is_ahead(report: MemberProgress, own: MemberProgress) -> bool:
+def _is_peer_ahead(report: MemberProgress, own: MemberProgress) -> bool:
     return any(own.frontiers.get(a, 0) < report.frontiers.get(a, 0) for a in report.writers)
 
 
@@ -186,7 +186,7 @@ def may_evict(*, registered: int, reachable: int, evicted: int) -> bool:
     return reachable >= majority and registered - evicted - 1 >= majority
 
 
-def ranges_of(numbers: Collection[int]) -> list[tuple[int, int]]:
+def numbers_to_ranges(numbers: Collection[int]) -> list[tuple[int, int]]:
     """Return numbers as inclusive ranges, ascending and as few as possible."""
     ranges: list[tuple[int, int]] = []
     for number in sorted(set(numbers)):

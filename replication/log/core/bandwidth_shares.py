@@ -73,7 +73,7 @@ class ActiveLimit:
 LimitStates = Mapping[str, LimitState]
 
 
-def refilled(level: LimitState, bytes_per_second: float, now: float) -> LimitState:
+def refill(level: LimitState, bytes_per_second: float, now: float) -> LimitState:
     """Return the state after the bytes granted since its last change have paid off debts.
 
     If the clock went back a little, no time has passed; after a large jump, its time is taken over.
@@ -82,12 +82,12 @@ def refilled(level: LimitState, bytes_per_second: float, now: float) -> LimitSta
         has_jumped = now < level.updated_at - STEP_SECONDS
         return replace(level, updated_at=now) if has_jumped else level
     granted = (now - level.updated_at) * bytes_per_second
-    accounts, left = _pay_debts(level.accounts, granted)
+    accounts, left = _distribute_refill(level.accounts, granted)
     saved = min(level.saved_bytes + left, bytes_per_second * BURST_SECONDS)
     return LimitState(saved_bytes=saved, accounts=accounts, updated_at=now)
 
 
-def _pay_debts(
+def _distribute_refill(
     accounts: Mapping[Traffic, TrafficAccount], granted: float
 ) -> tuple[Mapping[Traffic, TrafficAccount], float]:
     """Divide bytes among the classes in debt by weight; a surplus goes to the others."""
@@ -107,7 +107,7 @@ def _pay_debts(
     return paid, max(0.0, granted)
 
 
-def take(
+def reserve_bytes(
     levels: LimitStates,
     bounds: Iterable[ActiveLimit],
     traffic: Traffic,
@@ -127,7 +127,7 @@ def take(
     after, tickets = dict(levels), {}
     for bound in bounds:
         known = levels.get(bound.name, LimitState(updated_at=now))
-        level = refilled(known, bound.bytes_per_second, now)
+        level = refill(known, bound.bytes_per_second, now)
         at_once = min(level.saved_bytes, size_bytes)
         account = level.account(traffic)
         account = TrafficAccount(account.paid + at_once, account.owed + size_bytes - at_once)
@@ -156,16 +156,16 @@ def wait_seconds(
     longest = 0.0
     for bound in bounds:
         if bound.name in tickets and bound.name in levels:
-            level = refilled(levels[bound.name], bound.bytes_per_second, now)
+            level = refill(levels[bound.name], bound.bytes_per_second, now)
             account = level.account(traffic)
             missing = min(tickets[bound.name] - account.paid, account.owed)
             if missing > EPSILON_BYTES:
-                grants = _bytes_until_paid(level, traffic, missing)
+                grants = _refill_bytes_needed(level, traffic, missing)
                 longest = max(longest, grants / bound.bytes_per_second)
     return longest
 
 
-def _bytes_until_paid(level: LimitState, traffic: Traffic, missing: float) -> float:
+def _refill_bytes_needed(level: LimitState, traffic: Traffic, missing: float) -> float:
     """Return how many bytes a limit has to grant until a class has paid what is missing."""
     needed = missing / WEIGHTS[traffic]
     # Other classes get at most as many bytes per unit of weight, and never more than they owe.
@@ -175,7 +175,7 @@ def _bytes_until_paid(level: LimitState, traffic: Traffic, missing: float) -> fl
     )
 
 
-def stream_of(
+def choose_stream(
     sizes_bytes: Iterable[int], rule_name: str, key: str, *, inline_max_bytes: int
 ) -> str:
     """Return the stream in which a change is sent, "" for the lane itself.
@@ -196,11 +196,11 @@ def stream_of(
     return LARGE[zlib.crc32(key.encode()) % len(LARGE)] + rule_name
 
 
-def small_stream(rule_name: str) -> str:
+def small_change_stream(rule_name: str) -> str:
     """Return the stream for small changes that wait for their rule's limits."""
     return SMALL + rule_name
 
 
-def rule_of(stream: str) -> str:
+def rule_name_of_stream(stream: str) -> str:
     """Return the name of a stream's rule, "" for none."""
     return stream.partition("/")[2]

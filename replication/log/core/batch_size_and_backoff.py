@@ -53,7 +53,9 @@ def recovery_window(*, now: float, limits: RampLimits) -> Window:
     return Window(share=min(1.0, limits.start_share), moved_at=now)
 
 
-def after_batch(window: Window, *, took_seconds: float, now: float, limits: RampLimits) -> Window:
+def window_after_batch(
+    window: Window, *, took_seconds: float, now: float, limits: RampLimits
+) -> Window:
     """Return the window after a batch; it grows after an interval of quick batches."""
     if window.is_full:
         return window
@@ -65,7 +67,7 @@ def after_batch(window: Window, *, took_seconds: float, now: float, limits: Ramp
     return Window(share=min(1.0, round(window.share + limits.step_share, 9)), moved_at=now)
 
 
-def after_busy(window: Window, *, now: float, limits: RampLimits) -> Window:
+def window_after_busy(window: Window, *, now: float, limits: RampLimits) -> Window:
     """Return the window after the destination was busy: half of it."""
     return Window(share=max(limits.floor_share, window.share / 2), moved_at=now)
 

@@ -165,7 +165,7 @@ def decide_body_action(
     return BodyAction.KEEP if is_holder else BodyAction.OFFER
 
 
-def confirms_copy(*, is_marked: bool, is_on_disk: bool, is_named: bool) -> bool:
+def can_confirm_replica(*, is_marked: bool, is_on_disk: bool, is_named: bool) -> bool:
     """Return whether a node answers that it has a body.
 
     Read the mark before the disk. Otherwise a body could be confirmed that was marked, dropped and
@@ -179,7 +179,7 @@ def confirms_copy(*, is_marked: bool, is_on_disk: bool, is_named: bool) -> bool:
     return not is_marked and is_on_disk and is_named
 
 
-def may_drop(
+def may_drop_replica(
     *, own: str, holder_ids: Sequence[str], confirmed: Collection[str], replication_factor: int
 ) -> bool:
     """Return whether a node may drop its copy of a body, which it marked before it asked.

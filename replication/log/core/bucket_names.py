@@ -74,7 +74,7 @@ class BucketFamily:
     seen: VectorClock
 
 
-def delete_context(
+def bucket_delete_context(
     contents: Iterable[VectorClock], frontiers: Mapping[int, int]
 ) -> VectorClock | None:
     """Return the causal context for deleting a bucket that is empty here.
@@ -108,7 +108,8 @@ def group_into_families(
         if generation.created is not None:
             members.setdefault((generation.name, generation.owner), []).append(generation)
     holders = {
-        key: _name_holders(family, is_showing=key in showing) for key, family in members.items()
+        key: _generations_using_name(family, is_showing=key in showing)
+        for key, family in members.items()
     }
     current_holders = {
         generation.incarnation for family in holders.values() for generation in family
@@ -122,7 +123,7 @@ def group_into_families(
     return [_build_family(key, members[key], holders[key], first) for key in sorted(members)]
 
 
-def _name_holders(
+def _generations_using_name(
     generations: Sequence[BucketGeneration], *, is_showing: bool
 ) -> list[BucketGeneration]:
     """Return the undeleted generations, or else the last one if an object is left."""

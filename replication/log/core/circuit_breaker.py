@@ -211,7 +211,7 @@ def with_early_probe(breaker: Breaker, *, now: float, limits: BreakerLimits) -> 
     return replace(breaker, probe_at=soon)
 
 
-def forced(breaker: Breaker, state: BreakerState | None, *, until: float) -> Breaker:
+def with_forced_state(breaker: Breaker, state: BreakerState | None, *, until: float) -> Breaker:
     """Return the breaker forced into a state until a time; None stops forcing.
 
     Raises:

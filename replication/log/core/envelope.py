@@ -185,7 +185,7 @@ def decode_results(data: bytes) -> list[ItemResult]:
                 seq=int(seq),
                 code=str(code),
                 reason=str(reason),
-                newer=_parse_newer(more) if more else None,
+                newer=_parse_concurrent_winner(more) if more else None,
             )
             for actor, seq, code, reason, *more in json.loads(data)
         ]
@@ -193,7 +193,7 @@ def decode_results(data: bytes) -> list[ItemResult]:
         raise MalformedBatch(f"the results are malformed: {error}") from None
 
 
-def _parse_newer(more: Sequence[Any]) -> ConcurrentWinner | None:
+def _parse_concurrent_winner(more: Sequence[Any]) -> ConcurrentWinner | None:
     # A later release may add values behind these and write null for missing ones.
     if more[0] is None:
         return None

@@ -46,7 +46,7 @@ class OwnershipPeriod:
         return self.deleted_ms is None or self.deleted_ms >= at_ms
 
 
-def owner_of(tenure: OwnershipPeriod, tenures: Iterable[OwnershipPeriod]) -> str:
+def owner_label(tenure: OwnershipPeriod, tenures: Iterable[OwnershipPeriod]) -> str:
     """Return the owner of one of a name's tenures; "alice (deleted)" for an earlier alice."""
     since_ms = tenure.account_created_ms
     if tenure.lasts_until(since_ms + 1):
@@ -61,7 +61,7 @@ def owner_of(tenure: OwnershipPeriod, tenures: Iterable[OwnershipPeriod]) -> str
     return tenure.account if was_taken_over else tenure.account + _DELETED
 
 
-def account_of(owner: str) -> str:
+def account_name(owner: str) -> str:
     """Return the name of an owner's account, even if it was deleted."""
     return owner.removesuffix(_DELETED)
 
@@ -75,17 +75,17 @@ def owner_at(tenures: Iterable[OwnershipPeriod], at_ms: int, account: str = "") 
     known = [one for one in tenures if account in ("", one.account)]
     lasting = (one for one in known if one.lasts_until(at_ms))
     first = min(lasting, key=lambda one: (one.created_ms, one.account), default=None)
-    return account if first is None else owner_of(first, known)
+    return account if first is None else owner_label(first, known)
 
 
 def last_owner_at(tenures: Iterable[OwnershipPeriod], at_ms: int) -> str:
     """Return the owner of the last bucket that got a name by a time, or else of the first one."""
     known = sorted(tenures, key=lambda one: (one.created_ms, one.account))
     earlier = [one for one in known if one.created_ms <= at_ms]
-    return owner_of(earlier[-1] if earlier else known[0], known) if known else ""
+    return owner_label(earlier[-1] if earlier else known[0], known) if known else ""
 
 
-def status_of(owner: str, present_owner: str | None) -> BucketStatus:
+def ownership_status(owner: str, present_owner: str | None) -> BucketStatus:
     """Compare an `owner_at` with the owner of the bucket that has the name now, if there is one."""
     if present_owner is None:
         return BucketStatus.DELETED if owner else BucketStatus.NOT_CREATED

@@ -159,7 +159,7 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     return answer
 
 
-def _result(
+def _item_result(
     event: ReplicationEvent, code: str, reason: str = "", newer: ConcurrentWinner | None = None
 ) -> ItemResult:
     return ItemResult(actor=event.actor, seq=event.seq, code=code, reason=reason, newer=newer)
@@ -193,17 +193,17 @@ def _validate_events(
         accepted, held_deletes = gate.hold_deletes(accepted)
         for held in held_deletes:
             # This delete waits for a decision here; the sender has delivered it.
-            refused[held.actor, held.seq] = _result(held, "applied", "held for a decision")
+            refused[held.actor, held.seq] = _item_result(held, "applied", "held for a decision")
     return accepted, refused
 
 
 def _check_clock_skew(event: ReplicationEvent) -> ItemResult | None:
-    newest = max(event.hlc, decided_hlc(entries.placing_of(event)))
+    newest = max(event.hlc, decided_hlc(entries.placement_decision(event)))
     ahead_ms = hlc.drift_ms(newest, clock.now_ms())
     if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
         return None
     message = clock_skew.refusal_message(ahead_ms)
-    return _result(event, "parked", reason_text(Cause.CLOCK_SKEW, message))
+    return _item_result(event, "parked", reason_text(Cause.CLOCK_SKEW, message))
 
 
 def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
@@ -211,7 +211,7 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
     if registers.is_defined(scope):
         return None
     message = f"the destination does not support settings of kind {scope!r}"
-    return _result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
+    return _item_result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
 
 
 def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
@@ -220,14 +220,14 @@ def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> 
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
             if not rows.matches_hash(sha256, inline):
-                return _result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
+                return _item_result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
             continue
         if bodies.is_inline(size_bytes):
             is_missing = not bodies.has_body(sha256)
         else:
-            is_missing = bodies.wants_body(sha256, from_member=is_member)
+            is_missing = bodies.should_receive_body(sha256, from_member=is_member)
         if is_missing:
-            return None if _is_obsolete(event) else _result(event, "need_body", sha256)
+            return None if _is_obsolete(event) else _item_result(event, "need_body", sha256)
     return None
 
 
@@ -242,7 +242,7 @@ def _is_obsolete(event: ReplicationEvent) -> bool:
     stamp = Stamp(event.actor, event.seq, event.hlc)
     change = Sibling(stamp, event.context, version_id=event.version_id)
     if place.is_covered_by_delete(event):
-        return not stand_ins.may_refill(event, place)
+        return not stand_ins.may_restore_version(event, place)
     with suppress(EntryDamaged):
         return versions.is_replaced(place.bucket, event.key, change)
     return False
@@ -265,7 +265,7 @@ def _apply_all(
     state.has_savepoints = has_savepoints
     if not state.is_member:
         state.logged = event_log.logged_dots((event.actor, event.seq) for event in events)
-        state.may_be_elsewhere = stand_ins.candidates(events, state.places)
+        state.may_be_elsewhere = stand_ins.candidate_dots(events, state.places)
     if len(events) > 1 and not has_savepoints:
         state.written = _bulk_write_new_keys(events, ranges, state)
     for event in events:
@@ -305,12 +305,12 @@ def _apply_or_redirect_to_stand_in(
             event, state.places, state.batch.inline_bodies, state.gate.protect
         )
         if isinstance(outcome, stand_ins.StandInResult):
-            return _result(event, outcome.code, outcome.reason), outcome.shard
+            return _item_result(event, outcome.code, outcome.reason), outcome.shard
         event = outcome
     if is_duplicate:
         return _duplicate_result(event, state), None
     is_placed = state.is_member and PLACED in event.payload
-    kept_shard = stand_ins.keep_former_copy(event, state.places) if is_placed else None
+    kept_shard = stand_ins.preserve_relocated_copy(event, state.places) if is_placed else None
     result, shard = _apply_unless_protected(event, state)
     return result, shard if kept_shard is None else kept_shard
 
@@ -329,7 +329,7 @@ def _apply_unless_protected(
     if state.gate and event.kind in SETTING_NAMES and (held := state.gate.protect_setting(event)):
         return held, None
     code, shard = _apply_event(event, state)
-    return _result(event, code, newer=state.newer.get(dot)), shard
+    return _item_result(event, code, newer=state.newer.get(dot)), shard
 
 
 def _bulk_write_new_keys(
@@ -348,12 +348,12 @@ def _failure_result(event: ReplicationEvent, error: Exception) -> ItemResult:
     if isinstance(error, OperationalError):
         # The database is full or busy; the event is sent again.
         logger.warning("event %s.%s has to wait: %s", event.actor, event.seq, error)
-        return _result(event, "retry", reason_text(Cause.DATABASE_BUSY, error))
+        return _item_result(event, "retry", reason_text(Cause.DATABASE_BUSY, error))
     if isinstance(error, EntryDamaged):
         # The damaged row is copied from a member now, and the event is sent again.
-        return _result(event, "retry", reason_text(Cause.BODY_BROKEN, error))
+        return _item_result(event, "retry", reason_text(Cause.BODY_BROKEN, error))
     logger.error("event %s.%s cannot be applied", event.actor, event.seq, exc_info=error)
-    return _result(
+    return _item_result(
         event, "parked", reason_text(Cause.CANNOT_APPLY, f"{type(error).__name__}: {error}")
     )
 
@@ -363,7 +363,7 @@ def _duplicate_result(event: ReplicationEvent, state: _BatchState) -> ItemResult
 
     A writer may wait for it only now, so it learns what readers see instead.
     """
-    result = _result(event, "duplicate")
+    result = _item_result(event, "duplicate")
     if event.kind not in entries.OBJECT_KINDS or not state.is_member:
         return result
     place = state.places.find(event)
@@ -395,7 +395,7 @@ def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int 
     if state.is_member or (entries.is_copy(event) and code != "applied"):
         return code, None
     is_new_copy = entries.is_copy(event) and event.kind != EventKind.CREATE_BUCKET
-    if is_new_copy or entries.placing_of(event) != HERE:
+    if is_new_copy or entries.placement_decision(event) != HERE:
         # The later state or place of a change replaces the earlier one in the log too.
         event_log.remove_event(event)
     elif (event.actor, event.seq) in state.logged:
@@ -422,7 +422,7 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
     entry = entries.entry_from_event(event, place.bucket)
     if entry.is_stand_in:
         place.purge_tombstones()
-    merged = versions.merge_copy(entry, may_be_elsewhere=state.has_savepoints)
+    merged = versions.merge_replica(entry, may_be_elsewhere=state.has_savepoints)
     if "changes" in event.payload:
         for attribute in entries.changed_attributes(event):
             version_attributes.write(VersionDot(event.actor, event.seq), attribute)
@@ -478,12 +478,12 @@ def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
     author = str(event.payload.get("author", ""))
     stamp = Stamp(event.actor, event.seq, event.hlc)
     scope = f"bucket:{event.bucket_incarnation}"
-    if entries.is_copy(event) and registers.hlc_of(scope, name) >= event.hlc:
+    if entries.is_copy(event) and registers.last_write_hlc(scope, name) >= event.hlc:
         return "superseded"
     if registers.write(scope, name, value, stamp=stamp, author=author):
         return "applied"
     state.newer[event.actor, event.seq] = ConcurrentWinner(
-        registers.hlc_of(scope, name), VectorClock()
+        registers.last_write_hlc(scope, name), VectorClock()
     )
     return "superseded"
 

@@ -79,12 +79,12 @@ def encode_entries_by_dot(dots: Sequence[tuple[int, int]]) -> bytes:
 
 def _encode_rows(page: Sequence[database.Row]) -> bytes:
     """Return rows as a batch without the damaged ones; the next page begins behind all of them."""
-    batch = batch_of(rows.intact_entries(page))
+    batch = batch_from_entries(rows.intact_entries(page))
     through = {0: int(page[-1][0])} if page else {}
     return encode_batch(replace(batch, through=through), compression="zstd")
 
 
-def batch_of(page: Sequence[Entry]) -> Batch:
+def batch_from_entries(page: Sequence[Entry]) -> Batch:
     """Return entries with their changed attributes as a batch that another node can merge."""
     buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in page})
     changed = version_attributes.dots_with_attributes((entry.actor, entry.seq) for entry in page)
@@ -112,7 +112,9 @@ def batch_of(page: Sequence[Entry]) -> Batch:
 
 def inline_bodies_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
     named = [body for event in events for body in entries.event_bodies(event)]
-    return rows.read_inlines(sorted({sha256 for sha256, size in named if bodies.is_inline(size)}))
+    return rows.read_inline_bodies(
+        sorted({sha256 for sha256, size in named if bodies.is_inline(size)})
+    )
 
 
 def control_snapshot(bucket_name: str = "") -> ControlSnapshot:
@@ -211,7 +213,7 @@ def merge_page(batch: Batch) -> None:
             inline = batch.inline_bodies.get(sha256)
             if inline is not None and rows.matches_hash(sha256, inline):
                 rows.upsert_inline(sha256, inline)
-        versions.merge_copy(entries.entry_from_event(event, place.bucket), may_be_elsewhere=True)
+        versions.merge_replica(entries.entry_from_event(event, place.bucket), may_be_elsewhere=True)
         for attribute in entries.changed_attributes(event):
             version_attributes.write(VersionDot(event.actor, event.seq), attribute)
         places.recompute_if_needed(place)

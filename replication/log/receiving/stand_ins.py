@@ -68,20 +68,22 @@ def has_member_only_fields(event: ReplicationEvent) -> bool:
     payload = event.payload
     is_named = ORIGINAL in payload or OF_ORIGINAL in payload
     return (
-        is_named or entries.placing_of(event) >= STAND_IN or ORIGINAL in payload.get("headers", ())
+        is_named
+        or entries.placement_decision(event) >= STAND_IN
+        or ORIGINAL in payload.get("headers", ())
     )
 
 
-def candidates(events: Sequence[ReplicationEvent], places: BucketResolver) -> frozenset[Dot]:
+def candidate_dots(events: Sequence[ReplicationEvent], places: BucketResolver) -> frozenset[Dot]:
     """Return the dots of the events that `apply` must check; a few queries for a whole batch."""
     of_keys = [event for event in events if event.kind in entries.KEY_KINDS]
-    stored = _stored_locations(filter(None, map(_version_of, of_keys)))
+    stored = _stored_locations(filter(None, map(_version_dot, of_keys)))
     repeated = Counter((event.actor, event.seq) for event in of_keys)
     found = {dot for dot, count in repeated.items() if count > 1}
     copies: dict[int, list[ReplicationEvent]] = defaultdict(list)
     for event in of_keys:
         row, is_object = (
-            stored.get(_version_of(event) or NO_DOT),
+            stored.get(_version_dot(event) or NO_DOT),
             event.kind in entries.OBJECT_KINDS,
         )
         if row is None and is_object and not entries.is_copy(event):
@@ -93,12 +95,12 @@ def candidates(events: Sequence[ReplicationEvent], places: BucketResolver) -> fr
             found.add((event.actor, event.seq))
     for bucket_id, some in copies.items():
         wanted = sorted({event.key for event in some})
-        keys = {key for (key,) in database.fetch_in(_KEYS, (STAND_IN, bucket_id), wanted)}
+        keys = {key for (key,) in database.fetch_where_in(_KEYS, (STAND_IN, bucket_id), wanted)}
         found.update((event.actor, event.seq) for event in some if event.key in keys)
     return frozenset(found)
 
 
-def _version_of(event: ReplicationEvent) -> Dot | None:
+def _version_dot(event: ReplicationEvent) -> Dot | None:
     """Return the dot of the version that an event is about; None if the event is malformed."""
     if event.kind in entries.OBJECT_KINDS:
         return event.actor, event.seq
@@ -115,7 +117,7 @@ def _stored_locations(dots: Iterable[Dot]) -> dict[Dot, _StoredLocation]:
     return {
         (actor, seq): _StoredLocation(*values)
         for actor, seqs in by_actor.items()
-        for seq, *values in database.fetch_in(_STORED, (actor,), sorted(seqs))
+        for seq, *values in database.fetch_where_in(_STORED, (actor,), sorted(seqs))
     }
 
 
@@ -126,7 +128,7 @@ def apply(
 
     Runs in the caller's transaction, which has locked the key.
     """
-    dot, found = _version_of(event), places.find(event)
+    dot, found = _version_dot(event), places.find(event)
     place, is_too_late = found or _prepare_bucket_for_refill(event), found is None
     if dot is None or place is None:
         return event
@@ -145,7 +147,7 @@ def apply(
     if current is None and not is_too_late:
         if row is None:
             return event
-        if is_removed(row.placing) and row.placing < entries.placing_of(event):
+        if is_removed(row.placing) and row.placing < entries.placement_decision(event):
             return replace(event, payload={**event.payload, MOVES: True})
         if is_removed(row.placing) and PLACED not in event.payload:
             # The log repeats a write whose copy a rule has removed since. A job decides about it.
@@ -155,12 +157,12 @@ def apply(
     return handled
 
 
-def keep_former_copy(event: ReplicationEvent, places: BucketResolver) -> int | None:
+def preserve_relocated_copy(event: ReplicationEvent, places: BucketResolver) -> int | None:
     """Leave a stand-in for a copy that a member's event takes away; return the shard of its event.
 
     That member had not yet received the copy in its former place, or it would have kept it there.
     """
-    placing, dot = entries.placing_of(event), (event.actor, event.seq)
+    placing, dot = entries.placement_decision(event), (event.actor, event.seq)
     if MOVES in event.payload or placing >= STAND_IN:
         return None
     row = _stored_locations([dot]).get(dot)
@@ -186,13 +188,13 @@ def keep_former_copy(event: ReplicationEvent, places: BucketResolver) -> int | N
 def _prepare_bucket_for_refill(event: ReplicationEvent) -> ResolvedBucket | None:
     """Make room for a version that was deleted with its bucket; None if it stays deleted."""
     place = bucket_state.find_known_bucket(event.bucket_incarnation)
-    if place is None or not may_refill(event, place):
+    if place is None or not may_restore_version(event, place):
         return None
     place.purge_tombstones()
     return place
 
 
-def may_refill(event: ReplicationEvent, place: ResolvedBucket) -> bool:
+def may_restore_version(event: ReplicationEvent, place: ResolvedBucket) -> bool:
     """Return whether a version that was deleted with its bucket is stored again.
 
     Any job fills a bucket that was made again. Only a job that refills brings a deleted one back.
@@ -271,7 +273,7 @@ def _original_reference(event: ReplicationEvent) -> dict[str, int | str]:
 
 def _refuse_until_upgrade(event: ReplicationEvent, old_members: Sequence[str]) -> StandInResult:
     """Refuse a version, because older members would mistake its stand-in for a new write."""
-    if not entries.is_copy(event) or is_removed(entries.placing_of(event)):
+    if not entries.is_copy(event) or is_removed(entries.placement_decision(event)):
         # A lane goes on. The copy job of the rule reports the version as missing.
         return StandInResult("superseded")
     message = f"it has this version in another place; upgrade {', '.join(old_members)} there"

@@ -30,7 +30,7 @@ from replication.models import Delivery, DeliveryState, Lane
 from rs3gw.common import clock, process_state
 from rs3gw.common.logs import log_format, request_log, spans
 from rs3gw.common.logs.log_format import fields
-from rs3gw.common.logs.request_ids import request_of
+from rs3gw.common.logs.request_ids import request_id_of_event
 
 _RNG = random.SystemRandom()
 _FULL = Window()
@@ -42,7 +42,7 @@ logger = logging.getLogger(__name__)
 EVENTS_PER_LINE = 100
 
 
-def _limits() -> RampLimits:
+def _ramp_limits() -> RampLimits:
     return RampLimits(interval_seconds=settings.RS3GW_RECOVERY_INTERVAL_SECONDS)
 
 
@@ -54,7 +54,7 @@ def window(link: LinkKey) -> Window:
 def shrink_window_for_probe(link: LinkKey) -> None:
     """Send as little as possible until the destination has shown that it works again."""
     with _lock:
-        _windows[link] = Window(share=_limits().floor_share, moved_at=clock.monotonic())
+        _windows[link] = Window(share=_ramp_limits().floor_share, moved_at=clock.monotonic())
 
 
 def connect(link: LinkKey, route: Route) -> Sender | None:
@@ -63,7 +63,7 @@ def connect(link: LinkKey, route: Route) -> Sender | None:
     Raises:
         PeerError: The destination does not answer.
     """
-    permission = link_breakers.permission(link)
+    permission = link_breakers.send_permission(link)
     if permission is Permission.WAIT:
         return None
     sender = route.connect()
@@ -77,27 +77,30 @@ def record_success(link: LinkKey, took_seconds: float = 0.0) -> None:
     """Record that a destination accepted a batch, and how long that took."""
     if link in _windows:
         with _lock:
-            _windows[link] = batch_size_and_backoff.after_batch(
-                window(link), took_seconds=took_seconds, now=clock.monotonic(), limits=_limits()
+            _windows[link] = batch_size_and_backoff.window_after_batch(
+                window(link),
+                took_seconds=took_seconds,
+                now=clock.monotonic(),
+                limits=_ramp_limits(),
             )
             if _windows[link].is_full:
                 del _windows[link]
     if link_breakers.record_outcome(link, Outcome.OK):
         with _lock:
             _windows[link] = batch_size_and_backoff.recovery_window(
-                now=clock.monotonic(), limits=_limits()
+                now=clock.monotonic(), limits=_ramp_limits()
             )
         lanes.wake_lanes(link.destination, kind=link.kind)
 
 
 def record_failure(link: LinkKey, error: cluster_transport.PeerError) -> float | None:
     """Record a failed request; return the Retry-After seconds of a busy destination."""
-    outcome = link_breakers.outcome_of(error)
+    outcome = link_breakers.classify_error(error)
     link_breakers.record_outcome(link, outcome, error.message)
     if isinstance(error, cluster_transport.PeerRefused) and outcome is Outcome.BUSY:
         with _lock:
-            _windows[link] = batch_size_and_backoff.after_busy(
-                window(link), now=clock.monotonic(), limits=_limits()
+            _windows[link] = batch_size_and_backoff.window_after_busy(
+                window(link), now=clock.monotonic(), limits=_ramp_limits()
             )
         return batch_results.busy_wait_seconds(error.retry_after_seconds, _RNG)
     return None
@@ -220,10 +223,10 @@ def log_batch(
         spans.export_batch(
             f"changes {message}", [event.event_id for event in events], started, details
         )
-    if not request_log.logs_changes() or not logger.isEnabledFor(logging.INFO):
+    if not request_log.is_change_logging_enabled() or not logger.isEnabledFor(logging.INFO):
         return
     details["duration_ms"] = round((clock.monotonic() - started) * 1000, 2)
-    for names in _names_by_line(events):
+    for names in _event_log_fields(events):
         log_format.write(logger, logging.INFO, message, names | details)
 
 
@@ -238,16 +241,16 @@ def _log_failures(
     for name, group in by_cause.items():
         first, message = group[0]
         example = {"cause": name, "reason": message, "bucket": first.bucket, "key": first.key}
-        for names in _names_by_line([event for event, _ in group]):
+        for names in _event_log_fields([event for event, _ in group]):
             logger.log(level, "not delivered", extra=fields(**names, **details, **example))
 
 
-def _names_by_line(events: Sequence[ReplicationEvent]) -> list[dict[str, Any]]:
+def _event_log_fields(events: Sequence[ReplicationEvent]) -> list[dict[str, Any]]:
     """Return the fields that name these events and their requests, for each log line."""
     lines = []
     for first in range(0, len(events), EVENTS_PER_LINE):
         some = events[first : first + EVENTS_PER_LINE]
         dots = format_dot_ranges([(event.actor, event.seq) for event in some])
-        requests = list(dict.fromkeys([request_of(event.event_id) for event in some]))
+        requests = list(dict.fromkeys([request_id_of_event(event.event_id) for event in some]))
         lines.append({"count": len(some), "dots": dots, "requests": requests})
     return lines

@@ -326,7 +326,7 @@ class BatchPipeline:
             self._flow.idle_callback = partial(self._work_while_waiting, batch)
             sent_bytes, results = self._flow.send(batch.send)
             if self._is_to_region:
-                throttling.charge_rules(batch.parcels, sent_bytes)
+                throttling.charge_rule_limits(batch.parcels, sent_bytes)
             deliveries.record_success(self._leased.link, clock.monotonic() - started)
         self._flush_pending_outcome()
         self._pending_record = partial(context.run, self._record_outcome, batch, results, started)
@@ -464,7 +464,7 @@ def _back_off(lane: Lane, error: cluster_transport.PeerError) -> None:
         last_error=message,
         last_error_at=now if attempts > lane.attempts else lane.last_error_at,
     )
-    outcome = link_breakers.outcome_of(error)
+    outcome = link_breakers.classify_error(error)
     logger.info(
         "lane to %s waits %.1f s: %s",
         lane.destination,

@@ -275,7 +275,7 @@ def pack_batch(
         elif sha256 not in bodies:
             unread.add(sha256)
     if unread:
-        bodies |= rows.read_inlines(sorted(unread))
+        bodies |= rows.read_inline_bodies(sorted(unread))
     if records is None:
         records = bucket_records({event.bucket_incarnation for event in events})
     batch = Batch(
@@ -311,7 +311,7 @@ def send_batch(client: cluster_transport.PeerClient, batch: PackedBatch) -> Batc
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:
     """Return the records from which a receiver creates the buckets that it does not know."""
     buckets = [
-        selectors.find_generation(incarnation) for incarnation in incarnations if incarnation
+        selectors.find_exact_incarnation(incarnation) for incarnation in incarnations if incarnation
     ]
     return {
         str(bucket.incarnation): creation_record(bucket)
@@ -372,13 +372,13 @@ def _send_body(
 ) -> SentBytes:
     """Send a body, or the rest of one whose transfer was interrupted."""
     path, start = BLOB_PATH + sha256, 0
-    if size_bytes > MEDIUM_BYTES_MAX and throttling.is_resumable():
+    if size_bytes > MEDIUM_BYTES_MAX and throttling.is_transfer_resumable():
         start = min(begun_bytes, size_bytes)
         path += f"?from={start}"
     left_bytes = size_bytes - start
     plain: Iterable[bytes] = read_body_range(sha256, size_bytes, start, left_bytes)
     if coding is None:
-        client.send_stream("PUT", path, throttling.paced(plain), left_bytes)
+        client.send_stream("PUT", path, throttling.throttle_chunks(plain), left_bytes)
         return SentBytes(left_bytes, left_bytes)
     wire_bytes = 0
 
@@ -389,7 +389,9 @@ def _send_body(
             yield chunk
 
     # Bandwidth limits count the bytes on the link.
-    client.send_stream("PUT", path, throttling.paced(coded()), None, content_type=CONTENT_TYPE)
+    client.send_stream(
+        "PUT", path, throttling.throttle_chunks(coded()), None, content_type=CONTENT_TYPE
+    )
     return SentBytes(wire_bytes, left_bytes)
 
 

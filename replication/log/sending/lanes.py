@@ -87,7 +87,7 @@ def ensure_lanes() -> None:
             if (kind, name, shard) not in existing:
                 Lane.objects.get_or_create(destination_kind=kind, destination=name, shard=shard)
     _restart_lanes_of_new_disks(peers, list(existing.values()))
-    if cluster_selectors.own_removal() is not None:
+    if cluster_selectors.own_removal_record() is not None:
         # A removed node knows no members. After it has joined again, its lanes go on where they
         # stopped.
         return
@@ -128,16 +128,16 @@ def waiting_lane_ids(shards: Collection[int], *, for_members: bool = True) -> li
         lane_id
         for lane_id, shard, backoff_until, leased_until in grown
         if shard in shards
-        and not _is_within(backoff_until, now, backoff_end)
-        and not _is_within(leased_until, now, lease_end)
+        and not _is_in_period(backoff_until, now, backoff_end)
+        and not _is_in_period(leased_until, now, lease_end)
     ]
 
 
-def _is_within(moment: object, start: datetime, end: datetime) -> bool:
+def _is_in_period(moment: object, start: datetime, end: datetime) -> bool:
     return moment is not None and start < database.to_datetime(moment) <= end
 
 
-def is_anything_waiting() -> bool:
+def has_pending_events() -> bool:
     """Return whether any event is pending or in flight to a destination."""
     row = database.fetch_one(_WAITING, ())
     return row is not None and bool(row[0])

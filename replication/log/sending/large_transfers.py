@@ -65,11 +65,11 @@ def split_lane_and_streams(
     for parcel in parcels:
         rule, stream = parcel.rule, ""
         if parcel.entry.event.body_size_bytes > always_small_bytes:
-            stream = _stream_of_bodies(lane, parcel, small_bytes_max)
+            stream = _choose_stream(lane, parcel, small_bytes_max)
         if rule is not None and not stream:
             if rule.name not in must_wait:
                 must_wait[rule.name] = _is_out_of_bandwidth(rule)
-            stream = bandwidth_shares.small_stream(rule.name) if must_wait[rule.name] else ""
+            stream = bandwidth_shares.small_change_stream(rule.name) if must_wait[rule.name] else ""
         if stream:
             for_streams.append((parcel, stream))
         else:
@@ -77,7 +77,7 @@ def split_lane_and_streams(
     return for_lane, for_streams
 
 
-def _stream_of_bodies(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> str:
+def _choose_stream(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> str:
     # An object that no longer matches its rule is removed there, so no body is sent.
     wanted = [] if parcel.is_leaving else entries.event_bodies(parcel.event)
     if all(size <= min(small_bytes_max, throttling.BATCH_BYTES_MIN) for _, size in wanted):
@@ -87,7 +87,7 @@ def _stream_of_bodies(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -
     sizes = [size for _, size in wanted]
     if max(sizes, default=0) > throttling.BATCH_BYTES_MIN:
         small_bytes_max = throttling.lane_body_bytes_max(lane, parcel.rule, small_bytes_max)
-    return bandwidth_shares.stream_of(
+    return bandwidth_shares.choose_stream(
         sizes,
         parcel.rule.name if parcel.rule else "",
         parcel.event.key,
@@ -171,7 +171,7 @@ def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS)
     try:
         lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
         route = None if lane is None else route_of(lane)
-        rule_name = bandwidth_shares.rule_of(stream)
+        rule_name = bandwidth_shares.rule_name_of_stream(stream)
         if lane is None or route is None or throttling.is_paused(lane_id, rule_name):
             return False
         return _StreamTurn(lane, route, stream, deadline).run()
@@ -287,7 +287,7 @@ class _StreamTurn:
         wait_seconds = asked_seconds or batch_results.lane_back_off(1, random.Random())
         now = clock.utcnow()
         rows = Delivery.objects.filter(pk__in=[row.pk for row, _ in self._portion])
-        outcome = link_breakers.outcome_of(error)
+        outcome = link_breakers.classify_error(error)
         rows.update(
             next_attempt_at=now + timedelta(seconds=wait_seconds),
             cause="" if outcome is None else outcome.value,

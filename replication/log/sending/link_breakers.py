@@ -52,11 +52,11 @@ class LinkKey:
     traffic: str
 
 
-def key_of(row: PeerLink) -> LinkKey:
+def link_key_from_row(row: PeerLink) -> LinkKey:
     return LinkKey(row.kind, row.destination, row.traffic)
 
 
-def breaker_of(row: PeerLink) -> Breaker:
+def breaker_from_row(row: PeerLink) -> Breaker:
     """Return the breaker of a row; a probe that a wrong clock has set too far ahead is due."""
     probe_at = _to_timestamp(row.probe_at)
     longest = settings.RS3GW_BREAKER_OPEN_MAX_SECONDS + BreakerLimits().probe_seconds
@@ -75,7 +75,7 @@ def breaker_of(row: PeerLink) -> Breaker:
     )
 
 
-def _columns_of(breaker: Breaker) -> dict[str, object]:
+def _breaker_columns(breaker: Breaker) -> dict[str, object]:
     return {
         "state": breaker.state.value,
         "since": _to_datetime(breaker.since),
@@ -113,7 +113,7 @@ def region_key(name: str) -> LinkKey:
     return LinkKey(DestinationKind.REGION.value, name, LinkTraffic.DATA.value)
 
 
-def limits() -> BreakerLimits:
+def breaker_limits() -> BreakerLimits:
     return BreakerLimits(
         failures_in_row=settings.RS3GW_BREAKER_FAILURES,
         open_seconds=settings.RS3GW_BREAKER_OPEN_SECONDS,
@@ -146,7 +146,7 @@ class _Breakers:
                 # Other threads use the old rows instead of reading them too.
                 self._read_at = clock.monotonic()
         if is_old:
-            rows = {key_of(row): breaker_of(row) for row in _all_links()}
+            rows = {link_key_from_row(row): breaker_from_row(row) for row in _all_links()}
             with self._lock:
                 self._rows = rows
         with self._lock:
@@ -181,7 +181,7 @@ clear_cache = process_state.on_reset(_breakers.forget)
 get = _breakers.get
 
 
-def permission(key: LinkKey) -> Permission:
+def send_permission(key: LinkKey) -> Permission:
     """Return what may be sent; on PROBE only the caller probes, and must `record_outcome`."""
     now = clock.now()
     allowed = get(key).permission(now)
@@ -196,7 +196,7 @@ def _claim_probe(key: LinkKey, now: float) -> bool:
     def claim(breaker: Breaker) -> Breaker:
         nonlocal claimed
         claimed = breaker.permission(now) is Permission.PROBE
-        return core.begin_probe(breaker, now=now, limits=limits()) if claimed else breaker
+        return core.begin_probe(breaker, now=now, limits=breaker_limits()) if claimed else breaker
 
     return _update_breaker(key, claim) and claimed
 
@@ -215,7 +215,12 @@ def record_outcome(key: LinkKey, outcome: Outcome | None, reason: str = "") -> b
 
     def change(breaker: Breaker) -> Breaker:
         return core.record_outcome(
-            breaker, outcome, now=clock.now(), rng=random.Random(), limits=limits(), reason=reason
+            breaker,
+            outcome,
+            now=clock.now(),
+            rng=random.Random(),
+            limits=breaker_limits(),
+            reason=reason,
         )
 
     before = get(key)
@@ -237,7 +242,7 @@ def record_outcome(key: LinkKey, outcome: Outcome | None, reason: str = "") -> b
     return is_closed and before.state is not BreakerState.CLOSED
 
 
-def outcome_of(error: Exception) -> Outcome | None:
+def classify_error(error: Exception) -> Outcome | None:
     """Classify an error as a link outcome; None if no request was sent."""
     if isinstance(error, RequestNotSent):
         return None
@@ -259,7 +264,7 @@ def is_breaker_open(node_id: str) -> bool:
     return allowed is not Permission.SEND
 
 
-def is_skipped(node_id: str) -> bool:
+def should_skip_member(node_id: str) -> bool:
     """Return whether clients must not wait for a member: it is failing, or its breaker is open.
 
     A timeout counts only if it was as long as that of a batch: a slow member is still asked.
@@ -271,7 +276,7 @@ def is_skipped(node_id: str) -> bool:
 
 
 def usable_members(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
-    return [node for node in nodes if not is_skipped(node.node_id)]
+    return [node for node in nodes if not should_skip_member(node.node_id)]
 
 
 def on_member_failed(node_id: str) -> None:
@@ -286,7 +291,7 @@ def on_member_failed(node_id: str) -> None:
             Outcome.UNREACHABLE,
             now=clock.now(),
             rng=random.Random(),
-            limits=limits(),
+            limits=breaker_limits(),
             reason=reason,
         )
 
@@ -328,7 +333,7 @@ def _probe_early(key: LinkKey, reschedule: Callable[..., Breaker]) -> bool:
         return False
 
     def change(breaker: Breaker) -> Breaker:
-        return reschedule(breaker, now=clock.now(), limits=limits())
+        return reschedule(breaker, now=clock.now(), limits=breaker_limits())
 
     # Lanes are also woken for a probe that is due anyway.
     is_same = core.has_same_stored_fields(before, change(before))
@@ -339,9 +344,11 @@ def _probe_early(key: LinkKey, reschedule: Callable[..., Breaker]) -> bool:
     return True
 
 
-def force(key: LinkKey, state: BreakerState | None, *, until: float, author: str) -> None:
+def force_state(key: LinkKey, state: BreakerState | None, *, until: float, author: str) -> None:
     """Force a link open or closed until a time; None ends that."""
-    _update_breaker(key, lambda breaker: core.forced(breaker, state, until=until), force_by=author)
+    _update_breaker(
+        key, lambda breaker: core.with_forced_state(breaker, state, until=until), force_by=author
+    )
     lanes.wake_lanes(key.destination, kind=key.kind)
 
 
@@ -352,7 +359,7 @@ def ensure_rows() -> None:
         wanted.add(lane_key(lane))
         if lane.destination_kind == DestinationKind.MEMBER:
             wanted.add(member_key(lane.destination))
-    rows = {key_of(row): row for row in _all_links()}
+    rows = {link_key_from_row(row): row for row in _all_links()}
     for key in wanted - set(rows):
         PeerLink.objects.get_or_create(**asdict(key))
     gone = [row.pk for key, row in rows.items() if key not in wanted]
@@ -371,7 +378,7 @@ def start_probe(key: LinkKey) -> None:
 
 def _probe(key: LinkKey) -> None:
     try:
-        if permission(key) is Permission.PROBE:
+        if send_permission(key) is Permission.PROBE:
             record_outcome(key, *_ping(key.destination))
     except Exception:
         logger.exception("a probe of %s failed", key.destination)
@@ -387,7 +394,7 @@ def _ping(node_id: str) -> tuple[Outcome | None, str]:
     try:
         event_transport.PeerSender(cluster_transport.client(node)).ping()
     except cluster_transport.PeerError as error:
-        return outcome_of(error), error.message
+        return classify_error(error), error.message
     return Outcome.OK, ""
 
 
@@ -395,13 +402,13 @@ def _update_breaker(key: LinkKey, change: Change, **fields: object) -> bool:
     """Change a breaker in its row; return False if the change makes no difference."""
     for _ in range(CHANGE_ATTEMPTS):
         row, _ = PeerLink.objects.get_or_create(**asdict(key))
-        before = _breakers.with_counts(key, breaker_of(row))
+        before = _breakers.with_counts(key, breaker_from_row(row))
         after = change(before)
         if core.has_same_stored_fields(before, after):
             _breakers.put(key, after)
             return False
         changed = PeerLink.objects.filter(pk=row.pk, revision=row.revision)
-        if changed.update(**_columns_of(after), **fields, revision=row.revision + 1):
+        if changed.update(**_breaker_columns(after), **fields, revision=row.revision + 1):
             _breakers.put(key, after)
             return True
     return False

@@ -80,19 +80,19 @@ def force_link(link: PeerLink, *, is_open: bool, seconds: float, author: str) ->
     if not 0 < seconds <= FORCE_SECONDS_MAX:
         raise ControlError("A link can be forced for more than 0 seconds and at most 7 days.")
     state = BreakerState.OPEN if is_open else BreakerState.CLOSED
-    link_breakers.force(
-        link_breakers.key_of(link), state, until=clock.now() + seconds, author=author
+    link_breakers.force_state(
+        link_breakers.link_key_from_row(link), state, until=clock.now() + seconds, author=author
     )
     _reload_and_wake(link)
 
 
 def clear_forced_state(link: PeerLink) -> None:
-    link_breakers.force(link_breakers.key_of(link), None, until=0.0, author="")
+    link_breakers.force_state(link_breakers.link_key_from_row(link), None, until=0.0, author="")
     _reload_and_wake(link)
 
 
 def probe_link(link: PeerLink) -> None:
-    link_breakers.probe_soon(link_breakers.key_of(link))
+    link_breakers.probe_soon(link_breakers.link_key_from_row(link))
     _reload_and_wake(link)
 
 
@@ -126,7 +126,7 @@ def retry_failures(
 
     The arguments are those of `failures.deliveries`; the state `waiting` retries the whole link.
     """
-    lanes = failures.lanes_of(kind, destination)
+    lanes = failures.lanes_to_destination(kind, destination)
     if state == WAITING:
         for lane in lanes:
             retry_lane(lane)

@@ -36,7 +36,7 @@ class Store(Protocol):
         """Change the state of limits in one transaction."""
 
 
-def store_for(broker_url: str) -> Store | None:
+def store_for_broker(broker_url: str) -> Store | None:
     """Return the store that goes with a broker, None if it has none."""
     if broker_url == PIPES:
         return FileStore(settings.RS3GW_DATA_DIR / "run" / "limits.json")

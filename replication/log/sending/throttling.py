@@ -1,6 +1,6 @@
 """Keeps what is sent to other regions within the bandwidth limits.
 
-A thread that sends begins a `Flow`. Senders pass their bodies through `paced`, which waits as the
+A thread that sends begins a `Flow`. Senders pass their bodies through `throttle_chunks`, which waits as the
 limits of that flow ask. Without a flow nothing waits.
 
 All processes of a node share the state of the limits: in Redis, or in a file if the node has no
@@ -18,7 +18,7 @@ from django.conf import settings
 
 from replication.core.rules import PriorityClass, Rule
 from replication.core.schedule import BadLimit, Limit, parse_schedule
-from replication.log.bucket_owners import is_limit_of_former_owner
+from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.core import bandwidth_shares
 from replication.log.core.bandwidth_shares import (
     ActiveLimit,
@@ -65,7 +65,7 @@ def _read_limits() -> dict[tuple[str, str], Limit]:
     return {
         (row.scope, row.name): row.to_limit()
         for row in _limit_rows()
-        if not is_limit_of_former_owner(row)
+        if not is_limit_for_former_owner(row)
     }
 
 
@@ -145,7 +145,9 @@ class Meter:
             return {}
 
         def change(levels: LimitStates) -> tuple[LimitStates, Tickets]:
-            return bandwidth_shares.take(levels, bounds, traffic, size_bytes, now=clock.monotonic())
+            return bandwidth_shares.reserve_bytes(
+                levels, bounds, traffic, size_bytes, now=clock.monotonic()
+            )
 
         names = [bound.name for bound in bounds]
         with self._lock:
@@ -184,7 +186,7 @@ class Meter:
         if now < self._retry_at:
             return None
         try:
-            self._store = self._store or throttle_state.store_for(settings.CELERY_BROKER_URL)
+            self._store = self._store or throttle_state.store_for_broker(settings.CELERY_BROKER_URL)
             if self._store is not None:
                 return work(self._store)
         except throttle_state.ERRORS as error:
@@ -232,7 +234,7 @@ class Flow:
             start = 0
             while start < len(chunk):
                 bounds = active_limits(self.lane, self._rule)
-                piece = chunk[start : start + _piece_bytes(bounds)]
+                piece = chunk[start : start + _chunk_size_bytes(bounds)]
                 waited_seconds = self._wait(bounds, len(piece), must_end)
                 yield piece
                 with self._counting:
@@ -245,7 +247,7 @@ class Flow:
         """Run a function that sends for this flow and returns its bytes and its results."""
         with use_flow(self):
             sent_bytes, results = send()
-        # `paced` has counted its bytes already.
+        # `throttle_chunks` has counted its bytes already.
         with self._counting:
             rest_bytes = max(0, sent_bytes - self._paced_bytes)
             self._paced_bytes = 0
@@ -313,7 +315,7 @@ def use_flow(flow: Flow) -> Iterator[Flow]:
         _current.reset(token)
 
 
-def is_resumable() -> bool:
+def is_transfer_resumable() -> bool:
     """Return whether the current transfer may be interrupted and resumed."""
     return _current.get() is not None
 
@@ -331,7 +333,7 @@ def count_saved_bytes(size_bytes: int) -> None:
         lane_counters.count_saved_bytes(flow.lane.pk, size_bytes)
 
 
-def paced(chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterable[bytes]:
+def throttle_chunks(chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterable[bytes]:
     """Yield chunks as fast as the limits of this thread's flow allow.
 
     Halted is raised while they are read if the transfer must be interrupted.
@@ -374,7 +376,7 @@ def lane_body_bytes_max(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
     return min([bytes_max, *(max(BATCH_BYTES_MIN, size_bytes) for size_bytes in allowed)])
 
 
-def charge_rules(parcels: Sequence[OutgoingEvent], sent_bytes: int) -> None:
+def charge_rule_limits(parcels: Sequence[OutgoingEvent], sent_bytes: int) -> None:
     """Divide the bytes of a batch among its rules, and count them against their limits."""
     sizes: dict[str, int] = {}
     rules: dict[str, Rule] = {}
@@ -388,7 +390,7 @@ def charge_rules(parcels: Sequence[OutgoingEvent], sent_bytes: int) -> None:
         meter.take(rule_limits(rules[name]), Traffic.CHANGES, part_bytes)
 
 
-def _piece_bytes(bounds: Sequence[ActiveLimit]) -> int:
+def _chunk_size_bytes(bounds: Sequence[ActiveLimit]) -> int:
     if not bounds:
         return PIECE_BYTES_MAX
     lowest_rate = min(bound.bytes_per_second for bound in bounds)

@@ -53,7 +53,7 @@ class Failure:
     Attributes:
         cause: One of `replication.core.failure_causes`.
         kind: `member` or `region`.
-        state: `parked` if they need an operator, `retry` if they are sent again, `waiting` if the
+        state: `parked_failures` if they need an operator, `retry` if they are sent again, `waiting` if the
             whole link fails and they wait in the log.
         since: When the first of them failed or was written.
         next_attempt_at: When one is sent next; None if none will be.
@@ -100,7 +100,7 @@ def failures() -> list[Failure]:
     return ranked[:GROUPS_MAX]
 
 
-def parked() -> list[Failure]:
+def parked_failures() -> list[Failure]:
     """Return the parked events by destination and cause, the largest group first."""
     groups = _group_by_destination(
         _count_by_lane(Delivery.objects.filter(state=DeliveryState.PARKED))
@@ -211,27 +211,27 @@ def _failed_links() -> list[Failure]:
         age_seconds = max(status.waiting_seconds for status in statuses)
         failed.append(
             Failure(
-                cause=_cause_of(link),
+                cause=_link_failure_cause(link),
                 kind=kind,
                 destination=destination,
                 state=WAITING,
                 count=count,
                 since=now - timedelta(seconds=age_seconds),
-                next_attempt_at=_next_try(failing, link),
+                next_attempt_at=_next_attempt_at(failing, link),
                 message=link.reason if link else failing[0].last_error,
             )
         )
     return failed
 
 
-def _cause_of(link: PeerLink | None) -> str:
+def _link_failure_cause(link: PeerLink | None) -> str:
     """Return why a link fails; "unreachable" while its breaker is still closed."""
     if link is None or link.cause in ("", "ok"):
         return Cause.UNREACHABLE.value
     return link.cause
 
 
-def _next_try(lanes: Sequence[Lane], link: PeerLink | None) -> datetime | None:
+def _next_attempt_at(lanes: Sequence[Lane], link: PeerLink | None) -> datetime | None:
     times = [lane.next_attempt_at for lane in lanes if lane.next_attempt_at is not None]
     if link is not None and link.probe_at is not None:
         times.append(link.probe_at)
@@ -244,7 +244,7 @@ class OpenConflicts:
     oldest_at: datetime | None = None
 
 
-def lanes_of(kind: str, destination: str) -> list[Lane]:
+def lanes_to_destination(kind: str, destination: str) -> list[Lane]:
     return list(Lane.objects.filter(destination_kind=kind, destination=destination))
 
 
@@ -316,7 +316,7 @@ def tombstone_retention_reason() -> str:
     return member_progress.region_progress().blocked_because
 
 
-def removed_counts() -> dict[str, int]:
+def purged_row_counts() -> dict[str, int]:
     return dict(UpkeepCount.objects.values_list("name", "removed"))
 
 

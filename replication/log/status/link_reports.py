@@ -81,7 +81,7 @@ local_links = _own.get
 
 def _reported_link(kind: str, destination: str, lanes: list[LaneStatus]) -> ReportedLink:
     states = {status.lane.state for status in lanes}
-    sums = selectors.summarise(lanes)
+    sums = selectors.summarise_lanes(lanes)
     errors = [s.lane.last_error for s in lanes if s.lane.attempts and s.lane.last_error]
     way = LinkStatus.FAILS if errors and sums.events_pending else LinkStatus.GOES
     if states & {LaneState.HELD, LaneState.RESYNC}:

@@ -51,7 +51,7 @@ def write_samples(now: datetime | None = None) -> bool:
     statuses = selectors.lanes_overview()
     _save_backlogs(statuses)
     links = _sampled_links(statuses)
-    whole = combine_links([*links.values(), *_reported_by_members()])
+    whole = combine_links([*links.values(), *_member_link_stats()])
     conflicts = failures.open_conflicts().count
     _save_sample(Span.MINUTE, at, links, whole, conflicts=conflicts, late=_missed_rpo_rows(now))
     _roll_up(span_start(now, QUARTER_SECONDS))
@@ -100,7 +100,7 @@ def _link_stats(
     ages = AgeHistogram()
     for status in lanes:
         ages.add_all(arrived.get(status.lane.pk, AgeHistogram()))
-    sums = selectors.summarise(lanes)
+    sums = selectors.summarise_lanes(lanes)
     return LinkStats(
         p50_seconds=ages.percentile(0.5),
         p95_seconds=ages.percentile(0.95),
@@ -112,7 +112,7 @@ def _link_stats(
     )
 
 
-def _reported_by_members() -> list[LinkStats]:
+def _member_link_stats() -> list[LinkStats]:
     """Return the link statistics that the other nodes of this region have reported."""
     return [
         LinkStats(
@@ -205,7 +205,7 @@ def read_history(seconds: int, *, links: Collection[Link] | None = None) -> Hist
     since = span_start(now - timedelta(seconds=seconds), step_seconds)
     wanted = _samples_since(since, step_seconds)
     nodes = NodeSample.objects.filter(wanted).values_list("at", "conflicts", *_FIGURES)
-    rows = [(at, conflicts, _from_columns(values)) for at, conflicts, *values in nodes]
+    rows = [(at, conflicts, _stats_from_columns(values)) for at, conflicts, *values in nodes]
     last = max((at for at, _, _ in rows), default=now)
     count = int((last - since).total_seconds()) // step_seconds + 1
     steps = [since + timedelta(seconds=step_seconds * number) for number in range(count)]
@@ -247,11 +247,11 @@ def _samples_by_link(wanted: Q, chosen: Collection[Link]) -> dict[Link, list[Row
     rows = LinkSample.objects.filter(wanted, destination__in={name for _, name in chosen})
     for kind, name, at, *values in rows.values_list("kind", "destination", "at", *_FIGURES):
         if (kind, name) in samples:
-            samples[kind, name].append((at, _from_columns(values)))
+            samples[kind, name].append((at, _stats_from_columns(values)))
     return samples
 
 
-def _from_columns(values: Iterable[Any]) -> LinkStats:
+def _stats_from_columns(values: Iterable[Any]) -> LinkStats:
     return LinkStats(**dict(zip(_FIGURES, values, strict=True)))
 
 
@@ -268,7 +268,7 @@ def last_sample() -> NodeSample | None:
     return NodeSample.objects.filter(span=Span.MINUTE).order_by("-at").first()
 
 
-def late_rules(sample: NodeSample | None) -> list[MissedTarget]:
+def rules_missing_rpo(sample: NodeSample | None) -> list[MissedTarget]:
     """Return the rules that missed their target in a sample, with their delay now."""
     now = clock.now()
     return [

@@ -17,7 +17,7 @@ from replication.log.core.applied_by_all import (
     CommonProgress,
     MemberProgress,
     common_progress,
-    ranges_of,
+    numbers_to_ranges,
 )
 from replication.log.status import selectors
 from replication.models import (
@@ -74,26 +74,26 @@ def own_progress() -> MemberProgress:
     frontiers = selectors.frontiers()
     settled = local_trimmed_frontiers()
     writers = frozenset(settled)
-    settled |= _below_first_in_log(_remote_writers())
+    settled |= _cap_below_oldest_logged(_remote_writers())
     return MemberProgress(writers=writers, frontiers=frontiers, settled=settled)
 
 
 def local_trimmed_frontiers() -> dict[int, int]:
     """Return the number up to which no event of this node's own writers is in its log."""
-    return _below_first_in_log(_own_writers())
+    return _cap_below_oldest_logged(_own_writers())
 
 
-def _below_first_in_log(writers: Iterable[tuple[int, int, int | None]]) -> dict[int, int]:
+def _cap_below_oldest_logged(writers: Iterable[tuple[int, int, int | None]]) -> dict[int, int]:
     """Lower each writer's number to just below its first event that is still in the log."""
     return {actor: seq if first is None else min(seq, first - 1) for actor, seq, first in writers}
 
 
 def region_progress() -> RegionProgress:
     """Return the progress of the region now."""
-    snapshot = cluster_selectors.read()
+    snapshot = cluster_selectors.read_fresh_snapshot()
     evicted = evicted_ids()
     others = {
-        node.node_id: _progress_of(node)
+        node.node_id: _reported_progress(node)
         for node in snapshot.registered
         if not node.is_self and node.node_id not in evicted
     }
@@ -116,7 +116,7 @@ def _cleanup_blocked_reason(common: CommonProgress, snapshot: cluster_selectors.
     return tombstone_retention_reason()
 
 
-def _progress_of(node: NodeInfo) -> MemberProgress | None:
+def _reported_progress(node: NodeInfo) -> MemberProgress | None:
     row = MemberFrontier.objects.filter(node_id=node.node_id, actor=node.actor).first()
     if row is None:
         return None
@@ -184,7 +184,7 @@ def forget_member(node_id: str) -> None:
 
 def forget_former_members() -> int:
     """Delete the progress of nodes that are no registered members, or have another disk now."""
-    disks = {(node.node_id, node.actor) for node in cluster_selectors.registered()}
+    disks = {(node.node_id, node.actor) for node in cluster_selectors.registered_members()}
     gone = [row for row in MemberFrontier.objects.all() if (row.node_id, row.actor) not in disks]
     for row in gone:
         forget_member(row.node_id)
@@ -228,5 +228,5 @@ def record_skipped_events(actor: int, numbers: Sequence[int], destination: str =
         SkippedEvent(
             destination=destination, actor=actor, low=low, high=high, created_at=clock.utcnow()
         )
-        for low, high in ranges_of(numbers)
+        for low, high in numbers_to_ranges(numbers)
     )

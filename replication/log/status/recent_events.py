@@ -66,7 +66,10 @@ def read_page(wanted: LogFilter) -> LogPage:
     cursors: dict[int, int] = {}
     for shard, cursor in Lane.objects.values_list("shard", "cursor"):
         cursors[shard] = min(cursor, cursors.get(shard, cursor))
-    changes = [Change(row, _state(row, failed_states.get(row.pk, set()), cursors)) for row in shown]
+    changes = [
+        Change(row, _delivery_state(row, failed_states.get(row.pk, set()), cursors))
+        for row in shown
+    ]
     return LogPage(changes, shown[-1].pk if len(rows) > PAGE_ROWS else 0)
 
 
@@ -90,7 +93,9 @@ def _filtered_events(wanted: LogFilter) -> QuerySet[ReplicationEventRecord]:
     return rows.filter(**given)
 
 
-def _state(row: ReplicationEventRecord, failed_states: set[str], cursors: dict[int, int]) -> str:
+def _delivery_state(
+    row: ReplicationEventRecord, failed_states: set[str], cursors: dict[int, int]
+) -> str:
     for state in (DeliveryState.PARKED, DeliveryState.RETRY):
         if state in failed_states:
             return state.value

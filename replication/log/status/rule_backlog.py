@@ -73,7 +73,7 @@ class BacklogCounter:
         unsent: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
         for entry in event_log.read_rows(list(dates)):
             event, position = entry.event, max(position, entry.position)
-            rules = bucket_owners.rules_for(event, enabled.by_bucket.get(event.bucket, ()))
+            rules = bucket_owners.rules_for_event(event, enabled.by_bucket.get(event.bucket, ()))
             rule = choose_rule(rules, event, own_region=own_region)
             rule = rule or choose_removal_rule(rules, event, own_region=own_region)
             name = rule.name if rule else SHARED_SETTINGS
@@ -86,7 +86,7 @@ class BacklogCounter:
             ):
                 unsent[name] += RuleBacklog(*sums)
         return {
-            name: _since_rule_began(enabled.by_name.get(name), lane, backlog)
+            name: _clamp_age_to_rule_start(enabled.by_name.get(name), lane, backlog)
             for name, backlog in unsent.items()
         }
 
@@ -104,7 +104,7 @@ class BacklogCounter:
             lookup = [When(others, position__gt=lane.cursor, then=_rule_lookup(lane.destination))]
         return lookup + [
             When(
-                _may_select(rule),
+                _candidate_events_filter(rule),
                 position__gt=paused_at.get(rule.name, lane.cursor),
                 then=Value(rule.name),
             )
@@ -112,7 +112,7 @@ class BacklogCounter:
         ]
 
 
-def _since_rule_began(rule: Rule | None, lane: Lane, unsent: RuleBacklog) -> RuleBacklog:
+def _clamp_age_to_rule_start(rule: Rule | None, lane: Lane, unsent: RuleBacklog) -> RuleBacklog:
     """Count the wait of old objects from when the rule began; an edit hides no outage."""
     if rule is None or unsent.since is None:
         return unsent
@@ -123,7 +123,7 @@ def _since_rule_began(rule: Rule | None, lane: Lane, unsent: RuleBacklog) -> Rul
 
 
 def _rule_lookup(region: str) -> Subquery:
-    """Return `_may_select` for any rule without a prefix, as a query of the rules' table."""
+    """Return `_candidate_events_filter` for any rule without a prefix, as a query of the rules' table."""
     origin = OuterRef("origin_region")
     rules = BucketReplicationConfig.objects.filter(
         Q(Exact(origin, Value(settings.RS3GW_REGION)))
@@ -136,13 +136,13 @@ def _rule_lookup(region: str) -> Subquery:
     return Subquery(rules.order_by("-priority", "name").values("name")[:1])
 
 
-def _may_select(rule: Rule) -> Q:
+def _candidate_events_filter(rule: Rule) -> Q:
     prefix = rule.filter.fixed_prefix() if rule.on_exit == OnExit.KEEP else ""
     origin = (
         ~Q(origin_region=rule.region) if rule.forwards else Q(origin_region=settings.RS3GW_REGION)
     )
     objects = Q(key__startswith=prefix, hlc__gte=rule.since_hlc)
-    others = bucket_owners.incarnations_of_others(rule.bucket, rule.owner)
+    others = bucket_owners.incarnations_of_other_owners(rule.bucket, rule.owner)
     of_bucket = Q(bucket=rule.bucket) & ~Q(bucket_incarnation__in=others)
     return of_bucket & origin & (Q(key="") | objects)
 

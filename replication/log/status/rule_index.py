@@ -76,15 +76,15 @@ def enabled_rules() -> Mapping[str, RegionRules]:
     return known.by_region
 
 
-def rules_to(region: str) -> RegionRules:
+def rules_to_region(region: str) -> RegionRules:
     return enabled_rules().get(region, NO_RULES)
 
 
-def in_effect(region: str) -> list[Rule]:
+def effective_rules(region: str) -> list[Rule]:
     """Return the rules to a region but those whose bucket's name has passed to another account."""
     rows = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
     names = set(rows.order_by().values_list("name", flat=True))
-    return [rule for rule in rules_to(region).ranked if rule.name in names]
+    return [rule for rule in rules_to_region(region).ranked if rule.name in names]
 
 
 def _read_rows(known: Mapping[int, _ParsedRow]) -> dict[int, _ParsedRow]:
@@ -105,10 +105,10 @@ def _index_by_region(rows: Iterable[_ParsedRow]) -> dict[str, RegionRules]:
     by_region: dict[str, list[_ParsedRow]] = {}
     for row in rows:
         by_region.setdefault(row.rule.region, []).append(row)
-    return {region: _index(of_region) for region, of_region in by_region.items()}
+    return {region: _build_index(of_region) for region, of_region in by_region.items()}
 
 
-def _index(rows: Sequence[_ParsedRow]) -> RegionRules:
+def _build_index(rows: Sequence[_ParsedRow]) -> RegionRules:
     ranked = sort_by_priority(row.rule for row in rows)
     by_bucket: dict[str, list[Rule]] = {}
     for rule in ranked:

@@ -193,7 +193,7 @@ def highest_applied() -> dict[int, int]:
     return highest | dict(_own_numbers())
 
 
-def rules_of(bucket_name: str) -> list[Rule]:
+def bucket_rules(bucket_name: str) -> list[Rule]:
     """Return the rules of a bucket in the order of their priority, disabled ones too."""
     rows = BucketReplicationConfig.in_effect.filter(bucket=bucket_name).select_related("region")
     return sort_by_priority(row.to_rule() for row in rows)
@@ -279,7 +279,7 @@ def _waiting_since(lane: Lane, event: tuple[str, datetime] | None) -> datetime |
     bucket, created_at = event
     if lane.destination_kind != DestinationKind.REGION:
         return created_at
-    rules = rule_index.rules_to(lane.destination).by_bucket.get(bucket, ())
+    rules = rule_index.rules_to_region(lane.destination).by_bucket.get(bucket, ())
     began_ms = min(
         (rule.selects_since_ms if rule.revision == 1 else 0 for rule in rules), default=0
     )
@@ -321,10 +321,10 @@ def _bytes_in_streams() -> dict[int, int]:
 
 
 def replication_stats() -> ReplicationStats:
-    return summarise(lanes_overview())
+    return summarise_lanes(lanes_overview())
 
 
-def summarise(statuses: list[LaneStatus]) -> ReplicationStats:
+def summarise_lanes(statuses: list[LaneStatus]) -> ReplicationStats:
     return ReplicationStats(
         events_replicated=sum(status.lane.events_delivered for status in statuses),
         events_pending=sum(status.pending + status.retrying for status in statuses),

@@ -106,7 +106,7 @@ def _current_limit(scope: str, name: str) -> BandwidthLimit:
     limit = BandwidthLimit.objects.filter(scope=scope, name=name).first()
     return (
         BandwidthLimit()
-        if limit is None or bucket_owners.is_limit_of_former_owner(limit)
+        if limit is None or bucket_owners.is_limit_for_former_owner(limit)
         else limit
     )
 

@@ -28,7 +28,7 @@ def save(bucket: Bucket, *, days: int = 0, delete_older: bool = False, author: s
         raise ControlError(
             f"Upgrade {', '.join(old)} first: older releases do not protect history."
         )
-    since = past_versions.complete_since(bucket) or clock.utcnow()
+    since = past_versions.history_complete_since(bucket) or clock.utcnow()
     kept = History(days, delete_older, int(since.timestamp() * 1000))
     for name, text in (("versioning", "Enabled"), (SETTING, kept.to_text())):
         bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=text, author=author)

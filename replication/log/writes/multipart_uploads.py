@@ -67,9 +67,9 @@ class MergedUpload:
     ended: UploadOutcomeReport | None = None
 
 
-def describe(upload_id: str) -> UploadDescription | None:
+def describe_upload(upload_id: str) -> UploadDescription | None:
     """Return this node's description of an upload, None if it is unknown here."""
-    ended = uploads.find_ended(upload_id)
+    ended = uploads.find_ended_upload(upload_id)
     if ended is not None:
         state: UploadOutcomeReport = {
             "outcome": ended.outcome,
@@ -126,7 +126,7 @@ def _part_record(part: UploadPart) -> list[Any]:
     return [info.to_json(), part.uploaded_at.isoformat()]
 
 
-def describe_all(
+def describe_uploads(
     bucket: Bucket, prefix: str, key_marker: str, id_marker: str, limit: int
 ) -> UploadPage:
     """Return a page of this node's uploads of a bucket."""
@@ -138,10 +138,10 @@ def describe_all(
 
 def _other_members() -> list[NodeInfo]:
     own_id = identity.load().node_id
-    return [node for node in cluster_selectors.registered() if node.node_id != own_id]
+    return [node for node in cluster_selectors.registered_members() if node.node_id != own_id]
 
 
-def _routable(nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
+def _filter_routable(nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
     routable = {node.node_id for node in cluster_selectors.routable()}
     return [node for node in nodes if node.node_id in routable]
 
@@ -150,7 +150,7 @@ def _fetch_descriptions(
     nodes: Sequence[NodeInfo], upload_id: str
 ) -> list[UploadDescription | None]:
     """Return each node's description: {} if it knows nothing, None if it did not answer."""
-    replies = call_many(_routable(nodes), READ_UPLOAD.at(upload_id), None)
+    replies = call_many(_filter_routable(nodes), READ_UPLOAD.at(upload_id), None)
     unknown = replies.refused_with(HTTPStatus.NOT_FOUND)
     return [{} if node.node_id in unknown else replies.answers.get(node.node_id) for node in nodes]
 
@@ -171,7 +171,7 @@ def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
 
 
 def _fetch_upload_row(upload_id: str) -> MultipartUpload:
-    if uploads.find_ended(upload_id) is not None:
+    if uploads.find_ended_upload(upload_id) is not None:
         raise NoSuchUpload
     home = ids.node_of_upload(upload_id)
     others = _other_members()
@@ -216,7 +216,7 @@ def _save_row(record: Json) -> MultipartUpload:
 def gather_parts(upload_id: str) -> MergedUpload:
     """Return an upload, merged from all members that respond."""
     answers = _fetch_descriptions(_other_members(), upload_id)
-    descriptions = [answer for answer in (describe(upload_id), *answers) if answer]
+    descriptions = [answer for answer in (describe_upload(upload_id), *answers) if answer]
     parts: dict[int, PartInfo] = {}
     arrived: dict[int, datetime] = {}
     for answer in descriptions:
@@ -240,9 +240,13 @@ def gather_uploads(
     }
     query = cast("UploadQuery", {"incarnation": str(bucket.incarnation), **page})
     by_id = {upload.upload_id: upload for upload in selectors.list_uploads(bucket, **page)}
-    for answer in call_many(_routable(_other_members()), LIST_UPLOADS, query).answers.values():
+    for answer in call_many(
+        _filter_routable(_other_members()), LIST_UPLOADS, query
+    ).answers.values():
         for record in answer.get("uploads", []):
-            if record["upload_id"] not in by_id and not uploads.find_ended(record["upload_id"]):
+            if record["upload_id"] not in by_id and not uploads.find_ended_upload(
+                record["upload_id"]
+            ):
                 by_id[record["upload_id"]] = _unsaved_row(bucket, record)
     ordered = sorted(by_id.values(), key=lambda upload: (upload.key, upload.upload_id))
     return ordered[: limit + 1]
@@ -269,7 +273,7 @@ def choose_parts(gathered: MergedUpload, named: Sequence[tuple[int, str]]) -> tu
         InvalidPart, InvalidPartOrder, EntityTooSmall: The list does not match the uploaded parts.
     """
     try:
-        return uploads.choose_parts(gathered.parts, named)
+        return uploads.select_completion_parts(gathered.parts, named)
     except InvalidPart:
         if gathered.is_whole:
             raise
@@ -287,9 +291,7 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
         stored_bytes = encrypted_size(part.size_bytes) if is_sealed else part.size_bytes
         if (not part.size_bytes and not is_sealed) or bodies.has_body(part.sha256):
             continue
-        body = blobs.stage_stored(
-            bodies.read_body_range(part.sha256, stored_bytes, 0, stored_bytes)
-        )
+        body = blobs.stage_raw(bodies.read_body_range(part.sha256, stored_bytes, 0, stored_bytes))
         if body.sha256_hex != part.sha256:
             body.discard()
             raise InvalidPart(f"Part {part.number} arrived damaged. Complete the upload again.")
@@ -300,16 +302,16 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
 
 def _announce_ended(upload_id: str) -> None:
     """Notify the members that an upload has ended; `replicate_completed_uploads` retries."""
-    ended = uploads.find_ended(upload_id)
+    ended = uploads.find_ended_upload(upload_id)
     if ended is None:
         return
     nodes = [node for node in _other_members() if node.node_id in ended.untold]
     report = UploadOutcomeReport(outcome=ended.outcome, result=ended.result)
-    replies = call_many(_routable(nodes), END_UPLOAD.at(upload_id), report)
+    replies = call_many(_filter_routable(nodes), END_UPLOAD.at(upload_id), report)
     reached = {*replies.answers, *replies.refused_with(HTTPStatus.NOT_FOUND)}
     unreached = [node.node_id for node in nodes if node.node_id not in reached]
     if not ended.is_confirmed or unreached != ended.untold:
-        uploads.mark_confirmed(upload_id, untold=unreached)
+        uploads.mark_outcome_confirmed(upload_id, untold=unreached)
 
 
 def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
@@ -376,12 +378,12 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     members = [node.node_id for node in _other_members()]
 
     def end(stored: Entry) -> None:
-        if uploads.find_ended(upload.upload_id) is not None:
+        if uploads.find_ended_upload(upload.upload_id) is not None:
             raise NoSuchUpload
         uploads.end_upload(
             upload.upload_id,
             UploadOutcome.COMPLETED,
-            _result_of(stored, upload.bucket, completion.parts),
+            _completion_result(stored, upload.bucket, completion.parts),
             is_confirmed=False,
             untold=members,
         )
@@ -393,12 +395,14 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     return stored
 
 
-def _result_of(entry: Entry, bucket: Bucket, named: Sequence[tuple[int, str]]) -> dict[str, object]:
+def _completion_result(
+    entry: Entry, bucket: Bucket, named: Sequence[tuple[int, str]]
+) -> dict[str, object]:
     """Return the result to store for a client that repeats its request."""
     return {
         "bucket": bucket.name,
         "key": entry.key,
-        "named": _digest(named),
+        "named": _part_list_digest(named),
         "etag": entry.etag,
         "version_id": entry.version_id,
         "checksums": dict(entry.checksums),
@@ -407,7 +411,7 @@ def _result_of(entry: Entry, bucket: Bucket, named: Sequence[tuple[int, str]]) -
     }
 
 
-def _digest(named: Sequence[tuple[int, str]]) -> str:
+def _part_list_digest(named: Sequence[tuple[int, str]]) -> str:
     return hashlib.sha256(json.dumps([list(part) for part in named]).encode()).hexdigest()
 
 
@@ -420,7 +424,7 @@ def previous_completion(
         UploadSettling: Another node completed it, and too few nodes have confirmed it so far.
         WriteRefused, WriteIndeterminate: This node completed it, and too few have confirmed it.
     """
-    here = uploads.find_ended(upload_id)
+    here = uploads.find_ended_upload(upload_id)
     if here is None:
         there = gather_parts(upload_id).ended
         if there is None or not _is_same_completion(
@@ -447,7 +451,11 @@ def _is_same_completion(
 ) -> bool:
     """Return whether an upload was completed with the same parts."""
     ended = (result.get("bucket"), result.get("key"), result.get("named"))
-    return outcome == UploadOutcome.COMPLETED and ended == (bucket.name, key, _digest(parts))
+    return outcome == UploadOutcome.COMPLETED and ended == (
+        bucket.name,
+        key,
+        _part_list_digest(parts),
+    )
 
 
 def _replicate_object(ended: EndedUpload) -> None:

@@ -319,7 +319,11 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
     sent = []
     for shard, some in by_shard.items():
         for delete, stored, event in commit.run(partial(_store_deletes, bucket, shard, some)):
-            pushed = None if mode == ReplicationMode.ASYNCHRONOUS else write_modes.push(event, mode)
+            pushed = (
+                None
+                if mode == ReplicationMode.ASYNCHRONOUS
+                else write_modes.start_replication(event, mode)
+            )
             sent.append((delete, _UnconfirmedWrite(bucket, shard, stored), event, pushed))
     for delete, write, event, pushed in sent:
         try:

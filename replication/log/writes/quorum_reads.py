@@ -56,17 +56,17 @@ CLAIMS_MAX = 100_000
 QuorumCheck = Callable[[Collection[str]], bool]
 
 
-def entries_of(bucket: Bucket, key: str) -> list[Entry]:
+def local_versions(bucket: Bucket, key: str) -> list[Entry]:
     """Return all versions of a key on this node, deletes too, the newest first."""
     return rows.intact_entries(database.fetch_all(_OF_KEY, (bucket.pk, key, VERSIONS_MAX)))
 
 
 def versions_batch(bucket: Bucket, key: str) -> Batch:
     """Return all versions of a key on this node as a batch, the newest first."""
-    return backfill.batch_of(entries_of(bucket, key))
+    return backfill.batch_from_entries(local_versions(bucket, key))
 
 
-def digest_of(batch: Batch) -> str:
+def versions_digest(batch: Batch) -> str:
     """Return a digest that is equal on two nodes with the same versions of a key."""
     versions = [
         [event.actor, event.seq, event.version_id, event.payload.get("changes", [])]
@@ -78,7 +78,7 @@ def digest_of(batch: Batch) -> str:
 def encode_key_response(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
     """Encode this node's versions of a key; b"" if the requesting node has the same."""
     batch = _EMPTY_BATCH if bucket is None else versions_batch(bucket, key)
-    return b"" if digest_of(batch) == known_digest else encode_batch(batch)
+    return b"" if versions_digest(batch) == known_digest else encode_batch(batch)
 
 
 def _decode_key_response(data: bytes) -> Batch | None:
@@ -91,7 +91,7 @@ DIFFERING_VERSIONS = READ_KEY.parsed_by(_decode_key_response)
 
 def key_request(bucket: Bucket, key: str) -> KeyRequest:
     """Return the request for a key's versions, with the digest of the local ones."""
-    digest = digest_of(versions_batch(bucket, key))
+    digest = versions_digest(versions_batch(bucket, key))
     return {"bucket": bucket.name, "key": key, "digest": digest}
 
 
@@ -109,7 +109,7 @@ def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = Non
     if is_enough({}):
         return
     request = key_request(bucket, key)
-    answers = call_many(_members(), DIFFERING_VERSIONS, request, until=is_enough).answers
+    answers = call_many(_usable_peers(), DIFFERING_VERSIONS, request, until=is_enough).answers
     if not is_enough(answers):
         raise ReadRefused
     differing = {node_id: batch for node_id, batch in answers.items() if batch is not None}
@@ -121,7 +121,7 @@ def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = Non
     _read_repair(bucket, key, differing)
 
 
-def _members() -> list[NodeInfo]:
+def _usable_peers() -> list[NodeInfo]:
     return link_breakers.usable_members(cluster_selectors.registered_peers())
 
 
@@ -134,8 +134,8 @@ def _is_majority(answers: Collection[str]) -> bool:
 def _read_repair(bucket: Bucket, key: str, differing: Mapping[str, Batch]) -> None:
     """Send the queried members the versions that they lack, before the read returns."""
     batch = versions_batch(bucket, key)
-    digest, data = digest_of(batch), encode_batch(batch)
-    lacking = [node_id for node_id, other in differing.items() if digest_of(other) != digest]
+    digest, data = versions_digest(batch), encode_batch(batch)
+    lacking = [node_id for node_id, other in differing.items() if versions_digest(other) != digest]
     members = [n for n in cluster_selectors.registered_peers() if n.node_id in lacking]
     confirmed = call_many(link_breakers.usable_members(members), MERGE_KEY, data).answers
     if len(confirmed) < len(members):
@@ -189,7 +189,7 @@ def _request_claim(scope: str, key: str, token: str) -> dict[str, bool]:
     own = {identity.load().node_id: is_granted}
     electorate = cluster_selectors.electorate()
     answers = call_many(
-        _members(),
+        _usable_peers(),
         CLAIM_KEY,
         ClaimRequest(bucket=scope, key=key, token=token),
         until=lambda answers: electorate.is_reached(_granting_nodes({**own, **answers})),
@@ -204,7 +204,7 @@ def _granting_nodes(answers: Mapping[str, bool]) -> list[str]:
 def _release_claim(scope: str, key: str, token: str) -> None:
     claims.release(scope, key, token)
     request = ClaimRequest(bucket=scope, key=key, token=token)
-    start_calls(RELEASE_KEY, [(node, request) for node in _members()])
+    start_calls(RELEASE_KEY, [(node, request) for node in _usable_peers()])
 
 
 def wait_for_token(token: Mapping[int, int]) -> bool:

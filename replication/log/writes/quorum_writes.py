@@ -17,7 +17,7 @@ from django.db import connection
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
-from cluster.core.electorate import joining_from_header, majority, sets_from_header
+from cluster.core.electorate import joining_ids_from_header, majority, member_sets_from_header
 from cluster.rpc import recent_failures
 from cluster.rpc.peer_threads import threads
 from replication.core.events import ReplicationEvent
@@ -160,7 +160,7 @@ class PeerPusher:
 
     def submit(self, write: PendingWrite) -> None:
         """Queue a write for this member, or fail it at once if the member is skipped."""
-        if link_breakers.is_skipped(self.node_id):
+        if link_breakers.should_skip_member(self.node_id):
             write.fail(self.node_id)
             return
         try:
@@ -202,7 +202,7 @@ class PeerPusher:
         except Exception as error:
             if not isinstance(error, cluster_transport.PeerError):
                 logger.exception("a push to %s failed", self.node_id)
-            outcome = link_breakers.outcome_of(error)
+            outcome = link_breakers.classify_error(error)
             if outcome not in (None, Outcome.BUSY):
                 # A member that refuses writes is skipped like one that does not answer.
                 recent_failures.record_failure(self.node_id)
@@ -215,7 +215,7 @@ class PeerPusher:
             link_breakers.record_outcome(link_breakers.member_key(self.node_id), Outcome.OK)
 
     def _send(self, batch: list[PendingWrite]) -> None:
-        if link_breakers.is_skipped(self.node_id):
+        if link_breakers.should_skip_member(self.node_id):
             raise link_breakers.RequestNotSent(f"{self.node_id} failed a moment ago.")
         node = cluster_selectors.member(self.node_id)
         if node is None:
@@ -229,8 +229,8 @@ class PeerPusher:
         answer = event_transport.send_batch(
             client, event_transport.pack_batch(client, events, inline=inline)
         )
-        member_sets = sets_from_header(answer.members)
-        joining = joining_from_header(answer.members)
+        member_sets = member_sets_from_header(answer.members)
+        joining = joining_ids_from_header(answer.members)
         by_dot = {(result.actor, result.seq): result for result in answer.results}
         confirmed: list[ReplicationEvent] = []
         for write in batch:
@@ -266,7 +266,7 @@ class Pusher:
         large = [(sha256, size) for sha256, size in bodies if not is_inline(size)]
         for node_id in node_ids:
             peer = self.peer(node_id)
-            if large and not link_breakers.is_skipped(node_id):
+            if large and not link_breakers.should_skip_member(node_id):
                 send = partial(self._send_bodies_first, write, peer, large)
                 if not threads.submit((node_id, "PUT", BLOB_PATH), send):
                     write.fail(node_id)

@@ -62,13 +62,13 @@ def require_writable() -> None:
         raise WriteRefused(reason)
 
 
-def _reachable() -> set[str]:
+def _reachable_member_ids() -> set[str]:
     """Return the members that can be written to now, this node included."""
     own = identity.load().node_id
     return {
         node.node_id
         for node in cluster_selectors.routable()
-        if node.node_id == own or not link_breakers.is_skipped(node.node_id)
+        if node.node_id == own or not link_breakers.should_skip_member(node.node_id)
     }
 
 
@@ -92,7 +92,7 @@ def preflight(mode: ReplicationMode | None = None) -> None:
     mode = mode or default_write_mode()
     if mode == ReplicationMode.ASYNCHRONOUS:
         return
-    routable = _reachable()
+    routable = _reachable_member_ids()
     electorate = cluster_selectors.electorate()
     is_enough = electorate.is_reached(routable)
     if len(routable) < needed_acks(mode) or not is_enough:
@@ -120,7 +120,7 @@ def replicate_and_wait(
         restamp: Called if a member shows something newer. Writes the change again with a later time
             and returns the new event, or None if somebody has already changed the key on top of it.
             Without it, such a member counts as a confirmation.
-        pushed: What `push` returned, if the caller has sent several events before it waits.
+        pushed: What `start_replication` returned, if the caller has sent several events before it waits.
 
     Raises:
         WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes
@@ -134,7 +134,9 @@ def replicate_and_wait(
         if waits and (needed := needed_acks(mode)) > 1:
             raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed)
         return
-    write = pushed or push(event, mode, inline=inline, can_be_overtaken=restamp is not None)
+    write = pushed or start_replication(
+        event, mode, inline=inline, can_be_overtaken=restamp is not None
+    )
     extra_seconds = event.body_size_bytes / BODY_BYTES_PER_SECOND_MIN
     deadline = write.sent_at + settings.RS3GW_WRITE_TIMEOUT_SECONDS + extra_seconds
     for attempt in range(RESTAMPS_MAX + 1):
@@ -147,7 +149,7 @@ def replicate_and_wait(
             write.accept_newer()
         else:
             request_ids.record_write(again.actor, again.seq)
-            write = push(again, mode, inline=inline, former_dots=write.dots)
+            write = start_replication(again, mode, inline=inline, former_dots=write.dots)
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk
     # time from writers.
@@ -161,7 +163,7 @@ def replicate_and_wait(
         )
 
 
-def push(
+def start_replication(
     event: ReplicationEvent,
     mode: ReplicationMode,
     *,
@@ -207,7 +209,7 @@ def wait_for_members(event: ReplicationEvent) -> None:
 
 def _body_targets(event: ReplicationEvent) -> dict[str, list[str]]:
     large = [sha256 for sha256, size_bytes in event_bodies(event) if not is_inline(size_bytes)]
-    reachable = _reachable() if large else set()
+    reachable = _reachable_member_ids() if large else set()
     return {sha256: write_target_ids(sha256, reachable) for sha256 in large}
 
 

@@ -53,7 +53,7 @@ class Command(ReportCommand):
             author=AUTHOR,
         )
         for run in runs:
-            turns.run_turn(run)
+            turns.run_time_slice(run)
             # The worker may have been faster.
             wait_for_job(run)
         self.show([_as_json(run) for run in runs], _peer_lines(runs))
@@ -74,7 +74,7 @@ class Command(ReportCommand):
 
 
 def _region_lines(job: CopyJob) -> Iterator[str]:
-    causes = f" ({_causes(job)})" if job.causes else ""
+    causes = f" ({_format_causes(job)})" if job.causes else ""
     yield (
         f"{job.state}: {job.done_objects} versions compared, {job.differing} keys differ{causes}, "
         f"{job.repaired} repaired"
@@ -92,11 +92,11 @@ def _peer_lines(runs: list[Comparison]) -> Iterator[str]:
             yield f"{run.peer}: {example['bucket']}/{example['key']}: {example['cause']}"
 
 
-def _causes(job: Comparison | CopyJob) -> str:
+def _format_causes(job: Comparison | CopyJob) -> str:
     return ", ".join(f"{cause} {count}" for cause, count in sorted(job.causes.items()))
 
 
-def _outcome(run: Comparison) -> str:
+def _format_outcome(run: Comparison) -> str:
     if run.state != JobState.DONE:
         return f"{run.state}: {run.last_error}"
     return "equal" if run.is_equal else "repaired" if run.is_clean else "different"
@@ -106,12 +106,12 @@ def _cells(run: Comparison) -> tuple[str, ...]:
     control = [] if run.is_control_equal else ["registers"]
     return (
         run.peer,
-        _outcome(run),
+        _format_outcome(run),
         str(run.total),
         str(run.keys_differing),
         str(run.keys_in_flight),
         str(run.keys_repaired),
-        ", ".join(filter(None, [*control, _causes(run)])) or "-",
+        ", ".join(filter(None, [*control, _format_causes(run)])) or "-",
     )
 
 
@@ -121,7 +121,7 @@ def _as_json(run: Comparison) -> dict[str, object]:
     return {
         "peer": run.peer,
         "bucket": run.bucket,
-        "outcome": _outcome(run),
+        "outcome": _format_outcome(run),
         "buckets": run.total,
         "is_control_equal": run.is_control_equal,
         "keys_differing": run.keys_differing,

@@ -10,7 +10,7 @@ from django.core.management.base import CommandError
 from replication.regions.conflicts import resolving
 from replication.regions.conflicts.api import ConflictSerializer
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
-from rs3gw.common.typed_arguments import Number, add_json_to_steps
+from rs3gw.common.typed_arguments import Number, add_json_to_subcommands
 from rs3gw.storage.models import ConflictRecord, ConflictState
 from rs3gw.storage.selectors import get_bucket
 
@@ -45,7 +45,7 @@ class Command(ReportCommand):
         )
         resolve.add_argument("--prefix", default="", help="only keys with this prefix")
         resolve.add_argument("--limit", type=Number(), default=100, help="maximum number to decide")
-        add_json_to_steps(parser, (listing, show, resolve))
+        add_json_to_subcommands(parser, (listing, show, resolve))
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["command"] in (None, "list"):
@@ -76,8 +76,8 @@ class Command(ReportCommand):
 
     def _resolve(self, options: dict[str, Any]) -> None:
         record = _find(options["conflict"])
-        value = resolving.choose_value(record, options["keep"])
-        resolving.keep_value(
+        value = resolving.choose_conflict_value(record, options["keep"])
+        resolving.resolve_with_value(
             record=record, value=value, others_to=options["others_to"], author=AUTHOR
         )
         settled = _as_json(_find(record.identity))

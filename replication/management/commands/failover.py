@@ -93,7 +93,7 @@ class Command(ReportCommand):
     def _wait(self, other: str, ordered: Decision) -> None:
         shown, deadline = "", clock.monotonic() + COMPARE_SECONDS_MAX + HOLD_SECONDS_MAX
         while clock.monotonic() < deadline:
-            now = main_sites.find(other, ordered.bucket)
+            now = main_sites.find_decision(other, ordered.bucket)
             status = takeover_plan.describe_status(now, other)
             if now is None or not (now.is_under_way or now.current_main == ordered.main):
                 raise CommandError(status)
@@ -108,7 +108,7 @@ class Command(ReportCommand):
 def _lines(state: takeover_plan.FailoverPlan) -> Iterator[str]:
     rows = (
         (
-            _label(state, row),
+            _row_label(state, row),
             row.main_site or "none",
             f"{row.missing_changes:,} ({format_bytes(row.missing_bytes)})",
             format_duration(row.seconds_at_risk) if row.seconds_at_risk else "none",
@@ -128,11 +128,11 @@ def _lines(state: takeover_plan.FailoverPlan) -> Iterator[str]:
         if row.conflicts:
             notes.append(f"Conflicts since the fail-over: {row.conflicts}. See rs3gw conflicts.")
         notes += [" ".join([str(one), *map(repr, one.sample)]) for one in row.differences]
-        yield from (f"{_label(state, row)}: {note}" for note in notes if note)
+        yield from (f"{_row_label(state, row)}: {note}" for note in notes if note)
     yield "\n".join(filter(None, [*state.conflicts, *state.notes, state.problem, state.loss]))
 
 
-def _label(state: takeover_plan.FailoverPlan, row: takeover_plan.FailoverBucket) -> str:
+def _row_label(state: takeover_plan.FailoverPlan, row: takeover_plan.FailoverBucket) -> str:
     if row is not state.mirror:
         return row.bucket
     count = len(state.buckets) - len(state.outside)

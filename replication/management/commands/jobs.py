@@ -10,7 +10,7 @@ from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob, Job, JobState
 from rs3gw.common import clock
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
-from rs3gw.common.typed_arguments import add_json_to_steps
+from rs3gw.common.typed_arguments import add_json_to_subcommands
 from rs3gw.common.units import format_bytes, format_duration
 
 COLUMNS = ("JOB", "STATE", "DONE", "LEFT", "SENT", "DIFFER", "UNSETTLED", "PROBLEM")
@@ -43,14 +43,14 @@ class Command(ReportCommand):
         start.add_argument("region")
         start.add_argument("--bucket", default="", help="default: all buckets that have rules")
         start.add_argument("--rule", default="", help="for a backfill: the name of the rule")
-        add_json_to_steps(parser, actions.choices.values())
+        add_json_to_subcommands(parser, actions.choices.values())
 
     def handle(self, *args: Any, **options: Any) -> None:
         action = options["action"]
         if action == "start":
             self._show_one(_start(options))
             return
-        jobs = {name_of(job): job for job in _jobs()}
+        jobs = {job_name(job): job for job in _list_jobs()}
         if action:
             job = _find(jobs, options["name"])
             if action in STEPS:
@@ -86,7 +86,7 @@ def _start(options: dict[str, Any]) -> Job:
     return controls.start(JobSpec(**form.validated_data), "asked for", author=AUTHOR)
 
 
-def _jobs() -> list[Job]:
+def _list_jobs() -> list[Job]:
     """Return all jobs of the region, and the open ones of this node."""
     return [
         *CopyJob.objects.all(),
@@ -95,13 +95,13 @@ def _jobs() -> list[Job]:
     ]
 
 
-def name_of(job: Job) -> str:
+def job_name(job: Job) -> str:
     return job.name if isinstance(job, CopyJob) else f"{job.kind}:{job.pk}"
 
 
 def as_json(job: Job) -> dict[str, object]:
     values = {name: getattr(job, name) for name in JSON_FIELDS if hasattr(job, name)}
-    return {"name": name_of(job), **values, "percent": job.percent}
+    return {"name": job_name(job), **values, "percent": job.percent}
 
 
 def _cells(job: Job) -> tuple[str, ...]:
@@ -110,7 +110,7 @@ def _cells(job: Job) -> tuple[str, ...]:
         f"{job.sent_objects} ({format_bytes(job.sent_bytes)})" if isinstance(job, CopyJob) else "-"
     )
     return (
-        name_of(job),
+        job_name(job),
         job.state,
         f"{job.percent} %",
         "-" if left is None else format_duration(left),

@@ -37,7 +37,7 @@ class Command(ReportCommand):
             raise CommandError("--leaving and --weight are for --dry-run: nothing is changed here.")
         preview = body_health.preview(_plan(options))
         if not options["dry_run"]:
-            healing_jobs.start_walk(JobKind.AUDIT, "rs3gw rebalance", current_plan())
+            healing_jobs.start_body_scan(JobKind.AUDIT, "rs3gw rebalance", current_plan())
         self.show(asdict(preview), _lines(preview))
         if not options["dry_run"]:
             self.progress("\nThe worker will now check the placement of all objects.")
@@ -60,11 +60,11 @@ def _format_load(load: Load) -> str:
 
 def _plan(options: dict[str, Any]) -> Plan | None:
     if options["leaving"]:
-        return body_health.plan_with(options["leaving"], weight=0.0)
+        return body_health.plan_with_weight(options["leaving"], weight=0.0)
     if not options["weight"]:
         return None
     node_id, _, text = str(options["weight"]).partition("=")
     try:
-        return body_health.plan_with(node_id, weight=float(text))
+        return body_health.plan_with_weight(node_id, weight=float(text))
     except ValueError:
         raise CommandError("--weight takes NODE=WEIGHT, such as node-1=0.5.") from None

@@ -7,7 +7,7 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from replication.models import ReplicationRegion
-from replication.regions.connections.connecting import run_region_test, verdict_of
+from replication.regions.connections.connecting import overall_verdict, run_region_test
 from replication.regions.core.region_checks import Verdict
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option
 
@@ -28,14 +28,14 @@ class Command(ReportCommand):
             known = ", ".join(ReplicationRegion.objects.values_list("name", flat=True)) or "none"
             raise CommandError(f"There is no region {options['name']}. Known here: {known}.")
         test = run_region_test(region, author=AUTHOR)
-        verdict = verdict_of(test)
+        verdict = overall_verdict(test)
         result = {"region": region.name, "verdict": verdict.value, "checks": test.checks}
-        self.show(result, check_lines(test.checks))
+        self.show(result, format_checks(test.checks))
         if verdict is Verdict.FAILED:
             raise SystemExit(1)
 
 
-def check_lines(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
+def format_checks(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
     for check in checks:
         yield f"{check['verdict']:8} {check['title']}: {check['found']}"
         yield from (f"{'':8} {text}" for text in (check["meaning"], check["advice"]) if text)

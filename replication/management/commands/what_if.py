@@ -15,7 +15,7 @@ from replication.regions.rules.rule_preview import Preview, preview
 from rs3gw.common.json_text import read_json
 from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.common.typed_arguments import Number
-from rs3gw.common.typed_fields import RATE, with_numbers
+from rs3gw.common.typed_fields import RATE, parse_nested_numbers
 from rs3gw.common.units import format_bytes, format_duration
 
 
@@ -41,7 +41,7 @@ class Command(ReportCommand):
                 bucket=options["bucket"],
                 region=options["region"],
                 filter=ReplicationFilter.from_json(
-                    with_numbers("filter", read_json(options["filter"]))
+                    parse_nested_numbers("filter", read_json(options["filter"]))
                 ),
                 bandwidth_bytes_per_second=options["limit"],
             )

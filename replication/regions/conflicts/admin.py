@@ -14,13 +14,19 @@ from django.utils.safestring import SafeString
 from django.views.decorators.http import require_POST
 
 from replication.log.errors import ControlError
-from replication.log.writes.quorum_reads import entries_of
+from replication.log.writes.quorum_reads import local_versions
 from replication.regions.conflicts import resolving
 from replication.regions.tracing.core.trace_summary import summarise
 from replication.regions.tracing.key_trace import TraceQuery, trace
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_bytes, format_duration, parse_count
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge, titled
+from rs3gw.common.web.admin import (
+    ReadOnlyModelAdmin,
+    badge,
+    state_badge,
+    titled_filter,
+    truncated_cell,
+)
 from rs3gw.common.web.pages import respond
 from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import ConflictRecord, ConflictState
@@ -50,7 +56,7 @@ COMPARED_FIELDS: tuple[tuple[str, str, Callable[[Any], str]], ...] = (
 )
 
 
-def compared_writes(record: ConflictRecord) -> list[dict[str, Any]]:
+def writes_side_by_side(record: ConflictRecord) -> list[dict[str, Any]]:
     """Return the writes of a conflict, the earliest first, with a `label` and their `facts`."""
     writes = [resolving.describe_value(record, value) for value in record.values.all()]
     regions = {write["region"] for write in writes}
@@ -80,13 +86,13 @@ def heading(writes: Sequence[Mapping[str, Any]]) -> str:
     return f"{who} wrote this object {when}"
 
 
-def undoing_write(record: ConflictRecord) -> str:
+def undo_write_name(record: ConflictRecord) -> str:
     """Return the name of the write that restored the value a decision replaced; else ""."""
     if record.state != ConflictState.RESOLVED or resolving.can_undo(record):
         return ""
     former = record.values.filter(actor=record.winner_actor, seq=record.winner_seq).first()
     before = read_entry(former) if former else None
-    now = next((e for e in entries_of(record.bucket, record.key) if e.is_latest), None)
+    now = next((e for e in local_versions(record.bucket, record.key) if e.is_latest), None)
     if before is None or now is None:
         return ""
     is_back = (before.etag, before.headers.metadata) == (now.etag, now.headers.metadata)
@@ -99,11 +105,13 @@ def served_versions(record: ConflictRecord) -> list[dict[str, str]]:
         summary = summarise(trace(TraceQuery(bucket=record.bucket.name, key=record.key)))
     except Rs3gwError as error:
         return [{"name": record.bucket.name, "text": error.message, "tone": "bad"}]
-    labels = {side["write"]: f"The version of {side['label']}" for side in compared_writes(record)}
+    labels = {
+        side["write"]: f"The version of {side['label']}" for side in writes_side_by_side(record)
+    }
     if record.settled_order:
         _, actor, seq = record.settled_order
         labels[f"{actor}.{seq}"] = "What was decided" if record.settled_by else "The later write"
-    if undoing := undoing_write(record):
+    if undoing := undo_write_name(record):
         labels[undoing] = f"{labels[resolving.winning_write(record)]} (decision undone)"
     rows = []
     for place in (*summary.nodes, *summary.regions):
@@ -132,7 +140,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     list_display_links = ["short_key"]
     list_filter = [
         "state",
-        titled("is_standing", "Still current"),
+        titled_filter("is_standing", "Still current"),
         "strategy",
         "bucket",
     ]
@@ -156,11 +164,11 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Key", ordering="key")
     def short_key(self, record: ConflictRecord) -> SafeString | str:
-        return long_text(record.key, 120)
+        return truncated_cell(record.key, 120)
 
     @admin.display(description="State", ordering="state")
     def status(self, record: ConflictRecord) -> SafeString:
-        if undoing_write(record):
+        if undo_write_name(record):
             return badge("Decision undone", "off")
         return state_badge(record, "state", TONES)
 
@@ -177,7 +185,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     ) -> HttpResponse:
         """Show the writes side by side, what differs, and the decision."""
         record = self._record(request, object_id)
-        writes = compared_writes(record)
+        writes = writes_side_by_side(record)
         context: dict[str, Any] = {
             "title": heading(writes),
             "record": record,
@@ -186,7 +194,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
             "sides": writes,
             "may_decide": self.has_decide_permission(request),
             "can_undo": resolving.can_undo(record),
-            "is_undone": bool(undoing_write(record)),
+            "is_undone": bool(undo_write_name(record)),
             "both": BOTH,
         }
         if context["may_decide"] and record.is_standing:
@@ -194,7 +202,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
             context |= {
                 "loser": loser,
                 "free_key": resolving.unused_key(record.bucket, record.key, loser["label"]),
-                "similar": list(resolving.count_similar(record).items()),
+                "similar": list(resolving.count_conflicts_by_prefix(record).items()),
             }
         may_read = request.user.has_perm("storage.change_objectversion")
         context["may_read"] = may_read
@@ -247,9 +255,9 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         others_to = data["others_to"] if is_both else ""
         if is_both and not others_to:
             raise ControlError("Enter the key under which to keep the other version.")
-        rule = resolving.rule_of_choice(record, write) if data["similar"] else ""
-        value = resolving.find_value(record, write)
-        resolving.keep_value(record=record, value=value, others_to=others_to, author=author)
+        rule = resolving.preference_for_choice(record, write) if data["similar"] else ""
+        value = resolving.find_conflict_value(record, write)
+        resolving.resolve_with_value(record=record, value=value, others_to=others_to, author=author)
         messages.success(request, "Decided. Every node will serve this version.")
         if not rule:
             return
@@ -274,8 +282,10 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         done = 0
         for record in queryset.filter(is_standing=True).select_related("bucket"):
             try:
-                value = resolving.find_value(record, resolving.winning_write(record))
-                resolving.keep_value(record=record, value=value, author=request.user.get_username())
+                value = resolving.find_conflict_value(record, resolving.winning_write(record))
+                resolving.resolve_with_value(
+                    record=record, value=value, author=request.user.get_username()
+                )
                 done += 1
             except Rs3gwError as error:
                 messages.error(request, f"{record.key}: {error.message}")

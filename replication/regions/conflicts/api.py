@@ -172,9 +172,9 @@ class ConflictViewSet(ReadOnlyViewSet):
     def keep(self, request: Request, data: Data, identity: str) -> Any:
         """Make one of the writes the current object, which settles the conflict."""
         record = self.get_object()
-        resolving.keep_value(
+        resolving.resolve_with_value(
             record=record,
-            value=resolving.choose_value(record, data["write"]),
+            value=resolving.choose_conflict_value(record, data["write"]),
             others_to=data["others_to"],
             author=request.user.get_username(),
         )
@@ -221,7 +221,7 @@ class ConflictViewSet(ReadOnlyViewSet):
         """Compare two of the writes line by line, when both are small texts."""
         record = self.get_object()
         old, new = (
-            resolving.find_value(record, request.query_params.get(name, ""))
+            resolving.find_conflict_value(record, request.query_params.get(name, ""))
             for name in ("write", "other")
         )
         return Response(DifferenceSerializer(resolving.compare_texts(old, new)).data)
@@ -240,7 +240,9 @@ class ConflictViewSet(ReadOnlyViewSet):
     )
     def content(self, request: Request, identity: str) -> HttpResponseBase:
         """Download the content of one of the writes."""
-        value = resolving.find_value(self.get_object(), request.query_params.get("write", ""))
+        value = resolving.find_conflict_value(
+            self.get_object(), request.query_params.get("write", "")
+        )
         entry = resolving.read_value(value)
         if resolving.is_delete(entry):
             raise ControlError("This write deleted the key; it has no bytes.")

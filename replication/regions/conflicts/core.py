@@ -94,7 +94,7 @@ def collapse_unchanged(lines: Sequence[Line]) -> list[Line]:
     return [*kept, Line("gap", str(left_out))] if left_out else kept
 
 
-def rule_that_picks(chosen: int, values: Sequence[Candidate]) -> str:
+def preference_selecting(chosen: int, values: Sequence[Candidate]) -> str:
     """Return a rule of `conflict_preferences` that picks `values[chosen]`; "" if none does."""
     kept = values[chosen]
     others = [value for index, value in enumerate(values) if index != chosen]
@@ -122,7 +122,7 @@ def parent_prefixes(key: str, count_max: int = 3) -> list[str]:
     return [*folders, ""]
 
 
-def key_for_loser(key: str, label: str, number: int = 1) -> str:
+def key_for_losing_value(key: str, label: str, number: int = 1) -> str:
     """Return a key for a losing value: with its origin `label`, a number and the same extension."""
     folder, slash, name = key.rpartition("/")
     stem, dot, ending = name.rpartition(".")

@@ -18,14 +18,14 @@ from replication.log.sending import link_breakers
 from replication.log.writes import bucket_consistency, write_modes
 from replication.log.writes.bucket_writes import delete_bucket_setting, put_bucket_setting
 from replication.log.writes.object_writes import copy_object, write_conflict_winner
-from replication.log.writes.quorum_reads import entries_of
+from replication.log.writes.quorum_reads import local_versions
 from replication.regions.conflicts.core import (
     Line,
     collapse_unchanged,
     diff_lines,
-    key_for_loser,
+    key_for_losing_value,
     parent_prefixes,
-    rule_that_picks,
+    preference_selecting,
 )
 from replication.regions.region_endpoints import STRATEGY, StrategyQuery
 from rs3gw.common import clock, hlc, identity
@@ -97,7 +97,7 @@ class Rollout:
         return f"{text}; not yet on {', '.join(self.waiting)}" if self.waiting else text
 
 
-def get_rollout(bucket: Bucket) -> Rollout:
+def fetch_strategy_rollout(bucket: Bucket) -> Rollout:
     """Query the region's members for the conflict strategy that they apply to a bucket."""
     members = cluster_selectors.registered_peers()
     query = StrategyQuery(bucket=str(bucket.incarnation))
@@ -108,7 +108,7 @@ def get_rollout(bucket: Bucket) -> Rollout:
     return Rollout(done=done, waiting=tuple(name for name in names if name not in done))
 
 
-def find_value(record: ConflictRecord, name: str) -> ConflictValue:
+def find_conflict_value(record: ConflictRecord, name: str) -> ConflictValue:
     """Return a write of a conflict by its name, `actor.seq`, or raise `ControlError`."""
     values = {str(value): value for value in record.values.all()}
     if name not in values:
@@ -121,7 +121,7 @@ def winning_write(record: ConflictRecord) -> str:
     return f"{record.winner_actor}.{record.winner_seq}"
 
 
-def choose_value(record: ConflictRecord, wanted: str) -> ConflictValue:
+def choose_conflict_value(record: ConflictRecord, wanted: str) -> ConflictValue:
     """Return the write of a conflict that a name or a rule such as `largest` means.
 
     Raises:
@@ -132,7 +132,7 @@ def choose_value(record: ConflictRecord, wanted: str) -> ConflictValue:
     for value in values:
         if str(value) == wanted:
             return value
-    candidates = [conflict_strategies.candidate_of(read_value(value)) for value in values]
+    candidates = [conflict_strategies.to_candidate(read_value(value)) for value in values]
     return values[preferred_index(parse_rule(wanted), candidates)]
 
 
@@ -165,7 +165,7 @@ def describe_value(record: ConflictRecord, value: ConflictValue) -> dict[str, An
     }
 
 
-def keep_value(
+def resolve_with_value(
     *, record: ConflictRecord, value: ConflictValue, others_to: str = "", author: str
 ) -> Entry:
     """Write one of the values of a conflict to its key, which resolves an open conflict.
@@ -193,7 +193,7 @@ def keep_value(
         if not unchanged.exists():
             raise StaleEdit
 
-    source = _without_source_description(entry)
+    source = _strip_source_headers(entry)
     return write_conflict_winner(bucket=bucket, source=source, author=author, check=check)
 
 
@@ -212,13 +212,13 @@ def _copy_value(entry: Entry, bucket: Bucket, key: str) -> None:
 
     must_be_free(selectors.find_entry(bucket, key))
     _require_bodies(entry)
-    source = _without_source_description(entry)
+    source = _strip_source_headers(entry)
     copy_object(
         bucket=bucket, key=key, source=source, headers=source.headers, condition=must_be_free
     )
 
 
-def _without_source_description(entry: Entry) -> Entry:
+def _strip_source_headers(entry: Entry) -> Entry:
     """Return an entry without the headers that describe the original of a transformed copy."""
     return replace(entry, headers=replace(entry.headers, source={}))
 
@@ -285,9 +285,9 @@ def resolve_conflicts(  # noqa: PLR0913  (the fields of the request)
         if clock.monotonic() > deadline:
             break
         try:
-            value = choose_value(record, rule)
-            others_to = key_for_loser(record.key, "other") if keeps_others else ""
-            keep_value(record=record, value=value, others_to=others_to, author=author)
+            value = choose_conflict_value(record, rule)
+            others_to = key_for_losing_value(record.key, "other") if keeps_others else ""
+            resolve_with_value(record=record, value=value, others_to=others_to, author=author)
             done += 1
         except Rs3gwError as error:
             failed.append((record.key, error.message))
@@ -332,7 +332,7 @@ def _read_text_lines(entry: Entry) -> list[str]:
     return text.splitlines()
 
 
-def count_similar(record: ConflictRecord) -> dict[str, int]:
+def count_conflicts_by_prefix(record: ConflictRecord) -> dict[str, int]:
     """Count the other conflicts in each folder above a conflict, up to `COUNTED_MAX`.
 
     The nearest folder comes first. A folder that adds no conflict is left out.
@@ -348,12 +348,12 @@ def count_similar(record: ConflictRecord) -> dict[str, int]:
     return counts
 
 
-def rule_of_choice(record: ConflictRecord, write: str) -> str:
+def preference_for_choice(record: ConflictRecord, write: str) -> str:
     """Return a rule that repeats this choice for other conflicts, or raise `ControlError`."""
-    chosen = find_value(record, write)
+    chosen = find_conflict_value(record, write)
     values = list(record.values.select_related("record"))
-    candidates = [conflict_strategies.candidate_of(read_value(value)) for value in values]
-    rule = rule_that_picks(values.index(chosen), candidates)
+    candidates = [conflict_strategies.to_candidate(read_value(value)) for value in values]
+    rule = preference_selecting(values.index(chosen), candidates)
     if not rule:
         raise ControlError(
             "No rule can repeat this choice for other conflicts. Decide them one by one."
@@ -364,7 +364,7 @@ def rule_of_choice(record: ConflictRecord, write: str) -> str:
 def unused_key(bucket: Bucket, key: str, label: str) -> str:
     """Return an unused key that resembles the given one, or raise `ControlError`."""
     for number in range(1, NAMES_MAX + 1):
-        candidate = key_for_loser(key, label, number)
+        candidate = key_for_losing_value(key, label, number)
         if selectors.find_entry(bucket, candidate) is None:
             return candidate
     raise ControlError(
@@ -379,16 +379,18 @@ def undo_decision(*, record: ConflictRecord, author: str) -> Entry:
 
     Raises:
         StaleEdit: Somebody wrote the key since.
-        Rs3gwError: As in `keep_value`.
+        Rs3gwError: As in `resolve_with_value`.
     """
     if not can_undo(record):
         raise StaleEdit
-    return keep_value(record=record, value=find_value(record, winning_write(record)), author=author)
+    return resolve_with_value(
+        record=record, value=find_conflict_value(record, winning_write(record)), author=author
+    )
 
 
 def can_undo(record: ConflictRecord) -> bool:
     """Return whether the key still holds the version that an operator chose."""
     if record.state != ConflictState.RESOLVED or not record.winner_actor:
         return False
-    latest = next((e for e in entries_of(record.bucket, record.key) if e.is_latest), None)
+    latest = next((e for e in local_versions(record.bucket, record.key) if e.is_latest), None)
     return latest is not None and [latest.hlc, latest.actor, latest.seq] == record.settled_order

@@ -50,7 +50,7 @@ def run_region_test(region: ReplicationRegion, *, author: str = "") -> RegionTes
         if any(check.name == "endpoint" and check.verdict is Verdict.OK for check in checks):
             checks += destination_checks.check_region_buckets(region.name)
     test = _save_test(region, [check.to_json() for check in checks], author=author)
-    if verdict_of(test) is not Verdict.FAILED:
+    if overall_verdict(test) is not Verdict.FAILED:
         link_breakers.probe_soon(link_breakers.region_key(region.name))
     return test
 
@@ -66,7 +66,7 @@ def _save_test(
     return test
 
 
-def verdict_of(test: RegionTest) -> Verdict:
+def overall_verdict(test: RegionTest) -> Verdict:
     """Return the worst verdict of a test's checks."""
     return worst_verdict(check["verdict"] for check in test.checks)
 

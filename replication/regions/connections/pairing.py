@@ -68,7 +68,7 @@ def invite_region(*, author: str = "", expires_seconds: float = EXPIRES_SECONDS)
     return token.to_text()
 
 
-def invite_id_of(token: str) -> str:
+def invite_id_from_token(token: str) -> str:
     return PairingToken.from_text(token).invite_id
 
 
@@ -184,10 +184,10 @@ def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
         ControlError: The region does not answer; the keys are as they were.
     """
     key, now_ms = region_writes.new_pairing_key(), clock.now_ms()
-    keys = pairing_keys.keys_of(region.name)
+    keys = pairing_keys.load_keys(region.name)
     sealed = secretbox.seal_with(keys.signing(now_ms), key.encode(), purpose=PURPOSE)
     try:
-        client = event_transport.reachable_client(region_routes.destination_of(region))
+        client = event_transport.reachable_client(region_routes.region_destination(region))
         call(client, NEXT_KEY, SealedKey(key=sealed))
     except cluster_transport.PeerError as error:
         raise ControlError(f"{region.name} did not accept the new key: {error.message}") from None
@@ -196,7 +196,7 @@ def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
 
 def accept_next_key(region: str, key: str, *, author: str = "") -> None:
     """Accept a paired region's new key, and sign with it after `SWITCH_AFTER_MS`."""
-    keys = pairing_keys.keys_of(region).rotated(key, clock.now_ms(), SWITCH_AFTER_MS)
+    keys = pairing_keys.load_keys(region).rotated(key, clock.now_ms(), SWITCH_AFTER_MS)
     row = ReplicationRegion.objects.get(name=region)
     _save_region(region, row.endpoints, keys, author, is_enabled=row.is_enabled)
 

@@ -29,7 +29,7 @@ from replication.regions.core.shares import (
     REGION_SCOPE,
     SIGNING_REGION,
     Share,
-    register_of,
+    register_key,
 )
 from replication.regions.openings import services as openings
 from replication.regions.pauses import region_pauses
@@ -116,7 +116,7 @@ def _is_in_use(rule: BucketReplicationConfig) -> bool:
 
 
 def _refuse_if_mirrored(region: str, why: str) -> None:
-    if mirror_terms.active_with(region):
+    if mirror_terms.active_mirror_with(region):
         raise ControlError(
             f"End the mirror with {region} first, because {why}: on the page Mirrors, or with "
             f"`rs3gw mirror end {region}`."
@@ -156,7 +156,7 @@ def delete_region(
         refusals.dismiss_all(region.name, author=author)
     grant_rows.end_grants_and_claims(region=region.name)
     grant_rows.publish_unsent(author=author)
-    scope, name = register_of(Share.REGIONS, region.name, region.home)
+    scope, name = register_key(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 
 
@@ -197,7 +197,7 @@ def save_s3_region(  # noqa: PLR0913  (the fields of a region's form)
     """
     current = _find_s3_region(name)
     check_s3_region(endpoints, options)
-    scope, register = register_of(Share.REGIONS, name, current.home if current else "")
+    scope, register = register_key(Share.REGIONS, name, current.home if current else "")
     previous = registers.read(scope, register) or {}
     value = {
         "kind": RegionKind.S3.value,

@@ -35,7 +35,7 @@ from replication.regions.copying import (
     remote_index,
     resending,
 )
-from replication.regions.copying.job_sender import send_parcels
+from replication.regions.copying.job_sender import send_events
 from replication.regions.copying.local_versions import Selection
 from replication.regions.core.copy_comparison import (
     MISPLACED,
@@ -90,20 +90,22 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
         PeerError: The region stopped answering; the next turn goes on at the same key.
     """
     job = turn.job
-    selections = list(_selections(job))
-    if _waits_for_removal(job, selections):
+    selections = list(_bucket_selections(job))
+    if _is_copy_removal_pending(job, selections):
         # New objects go there already, so the bucket needs its settings now.
-        send_parcels(turn, sender, local_versions.bucket_setting_parcels(selections[0]))
+        send_events(turn, sender, local_versions.bucket_setup_events(selections[0]))
         turn.finish("It starts again when the former copies have been removed.")
         return
     if not job.total_objects:
         _count_totals(job, selections)
     is_for_mirror = job.options.get("mirror")
-    for selection in mirror_digests.to_compare(turn, selections) if is_for_mirror else selections:
+    for selection in (
+        mirror_digests.buckets_to_compare(turn, selections) if is_for_mirror else selections
+    ):
         if job.cursor_bucket != selection.bucket.name:
             job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
         if not job.cursor_key and not job.is_dry_run:
-            send_parcels(turn, sender, local_versions.bucket_setting_parcels(selection))
+            send_events(turn, sender, local_versions.bucket_setup_events(selection))
         while turn.should_continue():
             job.cursor_key = _compare_next_page(turn, sender, selection)
             if not job.cursor_key:
@@ -115,8 +117,8 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
     turn.finish()
 
 
-def _selections(job: CopyJob) -> Iterator[Selection]:
-    by_bucket = rule_index.rules_to(job.region).by_bucket
+def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
+    by_bucket = rule_index.rules_to_region(job.region).by_bucket
     remote = local_versions.remote_writers()
     served = Bucket.objects.filter(state__in=selectors.SERVED_STATES, name__gte=job.cursor_bucket)
     for bucket in served.filter(name=job.bucket) if job.bucket else served.order_by("name"):
@@ -128,13 +130,13 @@ def _selections(job: CopyJob) -> Iterator[Selection]:
             yield Selection(bucket=bucket, ranked=rules, only_rule=job.rule, remote=remote)
 
 
-def _waits_for_removal(job: CopyJob, selections: Sequence[Selection]) -> bool:
+def _is_copy_removal_pending(job: CopyJob, selections: Sequence[Selection]) -> bool:
     """Return whether a rule's copies are being removed first, so that they move with their dots."""
     rules = [rule for one in selections for rule in one.ranked if rule.name == job.rule]
-    return any(map(coverage.is_relocating_copies, rules)) and not _is_s3(job)
+    return any(map(coverage.is_relocating_copies, rules)) and not _targets_s3_endpoint(job)
 
 
-def _is_s3(job: CopyJob) -> bool:
+def _targets_s3_endpoint(job: CopyJob) -> bool:
     return ReplicationRegion.objects.filter(name=job.region, kind=RegionKind.S3).exists()
 
 
@@ -200,7 +202,7 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
     through = NEWEST
     if job.kind == CopyKind.VERIFY:
         through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
-    expected = local_versions.expected_originals(selection, page, through)
+    expected = local_versions.selected_source_events(selection, page, through)
     span = KeyRange(
         after=job.cursor_key,
         until=page.until,
@@ -228,7 +230,7 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
         if difference.cause != Cause.DELETED_HERE
         or any(copy_removal.replicates_delete(selection, item) for item in difference.only_there)
     ]
-    if job.kind == CopyKind.VERIFY and answer.others and not _is_s3(job):
+    if job.kind == CopyKind.VERIFY and answer.others and not _targets_s3_endpoint(job):
         differences += unknown_writes(items, answer, is_known=_known_change_predicate(written))
     return _PageComparison(page, expected, answer, differences)
 
@@ -249,9 +251,9 @@ def _repair(
     deleted = [d for d in page.differences if d.cause == Cause.DELETED_HERE]
     lacking = {item for d in page.differences for item in d.only_here}
     parcels = [original.parcel for original in page.expected if original.item in lacking]
-    if _restores_deleted_copies(turn.job) and not _is_s3(turn.job):
+    if _restores_deleted_copies(turn.job) and not _targets_s3_endpoint(turn.job):
         parcels = list(map(_with_refill_flag, parcels))
-    failed = send_parcels(turn, sender, parcels)
+    failed = send_events(turn, sender, parcels)
     repaired = sum(bool(d.only_here) for d in page.differences) - len(failed)
     items = [item for difference in deleted for item in difference.only_there]
     live = ObjectVersion.objects.filter(
@@ -262,7 +264,7 @@ def _repair(
         name, region = selection.bucket.name, turn.job.region
         turn.set_error(EMPTY_SOURCE_ERROR.format(bucket=name, count=len(items), region=region))
         return repaired, failed
-    return repaired + copy_removal.repeat_deletes(selection, items), failed
+    return repaired + copy_removal.resend_deletes(selection, items), failed
 
 
 def _with_refill_flag(parcel: OutgoingEvent) -> OutgoingEvent:

@@ -14,7 +14,7 @@ from cluster import selectors as cluster_selectors
 from replication.core.digest import Item
 from replication.log import bucket_state
 from replication.log.receiving import stand_ins
-from replication.log.status.selectors import rules_of
+from replication.log.status.selectors import bucket_rules
 from replication.regions.copying import local_versions
 from replication.regions.copying.local_versions import Dot, Page
 from replication.regions.core.copy_comparison import (
@@ -83,7 +83,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     account = str(question.get("account", ""))
     bucket = destination_buckets.find_destination(region, name, incarnation, account)
     asker = _Requester(
-        writers=local_versions.writers_of(region),
+        writers=local_versions.region_writer_ids(region),
         account=account,
         shares_bucket=bucket is not None and is_shared_with(region, bucket, incarnation),
     )
@@ -122,7 +122,7 @@ def is_shared_with(region: str, bucket: Bucket, incarnation: str) -> bool:
     """
     if incarnation and selectors.find_incarnation(incarnation) == bucket:
         return True
-    return any(rule.region == region for rule in rules_of(bucket.name))
+    return any(rule.region == region for rule in bucket_rules(bucket.name))
 
 
 def _read_visible_page(
@@ -166,11 +166,11 @@ def _items_written_by(
             continue
         is_theirs = asker.wrote(entry)
         if is_theirs:
-            yield local_versions.entry_item(entry), entry
+            yield local_versions.item_from_entry(entry), entry
         for change in page.changes.get((entry.actor, entry.seq), ()):
             is_due = change.stamp.actor in asker.writers and change.stamp.hlc <= span.through_hlc
             if is_due and (is_theirs or asker.shares_bucket):
-                yield local_versions.change_item(entry, change), entry
+                yield local_versions.item_from_attribute(entry, change), entry
 
 
 def _missing_items(bucket: Bucket, items: Sequence[Item], asker: _Requester) -> set[Item]:
@@ -197,7 +197,7 @@ def _missing_items(bucket: Bucket, items: Sequence[Item], asker: _Requester) -> 
                 versions.add(version)
         elif not takes_acl and item.detail.startswith(f"{ACL} "):
             continue
-        elif version in versions or (row is not None and not _has_change(row, item)):
+        elif version in versions or (row is not None and not _has_attribute_change(row, item)):
             lacking.add(item)
     return lacking
 
@@ -225,8 +225,8 @@ def _is_new_write(siblings: Sequence[Sibling], item: Item, asker: _Requester) ->
     return not any(value.context.covers(item.actor, item.seq) for value in same)
 
 
-def _has_change(row: Dot, item: Item) -> bool:
+def _has_attribute_change(row: Dot, item: Item) -> bool:
     changes = version_attributes.read(VersionDot(*row))
     return is_older_change(
-        item.detail, [local_versions.attribute_detail(change) for change in changes]
+        item.detail, [local_versions.encode_attribute(change) for change in changes]
     )

@@ -35,8 +35,13 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.copying import local_versions
-from replication.regions.copying.job_sender import send_parcels
-from replication.regions.copying.local_versions import Page, Selection, parcel_of, tagged_hlc
+from replication.regions.copying.job_sender import send_events
+from replication.regions.copying.local_versions import (
+    Page,
+    Selection,
+    last_tag_change_hlc,
+    to_outgoing_event,
+)
 from replication.regions.delete_guard.delete_counts import REASON
 from replication.regions.transforms.core.event_rewriting import (
     choose_former_rule,
@@ -59,7 +64,7 @@ HELD_DELETES_ERROR = (
 )
 
 
-def repeat_deletes(selection: Selection, items: Sequence[Item]) -> int:
+def resend_deletes(selection: Selection, items: Sequence[Item]) -> int:
     """Delete keys that the copy still has, if the rules replicate deletes; return how many."""
     replicated = [item for item in items if replicates_delete(selection, item)]
     shards = commit.run(lambda: [_write_tombstone(selection.bucket, item) for item in replicated])
@@ -147,7 +152,7 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
     if bucket is None:
         turn.finish()
         return
-    copies = _former_copies(job, bucket)
+    copies = _removal_context(job, bucket)
     if not job.total_objects:
         job.total_objects = ObjectVersion.objects.filter(bucket=bucket).count()
     while turn.should_continue():
@@ -155,8 +160,8 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
             turn.set_error(HELD_DELETES_ERROR.format(region=job.region))
             return
         page = local_versions.read_page(bucket.pk, job.cursor_key, PAGE_ROWS)
-        parcels = list(_withdrawals(copies, page))
-        failed = send_parcels(turn, sender, parcels)
+        parcels = list(_copy_removal_events(copies, page))
+        failed = send_events(turn, sender, parcels)
         if any(REASON in answer for answer in failed.values()):
             # The region holds these deletes. They are sent again when an operator releases them.
             continue
@@ -194,7 +199,7 @@ def _backfill_new_target(job: CopyJob, copies: _FormerCopies) -> None:
             start(order, "the rule's destination has changed", restart=True)
 
 
-def _former_copies(job: CopyJob, bucket: Bucket) -> _FormerCopies:
+def _removal_context(job: CopyJob, bucket: Bucket) -> _FormerCopies:
     rules = BucketReplicationConfig.in_effect.filter(region__name=job.region, bucket=job.bucket)
     region = ReplicationRegion.objects.get(name=job.region)
     return _FormerCopies(
@@ -206,11 +211,11 @@ def _former_copies(job: CopyJob, bucket: Bucket) -> _FormerCopies:
     )
 
 
-def _withdrawals(copies: _FormerCopies, page: Page) -> Iterator[OutgoingEvent]:
+def _copy_removal_events(copies: _FormerCopies, page: Page) -> Iterator[OutgoingEvent]:
     """Yield the events that withdraw the copies of a page."""
     for _, of_key in groupby(page.entries, lambda entry: entry.key):
         versions = [entry for entry in of_key if not entry.is_tombstone]
-        sent = [(entry, _former_rule_of(copies, entry)) for entry in versions]
+        sent = [(entry, _former_rule_that_sent(copies, entry)) for entry in versions]
         withdrawn = [(entry, rule) for entry, rule in sent if rule is not None]
         withdraws_newest = any(entry.is_latest for entry, _ in withdrawn)
         if copies.shows_newest and not withdraws_newest:
@@ -219,16 +224,16 @@ def _withdrawals(copies: _FormerCopies, page: Page) -> Iterator[OutgoingEvent]:
             hides_older = entry.is_latest and len(withdrawn) < len(versions)
             changes = page.changes.get((entry.actor, entry.seq), ())
             decided = last_selection_change_hlc(
-                [*copies.ranked, *copies.former], tagged_hlc(changes)
+                [*copies.ranked, *copies.former], last_tag_change_hlc(changes)
             )
             event = entries.event_from_entry(
                 entry, copies.bucket, origin_region=copies.region_of(entry.actor)
             )
             event = withdrawal_event(event, decided, hides_older=hides_older)
-            yield parcel_of(event, _removal_rule(copies, rule, entry.key))
+            yield to_outgoing_event(event, _removal_rule(copies, rule, entry.key))
 
 
-def _former_rule_of(copies: _FormerCopies, entry: Entry) -> Rule | None:
+def _former_rule_that_sent(copies: _FormerCopies, entry: Entry) -> Rule | None:
     """Return the old rule that sent a version no rule sends now; None if its copy may stay."""
     event = entries.event_from_entry(
         entry, copies.bucket, origin_region=copies.region_of(entry.actor)

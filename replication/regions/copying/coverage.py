@@ -68,7 +68,7 @@ def _rule_coverage(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:
     return Coverage.WITH_GAPS if has_copied else Coverage.NOT_COPIED
 
 
-def buckets_with_several_runs() -> set[str]:
+def recopied_buckets() -> set[str]:
     """Return the buckets whose objects were copied more than once, as after an edit of a rule."""
     jobs = CopyJob.objects.filter(kind=CopyKind.BACKFILL).order_by().values("bucket", "region")
     return set(jobs.annotate(runs=Sum("run")).filter(runs__gt=1).values_list("bucket", flat=True))

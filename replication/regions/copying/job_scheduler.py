@@ -62,7 +62,7 @@ def _run_local_jobs() -> bool:
     running = CopyJob.objects.filter(state=JobState.RUNNING)
     running = running.order_by(F("worked_at").asc(nulls_first=True), "name")
     others = running.exclude(kind=CopyKind.BACKFILL)
-    is_cut_off = run_jobs(job for job in others if is_assigned_here(job.name, job.node))
+    is_cut_off = run_jobs(job for job in others if is_assigned_to_this_node(job.name, job.node))
     return _run_backfills(running.filter(kind=CopyKind.BACKFILL)) or is_cut_off
 
 
@@ -73,7 +73,7 @@ def _run_backfills(waiting_longest: QuerySet[CopyJob]) -> bool:
     is_cut_off = False
     for pk, name, node, region in waiting_longest.values_list("pk", "name", "node", "region"):
         # Each turn is logged for all members, so an outage must not cost a turn for each job.
-        if failures[region] >= FAILED_TURNS_MAX or not is_assigned_here(name, node):
+        if failures[region] >= FAILED_TURNS_MAX or not is_assigned_to_this_node(name, node):
             continue
         if clock.monotonic() >= ends_at or stopping.is_stopping():
             return True
@@ -93,7 +93,7 @@ def has_work() -> bool:
     )
 
 
-def is_assigned_here(name: str, last: str = "") -> bool:
+def is_assigned_to_this_node(name: str, last: str = "") -> bool:
     """Return whether this node is the one to run or start a job; `last` is its previous node.
 
     Two nodes that cannot reach each other may both run it. The destination ignores the duplicates.
@@ -116,7 +116,7 @@ def start_shared_rule_backfills() -> None:
             kind=CopyKind.BACKFILL, region=rule.region.name, bucket=rule.bucket, rule=rule.name
         )
         is_done = CopyJob.objects.filter(name=order.name, started_at__gte=since).exists()
-        if not is_done and since <= clock.utcnow() and is_assigned_here(order.name):
+        if not is_done and since <= clock.utcnow() and is_assigned_to_this_node(order.name):
             start(order, f"the rule was saved in {rule.saved_in}", restart=True)
 
 
@@ -137,7 +137,7 @@ def start_due_comparisons() -> None:
             age_seconds = (clock.utcnow() - last.started_at).total_seconds()
             if last.is_open or age_seconds < interval_seconds:
                 continue
-        if is_assigned_here(order.name):
+        if is_assigned_to_this_node(order.name):
             start(order, "regular comparison")
 
 
@@ -183,7 +183,7 @@ def start_resync(name: str, *, author: str) -> CopyJob:
     return job
 
 
-def with_connection(
+def with_region_connection(
     work: Callable[[Turn[CopyJob], Sender], None],
 ) -> Callable[[Turn[CopyJob]], None]:
     """Wrap a job's function: it runs with a connection to its region, when the link is usable."""
@@ -195,7 +195,7 @@ def with_connection(
         if route is None:
             turn.set_error(f"The region {name} is switched off.")
             return
-        permission = link_breakers.permission(link)
+        permission = link_breakers.send_permission(link)
         if permission is Permission.WAIT:
             retry_at = link_breakers.next_try_at(link)
             turn.set_error(f"The link to {name} is not retried until {retry_at:%H:%M:%S} UTC.")
@@ -208,7 +208,7 @@ def with_connection(
             turn.set_error("")
             work(turn, sender)
         except PeerError as error:
-            link_breakers.record_outcome(link, link_breakers.outcome_of(error), error.message)
+            link_breakers.record_outcome(link, link_breakers.classify_error(error), error.message)
             raise
 
     return connected

@@ -33,7 +33,7 @@ class _JobFlow(throttling.Flow):
         return False
 
 
-def send_parcels(
+def send_events(
     turn: Turn[CopyJob], sender: Sender, parcels: Sequence[OutgoingEvent]
 ) -> dict[str, str]:
     """Send events in order; return the results of the refused ones, by key.

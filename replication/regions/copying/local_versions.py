@@ -13,7 +13,7 @@ from replication.log import entries
 from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
 from replication.models import AppliedActor, Register
-from replication.regions.core.copy_comparison import ATTRIBUTE, change_detail
+from replication.regions.core.copy_comparison import ATTRIBUTE, encode_attribute_change
 from replication.regions.standby import outgoing_settings
 from replication.regions.transforms.core.event_rewriting import destination_key, restoration_event
 from rs3gw.common import database, hlc, identity
@@ -68,7 +68,7 @@ def read_page(bucket_id: int, after: str, rows_max: int, *, until: str = "") -> 
         key = versions[-1].key
         versions = [e for e in versions if e.key != key] or _read_entries(_KEY, bucket_id, key)
         last_key = versions[-1].key
-    changes = _changes(bucket_id, after, versions[-1].key) if versions else {}
+    changes = _read_attribute_changes(bucket_id, after, versions[-1].key) if versions else {}
     return Page(versions, last_key, changes)
 
 
@@ -76,7 +76,7 @@ def _read_entries(statement: str, *values: object) -> list[Entry]:
     return [rows.to_entry(row) for row in database.fetch_all(statement, values)]
 
 
-def _changes(bucket_id: int, after: str, until: str) -> dict[Dot, list[Attribute]]:
+def _read_attribute_changes(bucket_id: int, after: str, until: str) -> dict[Dot, list[Attribute]]:
     changes: dict[Dot, list[Attribute]] = {}
     for actor, seq, name, value, *stamp in database.fetch_all(_CHANGES, (bucket_id, after, until)):
         fields = dict(json.loads(value) if isinstance(value, str) else value)
@@ -102,18 +102,20 @@ def stored_locations(dots: Sequence[Dot]) -> dict[Dot, tuple[int, str]]:
     return stored
 
 
-def entry_item(entry: Entry) -> Item:
+def item_from_entry(entry: Entry) -> Item:
     kind = "marker" if entry.is_delete_marker else "tombstone" if entry.is_tombstone else "live"
     written = entry.as_written()
     return Item(entry.key, entry.version_id, written.actor, written.seq, kind)
 
 
-def change_item(entry: Entry, change: Attribute) -> Item:
-    return replace(entry_item(entry), kind=ATTRIBUTE, detail=attribute_detail(change))
+def item_from_attribute(entry: Entry, change: Attribute) -> Item:
+    return replace(item_from_entry(entry), kind=ATTRIBUTE, detail=encode_attribute(change))
 
 
-def attribute_detail(change: Attribute) -> str:
-    return change_detail(change.name, (change.stamp.hlc, change.stamp.actor, change.stamp.seq))
+def encode_attribute(change: Attribute) -> str:
+    return encode_attribute_change(
+        change.name, (change.stamp.hlc, change.stamp.actor, change.stamp.seq)
+    )
 
 
 def remote_writers() -> dict[int, str]:
@@ -121,11 +123,11 @@ def remote_writers() -> dict[int, str]:
     return dict(AppliedActor.objects.filter(is_remote=True).values_list("actor", "region"))
 
 
-def writers_of(region: str) -> frozenset[int]:
+def region_writer_ids(region: str) -> frozenset[int]:
     return frozenset(actor for actor, name in remote_writers().items() if name == region)
 
 
-def parcel_of(event: ReplicationEvent, rule: Rule) -> OutgoingEvent:
+def to_outgoing_event(event: ReplicationEvent, rule: Rule) -> OutgoingEvent:
     """Wrap an event for a sender. The event is in no log, so its position is 0."""
     return OutgoingEvent(
         LogEntry(0, clock_shards.shard_of(event.bucket, event.key), 0, event), rule
@@ -161,29 +163,29 @@ class Selection:
         rule = choose_rule(self.ranked, event, own_region=settings.RS3GW_REGION)
         if rule is None or rule.is_paused or self.only_rule not in {"", rule.name}:
             return None
-        return parcel_of(entries.as_copy(event), rule)
+        return to_outgoing_event(entries.as_copy(event), rule)
 
 
-def expected_originals(selection: Selection, page: Page, through_hlc: int) -> list[Original]:
+def selected_source_events(selection: Selection, page: Page, through_hlc: int) -> list[Original]:
     """Return the selected events of a page, each entry before its attribute changes."""
     return [
         original
         for entry in page.entries
         if entry.hlc <= through_hlc
-        for original in _entry_originals(selection, page, entry)
+        for original in _source_events_for_entry(selection, page, entry)
         if original.parcel.event.hlc <= through_hlc
     ]
 
 
-def _entry_originals(selection: Selection, page: Page, entry: Entry) -> Iterator[Original]:
+def _source_events_for_entry(selection: Selection, page: Page, entry: Entry) -> Iterator[Original]:
     region = selection.region_of(entry.actor)
     changes = page.changes.get((entry.actor, entry.seq), ())
     event = entries.event_from_entry(entry, selection.bucket, origin_region=region)
     if not entry.is_tombstone:
         event = restoration_event(
-            event, last_selection_change_hlc(selection.ranked, tagged_hlc(changes))
+            event, last_selection_change_hlc(selection.ranked, last_tag_change_hlc(changes))
         )
-    yield from _original_if_selected(selection, entry_item(entry), event)
+    yield from _source_event_if_selected(selection, item_from_entry(entry), event)
     for change in changes:
         event = entries.attribute_event(
             entry,
@@ -193,15 +195,15 @@ def _entry_originals(selection: Selection, page: Page, entry: Entry) -> Iterator
             origin_region=selection.region_of(change.stamp.actor),
             is_replica=entry.actor in selection.remote,
         )
-        yield from _original_if_selected(selection, change_item(entry, change), event)
+        yield from _source_event_if_selected(selection, item_from_attribute(entry, change), event)
 
 
-def tagged_hlc(changes: Iterable[Attribute]) -> int:
+def last_tag_change_hlc(changes: Iterable[Attribute]) -> int:
     """Return when the tags of a version were last changed; 0 when they never were."""
     return max((change.stamp.hlc for change in changes if change.name == TAGGING), default=0)
 
 
-def _original_if_selected(
+def _source_event_if_selected(
     selection: Selection, item: Item, event: ReplicationEvent
 ) -> Iterator[Original]:
     parcel = selection.parcel(event) if event.origin_region else None
@@ -209,7 +211,7 @@ def _original_if_selected(
         yield Original(replace(item, key=destination_key(item.key, parcel.rule)), parcel)
 
 
-def bucket_setting_parcels(selection: Selection) -> list[OutgoingEvent]:
+def bucket_setup_events(selection: Selection) -> list[OutgoingEvent]:
     """Return the events that create a bucket and its settings, with their original dots."""
     bucket, events = selection.bucket, []
     if bucket.create_seq:

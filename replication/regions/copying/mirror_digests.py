@@ -7,7 +7,7 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import call
 from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs.turns import Turn
@@ -35,24 +35,26 @@ _ATTRIBUTES = (
 )
 
 
-def to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> Iterator[Selection]:
+def buckets_to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> Iterator[Selection]:
     """Yield the buckets of a mirror that may differ, except those that the region refuses.
 
     Raises:
         PeerError: The region stopped answering.
     """
     job = turn.job
-    mirror = mirror_terms.active_with(job.region)
+    mirror = mirror_terms.active_mirror_with(job.region)
     refused = set(RefusedBucket.objects.filter(region=job.region).values_list("bucket", flat=True))
     wanted = [
         one
         for one in selections
-        if mirror and mirror_terms.has_bucket(mirror, one.bucket) and one.bucket.name not in refused
+        if mirror
+        and mirror_terms.includes_bucket(mirror, one.bucket)
+        and one.bucket.name not in refused
     ]
     for start in range(0, len(wanted), BUCKETS_MAX):
         page = wanted[start : start + BUCKETS_MAX]
-        digests, counts = _digests([one.bucket for one in page])
-        equal = _ask(job.region, digests) if digests else set()
+        digests, counts = _bucket_digests([one.bucket for one in page])
+        equal = _fetch_equal_buckets(job.region, digests) if digests else set()
         for one in page:
             if one.bucket.name in equal:
                 job.done_objects += counts[one.bucket.name]
@@ -61,8 +63,8 @@ def to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> Iterator
         turn.save()
 
 
-def _ask(region: str, digests: dict[str, str]) -> set[str]:
-    destination = region_routes.destination_of(ReplicationRegion.objects.get(name=region))
+def _fetch_equal_buckets(region: str, digests: dict[str, str]) -> set[str]:
+    destination = region_routes.region_destination(ReplicationRegion.objects.get(name=region))
     client = event_transport.reachable_client(destination)
     answer = call(client, BUCKET_DIGESTS, BucketDigests(digests=digests))
     return set(answer["equal"]) & digests.keys()
@@ -70,18 +72,20 @@ def _ask(region: str, digests: dict[str, str]) -> set[str]:
 
 @serve(BUCKET_DIGESTS)
 def handle_digests(caller: Caller, request: BucketDigests) -> EqualBuckets:
-    theirs, mirror = request["digests"], mirror_terms.active_with(caller.region)
-    with parsing_request():
+    theirs, mirror = request["digests"], mirror_terms.active_mirror_with(caller.region)
+    with reject_parse_errors():
         if len(theirs) > BUCKETS_MAX:
             raise ValueError(f"more than {BUCKETS_MAX} buckets")
         named = list(Bucket.objects.filter(name__in=list(theirs), state__in=SERVED_STATES))
-    ours, _ = _digests([one for one in named if mirror and mirror_terms.has_bucket(mirror, one)])
+    ours, _ = _bucket_digests(
+        [one for one in named if mirror and mirror_terms.includes_bucket(mirror, one)]
+    )
     return {"equal": [name for name, digest in ours.items() if digest == theirs[name]]}
 
 
-def _digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str, int]]:
+def _bucket_digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str, int]]:
     """Return the digest and the number of versions of each small bucket, by name."""
-    facts = _versions(sorted(bucket.pk for bucket in buckets))
+    facts = _version_lines(sorted(bucket.pk for bucket in buckets))
     small = [bucket for bucket in buckets if bucket.pk in facts]
     if not small:
         return {}, {}
@@ -97,7 +101,7 @@ def _digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str, int]]
     return {name: hashlib.sha256(text.encode()).hexdigest() for name, text in texts.items()}, counts
 
 
-def _versions(bucket_ids: list[int]) -> dict[int, list[str]]:
+def _version_lines(bucket_ids: list[int]) -> dict[int, list[str]]:
     """Return a line for each version, by bucket; leave out the buckets that have too many."""
     complete: dict[int, list[str]] = {}
     columns = ("bucket_id", "placing", "key", "version_id", "actor", "seq", "state")

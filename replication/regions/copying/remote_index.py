@@ -18,8 +18,8 @@ from replication.regions.core.copy_comparison import (
     ATTRIBUTE,
     ComparisonResponse,
     KeyRange,
-    change_detail,
     checksum_of,
+    encode_attribute_change,
     item_from_json,
     item_to_json,
 )
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from replication.regions.s3_endpoints.sender import S3Sender
 
 PROBE_PAGES_MAX = 20
-_NO_SUCH_CHANGE = change_detail("place", (0, 0, 0))
+_NO_SUCH_CHANGE = encode_attribute_change("place", (0, 0, 0))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -83,7 +83,7 @@ def _recheck_bucket(region: str, bucket: str) -> None:
     parked = _parked_deliveries(Cause.NOT_ALLOWED).filter(
         lane__destination=region, event__bucket=bucket
     )
-    rules = [rule for rule in selectors.rules_of(bucket) if rule.region == region]
+    rules = [rule for rule in selectors.bucket_rules(bucket) if rule.region == region]
     enabled = [rule for rule in rules if rule.is_enabled]
     if not enabled or find_bucket(bucket) is None:
         operator_actions.skip_all(parked, reason=drain.NO_LONGER_SELECTED)
@@ -110,7 +110,7 @@ def _recheck_bucket(region: str, bucket: str) -> None:
     reason = reason or (known.reason if known else _describe_refusal(enabled[0], found["message"]))
     refused_buckets.record_refusal(enabled[0], reason, since=found["since"] or clock.utcnow())
     # Older nodes know a failed version only by its row.
-    if not refusal_registers.older_nodes():
+    if not refusal_registers.nodes_needing_upgrade():
         for newest_dropped in parked.order_by("-pk")[PARKED_MAX : PARKED_MAX + 1]:
             operator_actions.drop_all(parked.filter(pk__lte=newest_dropped.pk))
 
@@ -150,7 +150,7 @@ def _skip_changes_without_rule() -> None:
     """Skip the changes refused by a lock if no rule would send them any more."""
     locked = _parked_deliveries(Cause.LOCKED)
     for region, bucket in list(locked.values_list("lane__destination", "event__bucket").distinct()):
-        if not any(rule.region == region for rule in selectors.rules_of(bucket)):
+        if not any(rule.region == region for rule in selectors.bucket_rules(bucket)):
             rows = locked.filter(lane__destination=region, event__bucket=bucket)
             operator_actions.skip_all(rows, reason=drain.NO_LONGER_SELECTED)
 

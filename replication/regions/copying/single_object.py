@@ -13,7 +13,7 @@ from replication.jobs.turns import Turn
 from replication.log import entries
 from replication.log.errors import ControlError
 from replication.log.senders import OutgoingEvent, Sender
-from replication.log.status.selectors import rules_of
+from replication.log.status.selectors import bucket_rules
 from replication.models import (
     OPEN_STATES,
     BucketReplicationConfig,
@@ -23,7 +23,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.copying import local_versions
-from replication.regions.copying.job_sender import send_parcels
+from replication.regions.copying.job_sender import send_events
 from rs3gw.storage import selectors, version_attributes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey
@@ -47,7 +47,7 @@ def copy_once(*, bucket: Bucket, key: str, region: str, author: str) -> CopyJob:
     entry = selectors.find_entry(bucket, key)
     if entry is None:
         raise NoSuchKey
-    if _region_of(entry.as_written()) == region:
+    if _origin_region(entry.as_written()) == region:
         raise ControlError(
             f"This version was written in {region} itself. To restore it in that region, write it "
             "again."
@@ -69,30 +69,32 @@ def copy_object(turn: Turn[CopyJob], sender: Sender) -> None:
         turn.finish("The object was deleted in the meantime.")
         return
     job.total_objects, job.total_bytes = 1, entry.size_bytes
-    failed = send_parcels(turn, sender, [_parcel(bucket, entry, job.region)])
+    failed = send_events(turn, sender, [_outgoing_event(bucket, entry, job.region)])
     job.done_objects, job.done_bytes, job.left = 1, entry.size_bytes, len(failed)
     turn.finish()
 
 
-def _parcel(bucket: Bucket, entry: Entry, region: str) -> OutgoingEvent:
+def _outgoing_event(bucket: Bucket, entry: Entry, region: str) -> OutgoingEvent:
     event = entries.event_from_entry(
         entry,
         bucket,
-        origin_region=_region_of(entry),
+        origin_region=_origin_region(entry),
         changes=version_attributes.read(VersionDot(entry.actor, entry.seq)),
     )
-    return local_versions.parcel_of(entries.as_copy(event), _unfiltered_rule(bucket, region))
+    return local_versions.to_outgoing_event(
+        entries.as_copy(event), _unfiltered_rule(bucket, region)
+    )
 
 
 def _unfiltered_rule(bucket: Bucket, region: str) -> Rule:
     """Return the rule that sends objects of a bucket to a region, without its filter."""
-    for rule in rules_of(bucket.name):
+    for rule in bucket_rules(bucket.name):
         if rule.region == region and rule.is_enabled:
             return replace(rule, filter=ReplicationFilter(), is_paused=False)
     return Rule(name="once", bucket=bucket.name, region=region)
 
 
-def _region_of(entry: Entry) -> str:
+def _origin_region(entry: Entry) -> str:
     return local_versions.remote_writers().get(entry.actor, settings.RS3GW_REGION)
 
 

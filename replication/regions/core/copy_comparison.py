@@ -80,7 +80,7 @@ def checksum_of(items: Iterable[Item]) -> Leaf:
     return total, count
 
 
-def change_detail(name: str, stamp: tuple[int, int, int]) -> str:
+def encode_attribute_change(name: str, stamp: tuple[int, int, int]) -> str:
     """Return the detail of a changed attribute; `stamp` is (hlc, actor, seq)."""
     return " ".join([name, *map(str, stamp)])
 
@@ -121,7 +121,7 @@ def find_differences(
             deleted.setdefault(item.key, []).append(item)
     old_keys = {item.key for item in answer.others if item.kind != ATTRIBUTE}
     result = [
-        Difference(key, _cause(items, has_older=key in old_keys), tuple(items), ())
+        Difference(key, _difference_cause(items, has_older=key in old_keys), tuple(items), ())
         for key, items in lacking.items()
     ]
     result += [
@@ -152,7 +152,7 @@ def unknown_writes(
     return [Difference(key, UNKNOWN_WRITE, (), ()) for key in sorted(keys)]
 
 
-def _cause(items: Sequence[Item], *, has_older: bool) -> str:
+def _difference_cause(items: Sequence[Item], *, has_older: bool) -> str:
     if all(item.kind == ATTRIBUTE for item in items):
         return Cause.ATTRIBUTE
     return Cause.OLDER_THERE if has_older else Cause.MISSING_THERE

@@ -36,9 +36,9 @@ class Terms:
     since_ms: int = 0
 
     def covers(self, bucket_name: str) -> bool:
-        if bucket_name.startswith(DRILL_PREFIX) or _matches(bucket_name, self.exclude):
+        if bucket_name.startswith(DRILL_PREFIX) or _matches_any_pattern(bucket_name, self.exclude):
             return False
-        return not self.include or _matches(bucket_name, self.include)
+        return not self.include or _matches_any_pattern(bucket_name, self.include)
 
     def terms_json(self) -> dict[str, object]:
         patterns = {"include": list(self.include), "exclude": list(self.exclude)}
@@ -133,5 +133,5 @@ def parse_mirror(region: str, value: Mapping[str, Any]) -> Mirror:
     )
 
 
-def _matches(name: str, patterns: tuple[str, ...]) -> bool:
+def _matches_any_pattern(name: str, patterns: tuple[str, ...]) -> bool:
     return any(fnmatchcase(name, pattern) for pattern in patterns)

@@ -29,19 +29,19 @@ def is_made_by_mirror(rule: Rule) -> bool:
     return rule.is_mirror and (is_hashed or (bucket, suffix) == (rule.bucket, rule.region))
 
 
-def alteration(rule: Rule) -> str:
+def describe_copy_changes(rule: Rule) -> str:
     """Return how a rule's copies differ from their originals; "" if they do not."""
     if rule.target_bucket != rule.bucket:
         return f"copies to the bucket {rule.target_bucket}"
     return "transforms objects" if rule.transforms else ""
 
 
-def narrowing(former: Rule, rule: Rule) -> str:
+def forbidden_edit_reason(former: Rule, rule: Rule) -> str:
     """Return what an edit of a mirror's rule would do that a mirror forbids; "" for nothing."""
     problems = {
         "get another bucket or region": (rule.bucket, rule.region)
         != (former.bucket, former.region),
-        "get another destination bucket, or transforms": bool(alteration(rule)),
+        "get another destination bucket, or transforms": bool(describe_copy_changes(rule)),
         "be switched off": not rule.is_enabled,
         "have a filter": rule.filter != ReplicationFilter(),
         "skip deletes": not (rule.delete_markers and rule.version_deletes),
@@ -53,7 +53,7 @@ def narrowing(former: Rule, rule: Rule) -> str:
     return next((problem for problem, is_found in problems.items() if is_found), "")
 
 
-def how_to_leave_out(bucket: str, region: str) -> str:
+def exclusion_hint(bucket: str, region: str) -> str:
     return (
         f"To stop copying {bucket}, leave it out of the mirror: on the page Mirrors, or with "
         f"`rs3gw mirror leave-out {region} {bucket}`."

@@ -67,7 +67,7 @@ class Difference:
 
 def compare(scope: str, ours: Summaries, theirs: Summaries) -> Difference:
     differing = differing_names(ours, theirs)
-    taken = {name for name in ours.keys() & theirs if _is_taken(ours[name], theirs[name])}
+    taken = {name for name in ours.keys() & theirs if _is_name_conflict(ours[name], theirs[name])}
     return Difference(
         kind=KINDS[scope][0],
         label=KINDS[scope][1],
@@ -94,7 +94,7 @@ def differing_names(ours: Summaries, theirs: Summaries) -> list[str]:
     return sorted(
         name
         for name, (here, there) in pairs.items()
-        if _shared_digest(here) != _shared_digest(there) and not _is_taken(here, there)
+        if _shared_digest(here) != _shared_digest(there) and not _is_name_conflict(here, there)
     )
 
 
@@ -108,11 +108,11 @@ def names_to_send(scope: str, ours: Summaries, theirs: Summaries) -> list[str]:
         for name in differing_names(ours, theirs)
         if name in ours
         and not ours[name].is_own
-        and _is_current(scope, ours[name], theirs.get(name, _ABSENT))
+        and _is_local_value_current(scope, ours[name], theirs.get(name, _ABSENT))
     ]
 
 
-def _is_current(scope: str, ours: Summary, theirs: Summary) -> bool:
+def _is_local_value_current(scope: str, ours: Summary, theirs: Summary) -> bool:
     if scope in (PERSON_SCOPE, TOKEN_SCOPE):
         # Their values decide which one wins, whichever is written later.
         return True
@@ -125,7 +125,7 @@ def _shared_digest(summary: Summary) -> str:
     return "" if summary.is_own else summary.digest
 
 
-def _is_taken(ours: Summary, theirs: Summary) -> bool:
+def _is_name_conflict(ours: Summary, theirs: Summary) -> bool:
     is_other = ours.is_own != theirs.is_own or ours.identity != theirs.identity
     return bool(ours.digest and theirs.digest and is_other)
 

@@ -55,14 +55,14 @@ def _is_number(value: object, bits: int = 31) -> bool:
     return type(value) is int and 0 <= value < 2**bits
 
 
-def _are_endpoints(value: object) -> bool:
+def _is_endpoint_list(value: object) -> bool:
     if not isinstance(value, list) or not 0 < len(value) <= ENDPOINTS_MAX:
         return False
     return all(_is_text(each, 255) and ENDPOINT.fullmatch(each) for each in value)
 
 
 _REGION_CHECKS: Mapping[str, Callable[[Any], bool]] = {
-    "endpoints": _are_endpoints,
+    "endpoints": _is_endpoint_list,
     "credentials": lambda value: _is_text(value, 4096),
     "signing_region": lambda value: _is_text(value) and bool(SIGNING_REGION.fullmatch(value)),
     "addressing": lambda value: value in ADDRESSINGS,
@@ -186,7 +186,7 @@ def agreed_shares(ours: Shares, theirs: Shares) -> Mapping[Share, int]:
     return {Share(name): max(ours[name], theirs[name]) for name in ours if name in theirs}
 
 
-def register_of(share: Share, name: str, home: str) -> tuple[str, str]:
+def register_key(share: Share, name: str, home: str) -> tuple[str, str]:
     """Return scope and name of a region's or rule's register; `home` is "" for this region."""
     kind = HOMED[share]
     return (f"{SHARED_SCOPE}:{home}", f"{kind}/{name}") if home else (kind, name)
@@ -204,7 +204,7 @@ def local_name(scope: str, name: str, *, own: str) -> tuple[str, str]:
     return (kind, plain) if scope == f"{SHARED_SCOPE}:{own}" else (scope, name)
 
 
-def home_scope_of(scope: str, name: str) -> str:
+def scope_in_home_region(scope: str, name: str) -> str:
     """Return the scope that a register has in its home region."""
     return name.partition("/")[0] if scope.startswith(f"{SHARED_SCOPE}:") else scope
 
@@ -229,12 +229,12 @@ def share_needed_to_send(
     if scope == REGION_SCOPE and value is not None and value.get("kind") != S3_KIND:
         # An rs3gw region is never shared: its pairing key belongs to one pair of regions.
         return None
-    return SCOPES.get(home_scope_of(scope, name))
+    return SCOPES.get(scope_in_home_region(scope, name))
 
 
 def share_needed_to_receive(scope: str, name: str, *, own: str, sender: str) -> Share | None:
     """Return the kind that must be shared for `sender` to change a register; None for never."""
-    share = SCOPES.get(home_scope_of(scope, name))
+    share = SCOPES.get(scope_in_home_region(scope, name))
     if share not in HOMED:
         return share
     is_theirs = scope in (f"{SHARED_SCOPE}:{own}", f"{SHARED_SCOPE}:{sender}")
@@ -245,7 +245,7 @@ def refusal_reason(
     scope: str, name: str, value: Mapping[str, Any] | None, stored: Mapping[str, Any] | None
 ) -> str:
     """Return why another region may not replace `stored` by `value`; "" if it may."""
-    kind = home_scope_of(scope, name)
+    kind = scope_in_home_region(scope, name)
     stored = None if stored is None or stored.get("is_withdrawn") else stored
     if kind == REGION_SCOPE:
         if any(each is not None and each.get("kind") != S3_KIND for each in (value, stored)):
@@ -294,7 +294,7 @@ def _oldest_first(offers: Iterable[Offer]) -> list[Offer]:
     return sorted(offers, key=lambda offer: (offer.since_ms, offer.home, offer.name))
 
 
-def _name_taken(offer: Offer, own: str, by: str) -> OfferDecision:
+def _name_conflict_decision(offer: Offer, own: str, by: str) -> OfferDecision:
     kind = HOMED[offer.share]
     if by == own:
         why = (
@@ -306,7 +306,7 @@ def _name_taken(offer: Offer, own: str, by: str) -> OfferDecision:
     return OfferDecision(offer, OfferStatus.NAME_TAKEN, why)
 
 
-def decide_regions(
+def resolve_shared_regions(
     offers: Iterable[Offer], *, own: str, own_names: Collection[str]
 ) -> list[OfferDecision]:
     """Decide which shared regions take effect in region `own`, which has `own_names` itself."""
@@ -314,11 +314,13 @@ def decide_regions(
     decided = []
     for offer in _oldest_first(offers):
         by = taken.setdefault(offer.name, offer.home)
-        decided.append(OfferDecision(offer) if by == offer.home else _name_taken(offer, own, by))
+        decided.append(
+            OfferDecision(offer) if by == offer.home else _name_conflict_decision(offer, own, by)
+        )
     return decided
 
 
-def decide_rules(
+def resolve_shared_rules(
     offers: Iterable[Offer], *, own: str, own_rules: Sequence[Rule], regions: Mapping[str, str]
 ) -> list[OfferDecision]:
     """Decide which shared rules take effect in region `own`, which has `own_rules` itself.
@@ -332,9 +334,9 @@ def decide_rules(
     decided = []
     for offer in _oldest_first(offers):
         if offer.name in taken:
-            decided.append(_name_taken(offer, own, taken[offer.name]))
+            decided.append(_name_conflict_decision(offer, own, taken[offer.name]))
             continue
-        decision = _decide_rule(offer, own, in_effect, regions)
+        decision = _resolve_shared_rule(offer, own, in_effect, regions)
         if decision.standing is OfferStatus.IN_EFFECT:
             taken[offer.name] = offer.home
             in_effect.append(Rule.from_json(offer.name, offer.value))
@@ -342,7 +344,7 @@ def decide_rules(
     return decided
 
 
-def _decide_rule(
+def _resolve_shared_rule(
     offer: Offer, own: str, in_effect: Sequence[Rule], regions: Mapping[str, str]
 ) -> OfferDecision:
     target = str(offer.value.get("region", ""))

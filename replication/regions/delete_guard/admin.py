@@ -8,7 +8,7 @@ from django.utils.safestring import SafeString
 from replication.jobs.admin import apply_to_selected
 from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import held_deletes
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, truncated_cell
 
 HOLD_TONES = {HoldState.HELD: "bad", HoldState.RELEASED: "off", HoldState.REJECTED: "off"}
 
@@ -48,7 +48,7 @@ class DeleteHoldAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Example keys")
     def some_keys(self, hold: DeleteHold) -> SafeString | str:
-        return long_text(", ".join(hold.sample))
+        return truncated_cell(", ".join(hold.sample))
 
     @admin.action(description="Release: delete the objects here too", permissions=["operate"])
     def release(self, request: HttpRequest, queryset: QuerySet[DeleteHold]) -> None:

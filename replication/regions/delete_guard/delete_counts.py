@@ -42,7 +42,7 @@ def default_limits() -> GuardLimits:
     )
 
 
-def limits_of(bucket: Bucket) -> GuardLimits:
+def bucket_limits(bucket: Bucket) -> GuardLimits:
     scopes = [f"bucket:{one.incarnation}" for one in bucket_state.undeleted_generations(bucket)]
     value = registers.read_newest(scopes, SETTING)
     if value is None:
@@ -82,7 +82,7 @@ def _count_deletes(
     held: set[Dot] = set()
     for name, deletes in by_bucket.items():
         bucket = selectors.find_bucket(name) if is_outgoing else selectors.find_incarnation(name)
-        if bucket is None or not (limits := limits_of(bucket)).count:
+        if bucket is None or not (limits := bucket_limits(bucket)).count:
             continue
         # Deletes of an earlier bucket of this name may still be in the log.
         own = [
@@ -105,9 +105,9 @@ def _count_in_bucket(
     *,
     is_outgoing: bool,
 ) -> set[Dot]:
-    hold = _locked_hold(bucket, region, is_outgoing=is_outgoing)
+    hold = _lock_hold_row(bucket, region, is_outgoing=is_outgoing)
     now = clock.now()
-    counter = core.in_current_window(counter_of(hold), limits, now)
+    counter = core.in_current_window(counter_from_row(hold), limits, now)
     of_old_objects = (
         _outgoing_deletes_of_old_objects if is_outgoing else _incoming_deletes_of_old_objects
     )
@@ -124,19 +124,19 @@ def _count_in_bucket(
     return set() if passes else {(event.actor, event.seq) for event in counted}
 
 
-def owner_of(hold: DeleteHold) -> str:
+def hold_bucket_owner(hold: DeleteHold) -> str:
     """Return the owner of the bucket whose deletes this node has counted in a hold."""
     counted_at = hold.held_since.timestamp() if hold.held_since else hold.window_at
     return bucket_owners.last_owner_at(hold.bucket, round(counted_at * 1000))
 
 
-def _locked_hold(bucket: Bucket, region: str, *, is_outgoing: bool) -> DeleteHold:
+def _lock_hold_row(bucket: Bucket, region: str, *, is_outgoing: bool) -> DeleteHold:
     """Return and lock the row that counts a bucket's deletes from or to a region."""
     node_id = identity.load().node_id
     direction = "to" if is_outgoing else "from"
     name = f"{node_id}:{direction}:{region}:{bucket.name}"
     first = DeleteHold.objects.filter(name=name, window_at__gt=0).first()
-    if first is not None and owner_of(first) not in ("", bucket.owner):
+    if first is not None and hold_bucket_owner(first) not in ("", bucket.owner):
         # The hold of an earlier bucket of this name neither stops nor releases these deletes.
         name = f"{name}:{bucket.incarnation.hex}"
     hold, _ = DeleteHold.objects.select_for_update().get_or_create(
@@ -182,7 +182,7 @@ def _incoming_deletes_of_old_objects(
     dots |= {(original["actor"], original["seq"]) for *_, original in rows if original}
 
     def is_destructive(event: ReplicationEvent) -> bool:
-        if decided_hlc(entries.placing_of(event)):
+        if decided_hlc(entries.placement_decision(event)):
             # This removes only the copy, not a later write to its key.
             return (event.actor, event.seq) in dots
         is_marker = event.kind == EventKind.PUT_DELETE_MARKER
@@ -211,7 +211,7 @@ def _add_to_hold(hold: DeleteHold, deletes: Sequence[ReplicationEvent]) -> None:
     hold.held = hold.deletes.count()
 
 
-def counter_of(hold: DeleteHold) -> DeleteCounter:
+def counter_from_row(hold: DeleteHold) -> DeleteCounter:
     return DeleteCounter(
         began_at=hold.window_at,
         deletes=hold.window_deletes,

@@ -89,10 +89,12 @@ def apply_decisions() -> None:
 def _reset_counter(hold: DeleteHold) -> None:
     """Reset the count before the deletes are checked again."""
     bucket = selectors.find_bucket(hold.bucket)
-    limits = delete_counts.default_limits() if bucket is None else delete_counts.limits_of(bucket)
+    limits = (
+        delete_counts.default_limits() if bucket is None else delete_counts.bucket_limits(bucket)
+    )
     is_released = hold.decision == HoldState.RELEASED
     counter = core.apply_decision(
-        delete_counts.counter_of(hold), limits, now=clock.now(), is_released=is_released
+        delete_counts.counter_from_row(hold), limits, now=clock.now(), is_released=is_released
     )
     delete_counts.save_counter(hold, counter, HoldState(hold.decision))
 
@@ -119,8 +121,8 @@ def _parked_deletes(hold: DeleteHold) -> QuerySet[Delivery]:
         lane__destination=hold.region,
         state=DeliveryState.PARKED,
         event__bucket=hold.bucket,
-        event__bucket_incarnation__in=bucket_owners.incarnations_of(
-            hold.bucket, delete_counts.owner_of(hold)
+        event__bucket_incarnation__in=bucket_owners.incarnations_owned_by(
+            hold.bucket, delete_counts.hold_bucket_owner(hold)
         ),
         cause=Cause.HELD_DELETES,
     )
@@ -158,7 +160,7 @@ def _rewrite_objects(events: Sequence[ReplicationEvent]) -> set[int]:
     """Rewrite the objects that the deletes would remove; return the shards that grew."""
     shards: set[int] = set()
     for event in events:
-        if entries.placing_of(event) != HERE:
+        if entries.placement_decision(event) != HERE:
             # The event would only remove a copy, and the source still has the object.
             continue
         bucket = selectors.find_incarnation(event.bucket_incarnation)

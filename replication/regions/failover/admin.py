@@ -141,7 +141,7 @@ def hand_over(request: HttpRequest, region: str) -> HttpResponse:
 
 
 def _plan_context(plan: takeover_plan.FailoverPlan) -> dict[str, Any]:
-    return {"plan": plan, "view": plan_display.prepare(plan)}
+    return {"plan": plan, "view": plan_display.build_display(plan)}
 
 
 @page("failover/<str:region>/release/", "failover-release")
@@ -155,7 +155,7 @@ def release(request: HttpRequest, region: str) -> HttpResponse:
     form = forms.Form(request.POST if request.method == "POST" else None)
     context = {"title": title, "button": title, "intro": intro}
     return _form_page(
-        request, form, partial(operator_steps.release, _partner_or_404(region)), context
+        request, form, partial(operator_steps.release_write_holds, _partner_or_404(region)), context
     )
 
 

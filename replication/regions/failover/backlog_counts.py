@@ -65,12 +65,12 @@ def wait_for_open_writes() -> None:
             rows.observe_clock(shard, 0)
 
 
-def count(region: str) -> BacklogCounts:
+def count_backlog(region: str) -> BacklogCounts:
     """Count in the order in which a write moves: the log, then changes that a lane set aside."""
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
     is_enabled = ReplicationRegion.objects.filter(name=region, is_enabled=True).exists()
-    in_log, arriving = rule_backlog.backlog_by_rule(), _count_arriving(region)
+    in_log, arriving = rule_backlog.backlog_by_rule(), _count_pending_to_members(region)
     deliveries = Delivery.objects.filter(
         lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
     ).values_list("event__bucket")
@@ -95,7 +95,7 @@ def count(region: str) -> BacklogCounts:
     )
 
 
-def _count_arriving(region: str) -> Counter[str]:
+def _count_pending_to_members(region: str) -> Counter[str]:
     running = [node.node_id for node in cluster.routable()]
     behind = Q(pk__in=[])
     lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination__in=running)

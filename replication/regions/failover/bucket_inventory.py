@@ -73,21 +73,21 @@ class Inventory:
 _known: dict[str, tuple[object, float, Inventory]] = process_state.resettable({})
 
 
-def for_region(region: str, *, is_fresh: bool = False) -> Inventory:
+def get_inventory(region: str, *, is_fresh: bool = False) -> Inventory:
     """Return the inventory; with `is_fresh`, one that is read from the database now."""
     version = cache.version(), RegisterRevision.objects.aggregate(last=Max("pk"))["last"]
     now, known = clock.monotonic(), _known.get(region)
     if is_fresh or known is None or known[0] != version or now - known[1] > KEEP_SECONDS:
-        known = _known[region] = version, now, _read(region)
+        known = _known[region] = version, now, _read_inventory(region)
     return known[2]
 
 
-def _read(region: str) -> Inventory:
-    mirror = mirror_terms.active_with(region)
+def _read_inventory(region: str) -> Inventory:
+    mirror = mirror_terms.active_mirror_with(region)
     served = Bucket.objects.filter(state__in=SERVED_STATES).only(*_COLUMNS)
     buckets = {one.name: one for one in served if not one.name.startswith(DRILL_PREFIX)}
     mirrored = {
-        n: one for n, one in buckets.items() if mirror and mirror_terms.has_bucket(mirror, one)
+        n: one for n, one in buckets.items() if mirror and mirror_terms.includes_bucket(mirror, one)
     }
     to_region = RuleRow.objects.filter(region__name=region).order_by()
     rules = list(to_region.values_list(*_RULE_COLUMNS, named=True))
@@ -106,7 +106,9 @@ def _read(region: str) -> Inventory:
         # Only an ordinary rule can keep a bucket from getting the mirror's.
         doubtful = {n for r in rules if not r.is_mirror for n in (r.bucket, r.destination_bucket)}
         doubtful -= {rule.bucket for rule in enabled if rule.is_mirror}
-        refused |= _blocked(mirror, [mirrored[name] for name in doubtful & mirrored.keys()])
+        refused |= _blocking_reasons(
+            mirror, [mirrored[name] for name in doubtful & mirrored.keys()]
+        )
     named = {rule.bucket for rule in rules}
     # The rule of a deleted bucket stays with the mirror that covers its name.
     deleted = {name for name in named - buckets.keys() if mirror and mirror.covers(name)}
@@ -130,9 +132,9 @@ def _read(region: str) -> Inventory:
         refused=refused,
         overlapping=[
             other
-            for other in mirror_terms.active()
+            for other in mirror_terms.active_mirrors()
             if other.region != region
-            and any(mirror_terms.has_bucket(other, one) for one in mirrored.values())
+            and any(mirror_terms.includes_bucket(other, one) for one in mirrored.values())
         ],
         has_outdated_holds=any(
             hold_of(one, one.writes_held_for) != one.writes_held_for for one in mirrored.values()
@@ -140,7 +142,7 @@ def _read(region: str) -> Inventory:
     )
 
 
-def _blocked(mirror: Mirror, buckets: Sequence[Bucket]) -> dict[str, str]:
+def _blocking_reasons(mirror: Mirror, buckets: Sequence[Bucket]) -> dict[str, str]:
     """Return why earlier rules keep buckets from getting their rule."""
     if not buckets:
         return {}

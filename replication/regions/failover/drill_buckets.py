@@ -78,9 +78,9 @@ def read_digests(name: str) -> dict[str, str]:
 def remove_bucket(region: str, bucket: Bucket) -> None:
     """Remove a drill's bucket from this region, with its rules and jobs."""
     with transaction.atomic():
-        if main_sites.find(region, bucket.name):
+        if main_sites.find_decision(region, bucket.name):
             main_sites.delete_decision(region, bucket.name)
-        for rule in main_sites.rules_to(region).filter(bucket=bucket.name):
+        for rule in main_sites.rules_to_region(region).filter(bucket=bucket.name):
             rule_writes.delete_rule(rule=rule, author=main_sites.AUTHOR)
         for job in CopyJob.objects.filter(bucket=bucket.name):
             delete_job(job.name, main_sites.AUTHOR)

@@ -70,7 +70,7 @@ class DrillRun:
         self._write_locally()
         self._wait(lambda: self._request_step("read") == self._written)
         # The other region may ask any of our nodes which buckets are copied.
-        self._wait(lambda: lag_reports.is_known_to_members(self._region, self._name))
+        self._wait(lambda: lag_reports.do_members_know_rule(self._region, self._name))
 
     def _fail_over(self) -> None:
         self._begin(f"Write, then force a fail-over to {self._region}")
@@ -103,7 +103,7 @@ class DrillRun:
             )
         )
         if self._phase() is Phase.CANCELLED:
-            decision = main_sites.find(self._region, self._name)
+            decision = main_sites.find_decision(self._region, self._name)
             raise ControlError(takeover_plan.describe_status(decision, self._region))
         last_there, first_here = sorted(self._written_at.values())[-2:]
         # A planned fail-over promises that everything is here at its first write.
@@ -159,7 +159,7 @@ class DrillRun:
         return stored is not None and stored.state == drills.RUNNING
 
     def _phase(self) -> Phase | None:
-        decision = main_sites.find(self._region, self._name)
+        decision = main_sites.find_decision(self._region, self._name)
         return decision.phase if decision else None
 
     def _request_step(self, action: str) -> Any:

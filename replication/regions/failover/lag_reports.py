@@ -54,22 +54,27 @@ def node_reports(region: str) -> list[BucketReport]:
 
     The holds are read first and the backlog last, so that no write slips between the two.
     """
-    inventory, decisions = bucket_inventory.for_region(region), main_sites.decisions_with(region)
-    rules = list(_outside(main_sites.rules_to(region), inventory).filter(is_enabled=True))
+    inventory, decisions = (
+        bucket_inventory.get_inventory(region),
+        main_sites.decisions_for_region(region),
+    )
+    rules = list(
+        _rules_outside_mirror(main_sites.rules_to_region(region), inventory).filter(is_enabled=True)
+    )
     pairs = {
         one.bucket: one.other_bucket
         for one in decisions.values()
         if not (one.is_of_mirror or one.bucket in inventory.mirrored)
     }
     pairs |= {rule.bucket: rule.destination_bucket or rule.bucket for rule in rules}
-    held_buckets = {bucket for bucket in pairs if write_holds.holding_region(bucket)}
+    held_buckets = {bucket for bucket in pairs if write_holds.region_named_by_hold(bucket)}
     moving = [one for one in decisions.values() if one.is_of_mirror and not one.is_finished]
     hands_mirror_over = any(one.holds(settings.RS3GW_REGION) for one in moving)
     if hands_mirror_over or any(rule.bucket in held_buckets for rule in rules):
         backlog_counts.wait_for_open_writes()
     if hands_mirror_over:
-        inventory = bucket_inventory.for_region(region, is_fresh=True)
-    counts = backlog_counts.count(region)
+        inventory = bucket_inventory.get_inventory(region, is_fresh=True)
+    counts = backlog_counts.count_backlog(region)
     of_mirror = (
         decisions.get(mirror_terms.decision_name(inventory.mirror)) if inventory.mirror else None
     )
@@ -94,7 +99,7 @@ def node_reports(region: str) -> list[BucketReport]:
     return reports
 
 
-def _outside(
+def _rules_outside_mirror(
     rules: QuerySet[BucketReplicationConfig], inventory: Inventory
 ) -> QuerySet[BucketReplicationConfig]:
     """Return the rules of the buckets that are not part of the mirror."""
@@ -113,7 +118,7 @@ def _fetch_node_reports(nodes: Sequence[NodeInfo], region: str) -> list[dict[str
     return [answers.get(node.node_id, {}) for node in nodes]
 
 
-def is_known_to_members(region: str, bucket: str) -> bool:
+def do_members_know_rule(region: str, bucket: str) -> bool:
     """Return whether all other running nodes know that a bucket is copied to a region."""
     others = [node for node in cluster.routable() if not node.is_self]
     return all(bucket in reports for reports in _fetch_node_reports(others, region))
@@ -155,16 +160,16 @@ def region_reports(region: str) -> dict[str, BucketReport]:
 def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:
     """Yield reports of the copied buckets whose names have passed to other accounts."""
     rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
-    inventory = bucket_inventory.for_region(region)
-    in_effect = _outside(main_sites.rules_to(region), inventory)
-    for rule in _outside(rules, inventory).exclude(pk__in=in_effect):
+    inventory = bucket_inventory.get_inventory(region)
+    in_effect = _rules_outside_mirror(main_sites.rules_to_region(region), inventory)
+    for rule in _rules_outside_mirror(rules, inventory).exclude(pk__in=in_effect):
         report = BucketReport(
             bucket=rule.bucket, other_bucket=rule.destination_bucket or rule.bucket
         )
-        yield rule.bucket, _as_deleted(report)
+        yield rule.bucket, _deleted_bucket_report(report)
 
 
-def _as_deleted(report: BucketReport) -> BucketReport:
+def _deleted_bucket_report(report: BucketReport) -> BucketReport:
     """Return the report of a deleted bucket; it must not block an earlier release either."""
     unfit = f"The bucket {report.bucket} was deleted in {settings.RS3GW_REGION}."
     return replace(report, is_deleted=True, is_sending=False, unfit=unfit, blocker="")
@@ -173,8 +178,10 @@ def _as_deleted(report: BucketReport) -> BucketReport:
 def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
     local, bucket = settings.RS3GW_REGION, storage.find_bucket(report.bucket)
     if bucket is None:
-        return replace(_as_deleted(report), unfit=f"{local} has no bucket {report.bucket}.")
-    enabled = [rule for rule in selectors.rules_of(bucket.name) if rule.is_enabled]
+        return replace(
+            _deleted_bucket_report(report), unfit=f"{local} has no bucket {report.bucket}."
+        )
+    enabled = [rule for rule in selectors.bucket_rules(bucket.name) if rule.is_enabled]
     rules = [rule for rule in enabled if rule.region == region]
     notes = list(_rule_caveats(rules, enabled))
     if rules and (labels := _settings_not_copied(bucket)):
@@ -200,7 +207,7 @@ def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
         read_through=any(rule.read_through for rule in rules),
         rpo_seconds=max((rule.rpo_seconds for rule in rules), default=0),
     )
-    decided = main_sites.find(region, bucket.name)
+    decided = main_sites.find_decision(region, bucket.name)
     if not rules and decided and decided.current_main == local:
         blocker = f"No enabled rule copies {bucket.name} from {local} to {region}: add one."
         return replace(report, blocker=blocker)
@@ -234,12 +241,14 @@ def _rule_caveats(rules: Sequence[Rule], enabled: Sequence[Rule]) -> Iterator[st
 def _with_job_status(report: BucketReport, region: str) -> BucketReport:
     jobs = CopyJob.objects.filter(region=region, bucket__in=["", report.bucket])
     copies = jobs.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC], is_dry_run=False)
-    rules = [rule for rule in selectors.rules_of(report.bucket) if rule.region == region]
-    has_job = not all(map(job_owners.is_of_former_owner, copies.filter(state__in=OPEN_STATES)))
+    rules = [rule for rule in selectors.bucket_rules(report.bucket) if rule.region == region]
+    has_job = not all(
+        map(job_owners.has_bucket_owner_changed, copies.filter(state__in=OPEN_STATES))
+    )
     is_copying = has_job or any(map(is_relocating_copies, rules))
     report = replace(report, is_copying=report.is_sending and is_copying)
     job = jobs.filter(kind=CopyKind.RESYNC, bucket=report.bucket).first()
-    if job is None or job_owners.is_of_former_owner(job):
+    if job is None or job_owners.has_bucket_owner_changed(job):
         return report
     placed_at = clock.from_ms(max((rule.places_since_ms for rule in rules), default=0))
     if job.state == JobState.DONE and job.finished_at and job.finished_at < placed_at:

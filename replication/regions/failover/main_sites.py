@@ -58,35 +58,35 @@ def decisions_by_region() -> dict[str, dict[str, Decision]]:
     decisions: dict[str, dict[str, Decision]] = {}
     for name, value in registers.read_all([SCOPE]).items():
         region, _, bucket = name.partition("/")
-        if not bucket_owners.is_register_of_former_owner(SCOPE, name, bucket):
+        if not bucket_owners.is_register_for_former_owner(SCOPE, name, bucket):
             decisions.setdefault(region, {})[bucket] = parse(Decision, value)
     return decisions
 
 
-def decisions_with(region: str) -> dict[str, Decision]:
+def decisions_for_region(region: str) -> dict[str, Decision]:
     return decisions_by_region().get(region, {})
 
 
-def find(region: str, bucket: str) -> Decision | None:
+def find_decision(region: str, bucket: str) -> Decision | None:
     name = f"{region}/{bucket}"
     value = registers.read(SCOPE, name)
-    if not value or bucket_owners.is_register_of_former_owner(SCOPE, name, bucket):
+    if not value or bucket_owners.is_register_for_former_owner(SCOPE, name, bucket):
         return None
     return parse(Decision, value)
 
 
-def of_mirror(mirror: mirror_terms.Mirror) -> Decision | None:
-    return find(mirror.region, mirror_terms.decision_name(mirror))
+def mirror_decision(mirror: mirror_terms.Mirror) -> Decision | None:
+    return find_decision(mirror.region, mirror_terms.decision_name(mirror))
 
 
-def rules_to(region: str) -> QuerySet[BucketReplicationConfig]:
+def rules_to_region(region: str) -> QuerySet[BucketReplicationConfig]:
     return BucketReplicationConfig.in_effect.filter(region__name=region).select_related("region")
 
 
 def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
     """Store and apply the decisions that outrank the known ones."""
     with transaction.atomic():
-        known = decisions_with(region)
+        known = decisions_for_region(region)
         for one in decisions:
             if one.bucket in known and one.rank <= known[one.bucket].rank:
                 continue
@@ -100,9 +100,9 @@ def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
 
 def reapply_decisions(region: str) -> None:
     """Repair holds and rules after two nodes have applied different decisions concurrently."""
-    for bucket in filterfalse(is_mirror_name, decisions_with(region)):
+    for bucket in filterfalse(is_mirror_name, decisions_for_region(region)):
         with transaction.atomic():
-            if current := find(region, bucket):
+            if current := find_decision(region, bucket):
                 _apply_decision(region, current)
 
 
@@ -111,7 +111,7 @@ def delete_decision(region: str, bucket: str) -> None:
     with transaction.atomic():
         delete_register(scope=SCOPE, name=f"{region}/{bucket}", author=AUTHOR)
         _end_standby(region, bucket, keeps_new=False)
-        _set_hold(region, bucket, is_held=False)
+        _set_write_hold(region, bucket, is_held=False)
 
 
 def _apply_decision(region: str, decision: Decision) -> None:
@@ -121,18 +121,18 @@ def _apply_decision(region: str, decision: Decision) -> None:
     is_held = decision.holds(settings.RS3GW_REGION)
     if not is_held and not decision.is_under_way:
         _end_standby(region, decision.bucket, keeps_new=decision.phase is not Phase.CANCELLED)
-    _set_hold(region, decision.bucket, is_held=is_held)
+    _set_write_hold(region, decision.bucket, is_held=is_held)
 
 
-def _set_hold(region: str, bucket: str, *, is_held: bool) -> None:
+def _set_write_hold(region: str, bucket: str, *, is_held: bool) -> None:
     # A hold for a third region stays as it is.
-    if write_holds.holding_region(bucket) == ("" if is_held else region):
+    if write_holds.region_named_by_hold(bucket) == ("" if is_held else region):
         value = {"region": region} if is_held else None
         put_register(scope=write_holds.SCOPE, name=bucket, value=value, author=AUTHOR)
 
 
 def has_reverse_rule(region: str, bucket: str) -> bool:
-    rules = rules_to(region).filter(bucket=bucket)
+    rules = rules_to_region(region).filter(bucket=bucket)
     return any(rule.is_enabled or registers.read(STANDBY_SCOPE, rule.name) for rule in rules)
 
 
@@ -172,13 +172,15 @@ def disable_rules(region: str, bucket: str) -> None:
     """Disable a bucket's rules, except those that also copy a third region's writes."""
     if pairing_keys.partners(Share.RULES).keys() - {region}:
         return
-    for rule in rules_to(region).filter(bucket=bucket, is_enabled=True, forwards=False, home=""):
+    for rule in rules_to_region(region).filter(
+        bucket=bucket, is_enabled=True, forwards=False, home=""
+    ):
         put_register(scope=STANDBY_SCOPE, name=rule.name, value={"is_new": False}, author=AUTHOR)
         _set_rule_enabled(rule, is_enabled=False)
 
 
 def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
-    for rule in rules_to(region).filter(bucket=bucket):
+    for rule in rules_to_region(region).filter(bucket=bucket):
         if standby := registers.read(STANDBY_SCOPE, rule.name):
             if standby["is_new"] and not keeps_new:
                 rule_writes.delete_rule(rule=rule, author=AUTHOR)

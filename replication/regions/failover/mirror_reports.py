@@ -32,11 +32,11 @@ def node_reports(
     mirror = inventory.mirror
     if mirror is None:
         return []
-    details = _busy_buckets(inventory, counts)
+    details = _active_bucket_reports(inventory, counts)
     name = mirror_terms.decision_name(mirror)
     is_sending = mirror_terms.sends_all_buckets(mirror)
     total = sum_reports(BucketReport(bucket=name, other_bucket=name), details)
-    unfit = _main_elsewhere(inventory)
+    unfit = _third_region_blocker(inventory)
     # With writes in both regions, they are refused only during the hand-over.
     needs_hold = mirror.writes != WRITES_BOTH or bool(decision and decision.is_under_way)
     is_held = bool(decision and decision.holds(settings.RS3GW_REGION))
@@ -44,14 +44,16 @@ def node_reports(
         total,
         is_sending=is_sending,
         is_held=not needs_hold or (is_held and not inventory.has_outdated_holds),
-        is_copying=_is_copying(inventory, decision),
+        is_copying=_is_initial_copy_pending(inventory, decision),
         unfit=unfit,
-        blocker=unfit or (is_sending and _blocker(mirror, inventory, counts)) or total.blocker,
+        blocker=unfit
+        or (is_sending and _blocking_reason(mirror, inventory, counts))
+        or total.blocker,
     )
     return [total, *details[:NAMES_MAX]]
 
 
-def _busy_buckets(inventory: Inventory, counts: BacklogCounts) -> list[BucketReport]:
+def _active_bucket_reports(inventory: Inventory, counts: BacklogCounts) -> list[BucketReport]:
     rules = defaultdict[str, list[str]](list)
     for name in counts.in_log:
         rules[inventory.mirror_rules.get(name, "")].append(name)
@@ -64,7 +66,7 @@ def _busy_buckets(inventory: Inventory, counts: BacklogCounts) -> list[BucketRep
     return sorted(reports, key=lambda one: (not one.blocker, -one.waiting, one.bucket))
 
 
-def _is_copying(inventory: Inventory, decision: Decision | None) -> bool:
+def _is_initial_copy_pending(inventory: Inventory, decision: Decision | None) -> bool:
     """Return whether a bucket's first copy is unfinished.
 
     New buckets must not delay a step forever: they count once this region creates no more.
@@ -79,7 +81,7 @@ def _is_copying(inventory: Inventory, decision: Decision | None) -> bool:
     )
 
 
-def _blocker(mirror: Mirror, inventory: Inventory, counts: BacklogCounts) -> str:
+def _blocking_reason(mirror: Mirror, inventory: Inventory, counts: BacklogCounts) -> str:
     if not counts.is_running:
         return f"Replication to {mirror.region} is paused or stopped: resume it."
     if inventory.paused:
@@ -89,50 +91,52 @@ def _blocker(mirror: Mirror, inventory: Inventory, counts: BacklogCounts) -> str
     return ""
 
 
-def _main_elsewhere(inventory: Inventory) -> str:
+def _third_region_blocker(inventory: Inventory) -> str:
     """Return why this region cannot hand a mirror over: a third region has or gets its writes."""
     for other in inventory.overlapping:
-        decision = main_sites.of_mirror(other)
+        decision = main_sites.mirror_decision(other)
         if other.region in (mirror_terms.main_region(other), decision and decision.next_main):
             local = settings.RS3GW_REGION
             return f"{other.region} has taken over from {local}: fail back to {local} first."
     return ""
 
 
-def taken_over_from() -> list[str]:
+def origins_taken_over() -> list[str]:
     """Return the origins of the mirrors whose main region this one has become."""
     local = settings.RS3GW_REGION
-    accepted = (mirror for mirror in mirror_terms.active() if mirror.origin != local)
+    accepted = (mirror for mirror in mirror_terms.active_mirrors() if mirror.origin != local)
     return [mirror.origin for mirror in accepted if mirror_terms.main_region(mirror) == local]
 
 
-def rival_standbys() -> list[str]:
+def split_brain_standbys() -> list[str]:
     """Return the standbys of this region that are main at once, for the same buckets."""
-    mains = {m.region for m in mirror_terms.active() if mirror_terms.main_region(m) == m.region}
+    mains = {
+        m.region for m in mirror_terms.active_mirrors() if mirror_terms.main_region(m) == m.region
+    }
     if len(mains) < 2:
         return []
     return [
         region
         for region in sorted(mains)
-        if any(one.region in mains for one in bucket_inventory.for_region(region).overlapping)
+        if any(one.region in mains for one in bucket_inventory.get_inventory(region).overlapping)
     ]
 
 
-def conflicts() -> list[str]:
+def split_brain_warnings() -> list[str]:
     """Describe each case in which this region knows of two main regions for the same buckets."""
     return [
         f"{' and '.join(mains)} have both taken over from {origin}, and their buckets diverge. "
         f"Send all clients to one of them. Then take over from the other one, on a node of "
         f"{origin}: rs3gw failover promote {origin} --other-region NAME"
-        for origin, mains in dict(_rivals()).items()
+        for origin, mains in dict(_split_brain_groups()).items()
     ]
 
 
-def _rivals() -> Iterator[tuple[str, list[str]]]:
+def _split_brain_groups() -> Iterator[tuple[str, list[str]]]:
     local = settings.RS3GW_REGION
-    if own := rival_standbys():
+    if own := split_brain_standbys():
         yield local, own
-    if not (origins := taken_over_from()):
+    if not (origins := origins_taken_over()):
         return
     for region, value in SiteReport.objects.values_list("region", "summary"):
         summary = parse(RegionSummary, value or {})

@@ -102,7 +102,7 @@ def check_promotion(
     if current.mirror and not buckets:
         # A bucket outside the mirror must not keep the whole mirror from moving.
         rows = [current.mirror, *(row for row in current.outside if not row.unfit)]
-        return _check_rows(current, rows, force=force)
+        return _check_promotable_buckets(current, rows, force=force)
     if mirrored := [row.bucket for row in current.buckets if row.is_mirrored]:
         raise ControlError(
             f"{mirrored[0]} is part of the mirror with {region}, which fails over as a whole. "
@@ -120,10 +120,10 @@ def check_promotion(
             raise ControlError(
                 f"{row.bucket} cannot fail over. {row.unfit} Name the other buckets to move them."
             )
-    return _check_rows(current, common, force=force)
+    return _check_promotable_buckets(current, common, force=force)
 
 
-def _check_rows(
+def _check_promotable_buckets(
     current: FailoverPlan, common: list[FailoverBucket], *, force: bool
 ) -> list[FailoverBucket]:
     here, region = settings.RS3GW_REGION, current.other_region
@@ -139,19 +139,22 @@ def _check_rows(
 
 def _next_decision_ms(region: str) -> int:
     return max(
-        [clock.now_ms(), *(one.at_ms + 1 for one in main_sites.decisions_with(region).values())]
+        [
+            clock.now_ms(),
+            *(one.at_ms + 1 for one in main_sites.decisions_for_region(region).values()),
+        ]
     )
 
 
-def _synced_decisions(region: str) -> list[Decision]:
+def _sync_and_list_decisions(region: str) -> list[Decision]:
     report_exchange.exchange_reports(region)
-    known = main_sites.decisions_with(region)
+    known = main_sites.decisions_for_region(region)
     return [one for name, one in known.items() if not name.startswith(DRILL_PREFIX)]
 
 
 def cancel(region: str, *, author: str) -> None:
     """Cancel a planned fail-over; the old main region takes writes again."""
-    under_way = [one for one in _synced_decisions(region) if one.is_under_way]
+    under_way = [one for one in _sync_and_list_decisions(region) if one.is_under_way]
     if not under_way:
         raise ControlError("No fail-over is in progress.")
     stopped = cancel_decisions(under_way, settings.RS3GW_REGION, f"Requested by {author}.")
@@ -163,11 +166,13 @@ def cancel(region: str, *, author: str) -> None:
     main_sites.record_decisions(region, stopped)
 
 
-def release(region: str, *, author: str) -> None:
+def release_write_holds(region: str, *, author: str) -> None:
     """Let both regions take writes to the buckets outside a mirror; their rules copy again."""
-    known = [one for one in _synced_decisions(region) if one.current_main or one.is_under_way]
+    known = [
+        one for one in _sync_and_list_decisions(region) if one.current_main or one.is_under_way
+    ]
     known = [one for one in known if not one.is_of_mirror]
-    if not known and mirror_terms.active_with(region):
+    if not known and mirror_terms.active_mirror_with(region):
         raise ControlError(
             f"The mirror with {region} always has a main region. To let both regions take writes, "
             'change the mirror to "writes": "both".'
@@ -217,7 +222,7 @@ def take_over_on_request(region: str, requested_by: str) -> None:
         try:
             rows = check_promotion(takeover_plan.build_plan(region), (), force=False)
             for row in rows:
-                _require_may_send(region, row)
+                _require_send_permission(region, row)
             promote(region, author=author)
             outcome = "done"
         finally:
@@ -227,7 +232,7 @@ def take_over_on_request(region: str, requested_by: str) -> None:
             )
 
 
-def _require_may_send(region: str, row: FailoverBucket) -> None:
+def _require_send_permission(region: str, row: FailoverBucket) -> None:
     """Refuse to start sending a bucket that was created here: only an admin here may."""
     bucket = selectors.find_bucket(row.bucket)
     if bucket and bucket.region != region and not main_sites.has_reverse_rule(region, row.bucket):
@@ -238,4 +243,9 @@ def _require_may_send(region: str, row: FailoverBucket) -> None:
         )
 
 
-STEPS = {"cancel": cancel, "compare": compare, "release": release, "hand-over": hand_over}
+STEPS = {
+    "cancel": cancel,
+    "compare": compare,
+    "release": release_write_holds,
+    "hand-over": hand_over,
+}

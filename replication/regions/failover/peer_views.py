@@ -3,7 +3,7 @@
 from dataclasses import asdict
 from typing import Any
 
-from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.peer.serving import Caller, reject_parse_errors, serve
 from replication.log.errors import ControlError
 from replication.regions.failover import (
     drill_buckets,
@@ -24,7 +24,7 @@ from replication.regions.region_endpoints import (
 
 @serve(FAILOVER, {ControlError: 409})
 def decisions(caller: Caller, message: dict[str, Any]) -> dict[str, Any]:
-    with parsing_request():
+    with reject_parse_errors():
         return report_exchange.handle_exchange(
             report_exchange.require_partner(caller.region), message
         )
@@ -32,7 +32,7 @@ def decisions(caller: Caller, message: dict[str, Any]) -> dict[str, Any]:
 
 @serve(DRILL, {ControlError: 409})
 def drill_step(caller: Caller, step: DrillStep) -> dict[str, Any]:
-    with parsing_request():
+    with reject_parse_errors():
         return drill_buckets.handle_drill_step(
             report_exchange.require_partner(caller.region), step["bucket"], step["action"]
         )

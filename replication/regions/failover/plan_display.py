@@ -32,10 +32,10 @@ class PlanDisplay:
     mirrored_count: int
 
 
-def prepare(plan: FailoverPlan) -> PlanDisplay:
+def build_display(plan: FailoverPlan) -> PlanDisplay:
     local, other = settings.RS3GW_REGION, plan.other_region
     units = [plan.mirror] if plan.mirror else [row for row in plan.outside if not row.is_left_out]
-    mirror = mirror_terms.active_with(other)
+    mirror = mirror_terms.active_mirror_with(other)
     both_write = bool(mirror and mirror.writes == mirror_terms.WRITES_BOTH)
     mains = {row.main_site for row in units}
     sends, receives = both_write or local in mains, both_write or other in mains
@@ -46,7 +46,7 @@ def prepare(plan: FailoverPlan) -> PlanDisplay:
     busy = [row for row in mirrored if row.missing_changes or row.unsent_changes or row.blocker]
     busy.sort(key=lambda row: (not row.blocker, -row.missing_changes - row.unsent_changes))
     return PlanDisplay(
-        sides=[_side(name, plan, units, both_write=both_write) for name in (local, other)],
+        sides=[_region_panel(name, plan, units, both_write=both_write) for name in (local, other)],
         sends=sends,
         receives=receives,
         flow=flow if plan.is_reachable else "No connection",
@@ -55,7 +55,7 @@ def prepare(plan: FailoverPlan) -> PlanDisplay:
     )
 
 
-def _side(
+def _region_panel(
     name: str, plan: FailoverPlan, units: Sequence[FailoverBucket], *, both_write: bool
 ) -> Side:
     is_local = name != plan.other_region

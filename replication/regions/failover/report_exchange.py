@@ -72,7 +72,7 @@ def call_region(
     row = ReplicationRegion.objects.filter(name=region).first()
     if row is None:
         raise PeerError(f"The region {region} was removed.")
-    client = event_transport.reachable_client(region_routes.destination_of(row))
+    client = event_transport.reachable_client(region_routes.region_destination(row))
     try:
         try:
             return call(client, endpoint, request, timeout_seconds=seconds)
@@ -112,12 +112,12 @@ def handle_exchange(region: str, message: Mapping[str, Any]) -> dict[str, object
     return {
         "decisions": _local_decisions(region),
         "buckets": buckets,
-        "summary": asdict(_summary(region)),
+        "summary": asdict(_region_summary(region)),
     }
 
 
-def _summary(region: str) -> RegionSummary:
-    inventory = bucket_inventory.for_region(region)
+def _region_summary(region: str) -> RegionSummary:
+    inventory = bucket_inventory.get_inventory(region)
     return RegionSummary(
         admin_url=f"{s3_url()}/admin/",
         bucket_count=inventory.count,
@@ -126,26 +126,26 @@ def _summary(region: str) -> RegionSummary:
         not_needed_count=len(inventory.not_needed),
         copying=tuple(inventory.copying[:NAMES_MAX]),
         other_standbys=tuple(mirror.region for mirror in inventory.overlapping),
-        rival_standbys=tuple(mirror_reports.rival_standbys()),
-        taken_over_from=tuple(mirror_reports.taken_over_from()),
-        unreturned=unreturned_writes(region),
+        rival_standbys=tuple(mirror_reports.split_brain_standbys()),
+        taken_over_from=tuple(mirror_reports.origins_taken_over()),
+        unreturned=counts_missing_at_source(region),
     )
 
 
-def unreturned_writes(region: str) -> dict[str, int]:
+def counts_missing_at_source(region: str) -> dict[str, int]:
     """Return the writes to a region's copies here that no rule sends back, by bucket."""
-    inventory = bucket_inventory.for_region(region)
+    inventory = bucket_inventory.get_inventory(region)
     if inventory.count == len(inventory.mirrored):
         return {}
     return dict(islice(count_unreturned_writes(region).items(), NAMES_MAX))
 
 
 def _local_decisions(region: str) -> list[dict[str, Any]]:
-    return [asdict(one) for one in main_sites.decisions_with(region).values()]
+    return [asdict(one) for one in main_sites.decisions_for_region(region).values()]
 
 
 def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
-    known, newer = main_sites.decisions_with(region), []
+    known, newer = main_sites.decisions_for_region(region), []
     for value in message["decisions"]:
         decision = parse(Decision, value)
         decision = replace(
@@ -160,7 +160,7 @@ def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
         if is_ahead or decision.hold_seconds > HOLD_SECONDS_MAX:
             raise ValueError("a decision is too far in the future; check the clocks")
         former = known.get(decision.bucket)
-        if decision.rank > former.rank if former else _may_decide(region, decision):
+        if decision.rank > former.rank if former else _accepts_first_decision(region, decision):
             newer.append(decision)
     if not newer:
         return
@@ -173,25 +173,25 @@ def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
         )
 
 
-def _may_decide(region: str, decision: Decision) -> bool:
+def _accepts_first_decision(region: str, decision: Decision) -> bool:
     """Return whether a region's first decision about a bucket counts here.
 
     The bucket must be copied between the two regions, and have the same owner in both.
     """
-    name, inventory = decision.bucket, bucket_inventory.for_region(region)
+    name, inventory = decision.bucket, bucket_inventory.get_inventory(region)
     if decision.is_of_mirror:
         is_current = inventory.mirror and name == mirror_terms.decision_name(inventory.mirror)
         return bool(is_current and decision.main) and decision.other_bucket == name
     if name in inventory.mirrored:
         return False
     owner = bucket_owners.last_owner_at(name, decision.at_ms)
-    is_former = bucket_owners.status_of(name, owner) is BucketStatus.OTHER_OWNER
+    is_former = bucket_owners.ownership_status(name, owner) is BucketStatus.OTHER_OWNER
     if is_former or decision.mixes_drill_and_bucket:
         return False
     owner_there = _reported_owner(region, decision)
     if owner_there not in ("", owner):
         return False
-    rules = main_sites.rules_to(region).filter(bucket=name)
+    rules = main_sites.rules_to_region(region).filter(bucket=name)
     if decision.other_bucket in {rule.destination_bucket or name for rule in rules}:
         return True
     buckets = Bucket.objects.filter(name=name, delete_hlc=None)
@@ -199,7 +199,9 @@ def _may_decide(region: str, decision: Decision) -> bool:
         return True
     # The bucket was here before. It may only have been opened to an account of that region.
     has_same_accounts = ReplicationRegion.objects.filter(name=region, has_same_accounts=True)
-    return bool(owner_there) and has_same_accounts.exists() and _has_objects_of(region, name)
+    return (
+        bool(owner_there) and has_same_accounts.exists() and _has_objects_from_region(region, name)
+    )
 
 
 def _reported_owner(region: str, decision: Decision) -> str:
@@ -211,17 +213,17 @@ def _reported_owner(region: str, decision: Decision) -> str:
     return ""
 
 
-def _has_objects_of(region: str, bucket: str) -> bool:
+def _has_objects_from_region(region: str, bucket: str) -> bool:
     buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
     written_there = Q(origin_region=region) | Q(headers__original__region=region)
     return ObjectVersion.objects.filter(written_there, bucket__in=buckets).exists()
 
 
-def is_common_bucket(region: str, bucket: str) -> bool:
+def is_replicated_with(region: str, bucket: str) -> bool:
     """Return whether a bucket is copied to or from a region."""
     buckets = Bucket.objects.filter(name=bucket, delete_hlc=None)
     return (
-        main_sites.rules_to(region).filter(bucket=bucket).exists()
+        main_sites.rules_to_region(region).filter(bucket=bucket).exists()
         or buckets.filter(region=region).exists()
-        or _has_objects_of(region, bucket)
+        or _has_objects_from_region(region, bucket)
     )

@@ -19,7 +19,7 @@ from cluster.errors import PeerError
 from replication.log import registers, write_holds
 from replication.log.status import member_progress
 from replication.regions import mirror_terms
-from replication.regions.copying.job_scheduler import is_assigned_here
+from replication.regions.copying.job_scheduler import is_assigned_to_this_node
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import (
     bucket_inventory,
@@ -76,22 +76,22 @@ def _delete_obsolete_decisions() -> None:
 
 
 def _is_obsolete(region: str, decision: Decision, partners: list[str]) -> bool:
-    name, mirror = decision.bucket, mirror_terms.active_with(region)
+    name, mirror = decision.bucket, mirror_terms.active_mirror_with(region)
     if decision.is_of_mirror:
         # It outlasts the agreement on fail-over, or the origin would silently be main again.
-        return _has_ended(region, decision, mirror)
-    if mirror and name in bucket_inventory.for_region(region).mirrored:
+        return _has_mirror_ended(region, decision, mirror)
+    if mirror and name in bucket_inventory.get_inventory(region).mirrored:
         return True
     is_stray = name.startswith(DRILL_PREFIX) and not selectors.find_bucket(name)
     return is_stray or region not in partners
 
 
-def _has_ended(region: str, decision: Decision, mirror: Mirror | None) -> bool:
+def _has_mirror_ended(region: str, decision: Decision, mirror: Mirror | None) -> bool:
     """Return whether a decision's mirror has ended; a node may also not know of it yet."""
     if mirror and decision.bucket == mirror_terms.decision_name(mirror):
         return False
-    decided_hlc = registers.hlc_of(main_sites.SCOPE, f"{region}/{decision.bucket}")
-    known_hlc = registers.hlc_of(mirror_terms.SCOPE, region)
+    decided_hlc = registers.last_write_hlc(main_sites.SCOPE, f"{region}/{decision.bucket}")
+    known_hlc = registers.last_write_hlc(mirror_terms.SCOPE, region)
     return known_hlc > decided_hlc
 
 
@@ -115,13 +115,13 @@ def _start_thread(name: str, work: Callable[[], object]) -> None:
 
 
 def _is_coordinator() -> bool:
-    return member_progress.is_active_member() and is_assigned_here("failover")
+    return member_progress.is_active_member() and is_assigned_to_this_node("failover")
 
 
 def _watch_region(region: str) -> None:
     seen, due_at = None, 0.0
     while not stopping.is_stopping():
-        known = main_sites.decisions_with(region)
+        known = main_sites.decisions_for_region(region)
         is_urgent = any(one.phase in (Phase.HOLDING, Phase.DRAINED) for one in known.values())
         if clock.monotonic() >= due_at or ((is_urgent or known != seen) and _is_coordinator()):
             if region not in report_exchange.partners():
@@ -133,7 +133,7 @@ def _watch_region(region: str) -> None:
 
 
 def _run_round(region: str) -> None:
-    if bucket_inventory.for_region(region).has_outdated_holds:
+    if bucket_inventory.get_inventory(region).has_outdated_holds:
         # On PostgreSQL, a bucket may be created while the main region changes.
         with transaction.atomic():
             write_holds.update_buckets()
@@ -146,7 +146,7 @@ def _run_round(region: str) -> None:
 def advance_failovers(region: str) -> None:
     """Advance each fail-over by this region's next step."""
     main_sites.reapply_decisions(region)
-    known = main_sites.decisions_with(region).values()
+    known = main_sites.decisions_for_region(region).values()
     if all(decision.phase in (Phase.DONE, Phase.CANCELLED) for decision in known):
         return
     local, groups = lag_reports.region_reports(region), defaultdict[object, list[Decision]](list)
@@ -161,20 +161,20 @@ def advance_failovers(region: str) -> None:
         if decision.main == region and is_due and (was_forced or decision.phase is Phase.COMPARING):
             lag_reports.start_comparison(region, report, decision.author, for_ms=decision.at_ms)
     for group in groups.values():
-        group_reports = [_to_deliver(region, one, local[one.bucket]) for one in group]
+        group_reports = [_backlog_to_drain(region, one, local[one.bucket]) for one in group]
         if changed := advance_failover(group, group_reports, settings.RS3GW_REGION, clock.now_ms()):
             with transaction.atomic():
                 main_sites.record_decisions(region, changed)
                 for new in changed:
                     is_done = new.phase is Phase.DONE and not new.is_of_mirror
-                    if is_done and main_sites.find(region, new.bucket) == new:
+                    if is_done and main_sites.find_decision(region, new.bucket) == new:
                         main_sites.disable_rules(region, new.bucket)
             report_exchange.exchange_reports(region)
 
 
-def _to_deliver(region: str, decision: Decision, report: BucketReport) -> BucketReport:
+def _backlog_to_drain(region: str, decision: Decision, report: BucketReport) -> BucketReport:
     """Leave out the backlog of an old main region that goes on taking writes: it never ends."""
-    mirror = mirror_terms.active_with(region) if decision.is_of_mirror else None
+    mirror = mirror_terms.active_mirror_with(region) if decision.is_of_mirror else None
     if mirror and mirror.writes == mirror_terms.WRITES_BOTH and decision.phase is Phase.SWITCHED:
         return replace(report, waiting=0, is_copying=False)
     return report

@@ -150,7 +150,7 @@ def describe_status(decision: Decision | None, region: str) -> str:
         return "No main region: both regions take writes."
     is_complete = decision.phase is Phase.SWITCHED and not decision.is_forced
     phase = Phase.DONE if is_complete else decision.phase
-    mirror = mirror_terms.active_with(region) if decision.is_of_mirror else None
+    mirror = mirror_terms.active_mirror_with(region) if decision.is_of_mirror else None
     return _describe_phase(phase, decision.main, region, mirror, decision.note)
 
 
@@ -175,12 +175,12 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
     age_seconds = max(0.0, clock.now() - last.heard_at.timestamp()) if last.heard_at else 0.0
     is_reachable = bool(last.heard_at) and not last.error and age_seconds < FRESH_SECONDS
     report_age_seconds = 0.0 if is_reachable else age_seconds
-    ours, inventory = lag_reports.region_reports(region), bucket_inventory.for_region(region)
+    ours, inventory = lag_reports.region_reports(region), bucket_inventory.get_inventory(region)
     summary = parse(RegionSummary, last.summary or {})
-    rows, shown, unreturned = [], [], report_exchange.unreturned_writes(region)
+    rows, shown, unreturned = [], [], report_exchange.counts_missing_at_source(region)
     for here, there in _paired_reports(
-        {name: one for name, one in ours.items() if _is_outside(one, name, inventory)},
-        [one for one in reported if _is_outside(one, one.other_bucket, inventory)],
+        {name: one for name, one in ours.items() if _is_outside_mirror(one, name, inventory)},
+        [one for one in reported if _is_outside_mirror(one, one.other_bucket, inventory)],
     ):
         name = here.bucket
         if name not in buckets if buckets else name.startswith(DRILL_PREFIX):
@@ -198,17 +198,17 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
         loss = _describe_loss(region, units, None if is_reachable else age_seconds)
     if not is_reachable and any(one.is_copying or one.blocker for one in shown):
         loss += " That report may be incomplete, and older objects may be missing too."
-    absent, absent_count = _absent_here(summary, ours, inventory, is_reachable=is_reachable)
+    absent, absent_count = _remote_only_buckets(summary, ours, inventory, is_reachable=is_reachable)
     if absent_count:
-        loss += " " + _describe_absent(region, absent, absent_count, summary.bucket_count)
+        loss += " " + _describe_missing_buckets(region, absent, absent_count, summary.bucket_count)
     received = {one.other_bucket for one in reported if one.is_sending} - inventory.refused.keys()
     only_here = [name for name in inventory.absent if name not in received]
-    notes = list(_notes(region, rows, summary, has_mirror=whole is not None))
+    notes = list(_plan_notes(region, rows, summary, has_mirror=whole is not None))
     if only_here:
         notes.append(
-            _describe_absent(region, only_here, len(only_here), inventory.count, ours=True)
+            _describe_missing_buckets(region, only_here, len(only_here), inventory.count, ours=True)
         )
-    rows = [_with_unreturned(row, region, unreturned, summary.unreturned) for row in rows]
+    rows = [_add_copy_only_writes(row, region, unreturned, summary.unreturned) for row in rows]
     rows += [row for row in mirrored if not buckets or row.bucket in buckets]
     is_link = summary.admin_url.startswith(("http://", "https://"))
     return FailoverPlan(
@@ -223,12 +223,12 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
         absent_buckets=absent,
         absent_count=absent_count,
         buckets_without_remote_copy=only_here,
-        conflicts=mirror_reports.conflicts(),
+        conflicts=mirror_reports.split_brain_warnings(),
         other_page_url=f"{summary.admin_url}failover/" if is_link else "",
     )
 
 
-def _with_unreturned(
+def _add_copy_only_writes(
     row: FailoverBucket, region: str, ours: Mapping[str, int], theirs: Mapping[str, int]
 ) -> FailoverBucket:
     """Add the writes that exist only in a copy to what its source lacks."""
@@ -246,11 +246,11 @@ def _with_unreturned(
     )
 
 
-def _is_outside(report: BucketReport, name: str, inventory: Inventory) -> bool:
+def _is_outside_mirror(report: BucketReport, name: str, inventory: Inventory) -> bool:
     return not (report.is_mirrored or is_mirror_name(name) or name in inventory.mirrored)
 
 
-def _notes(
+def _plan_notes(
     region: str, rows: Sequence[FailoverBucket], summary: RegionSummary, *, has_mirror: bool
 ) -> Iterator[str]:
     if left_out := [row.bucket for row in rows if row.is_left_out or (has_mirror and row.unfit)]:
@@ -272,7 +272,7 @@ def _notes(
         )
 
 
-def _absent_here(
+def _remote_only_buckets(
     summary: RegionSummary,
     ours: Mapping[str, BucketReport],
     inventory: Inventory,
@@ -288,7 +288,7 @@ def _absent_here(
     return sorted([*names, *late])[:NAMES_MAX], count + len(late)
 
 
-def _describe_absent(
+def _describe_missing_buckets(
     region: str, names: Sequence[str], count: int, total: int, *, ours: bool = False
 ) -> str:
     owner, other = (settings.RS3GW_REGION, region) if ours else (region, settings.RS3GW_REGION)
@@ -311,7 +311,7 @@ def _mirror_rows(
     if mirror is None:
         return None, []
     region, name = mirror.region, mirror_terms.decision_name(mirror)
-    decision, main = main_sites.of_mirror(mirror), mirror_terms.main_region(mirror)
+    decision, main = main_sites.mirror_decision(mirror), mirror_terms.main_region(mirror)
     theirs = {one.bucket: one for one in reported}
     idle = BucketReport(bucket=name, other_bucket=name)
     missing = replace(idle, blocker=f"{region} does not report this mirror. Check it there.")
@@ -324,7 +324,7 @@ def _mirror_rows(
     is_standby = main == region and mirror.writes != mirror_terms.WRITES_BOTH
     here, there = ours.get(name, idle), theirs.get(name, missing)
     whole = replace(
-        _counted_row(region, here, there, report_age_seconds),
+        _row_from_reports(region, here, there, report_age_seconds),
         main_site=main,
         is_held=is_standby or bool(decision and decision.next_main == region),
         conflicts=sum(count for one, count in conflicts.items() if one in inventory.mirrored),
@@ -332,10 +332,12 @@ def _mirror_rows(
         decision=decision,
         is_mirrored=True,
     )
-    quiet = _counted_row(region, idle, idle, report_age_seconds)
+    quiet = _row_from_reports(region, idle, idle, report_age_seconds)
     rows = [
         replace(
-            _counted_row(region, ours.get(one, idle), theirs.get(one, idle), report_age_seconds)
+            _row_from_reports(
+                region, ours.get(one, idle), theirs.get(one, idle), report_age_seconds
+            )
             if one in ours or one in theirs
             else quiet,
             bucket=one,
@@ -378,17 +380,17 @@ def _bucket_row(
     region: str, here: BucketReport, there: BucketReport, report_age_seconds: float
 ) -> FailoverBucket:
     name = here.bucket
-    bucket, decision = selectors.find_bucket(name), main_sites.find(region, name)
+    bucket, decision = selectors.find_bucket(name), main_sites.find_decision(region, name)
     unfit = here.unfit or there.unfit
     why_left_out = _exclusion_reason(region, bucket, here, there)
     is_complete = there.is_sending and not (there.waiting or there.is_copying or there.blocker)
     if bucket is None or why_left_out:
         unfit = why_left_out
-    elif not (decision or is_complete or report_exchange.is_common_bucket(region, name)):
+    elif not (decision or is_complete or report_exchange.is_replicated_with(region, name)):
         unfit = f"No data for this bucket has arrived from {region} yet."
     elif bucket.writes_held_for not in ("", region):
         unfit = f"Its main region is {bucket.writes_held_for}."
-    row = _counted_row(region, here, there, report_age_seconds)
+    row = _row_from_reports(region, here, there, report_age_seconds)
     notes = list(row.notes)
     if DeleteHold.objects.filter(bucket=name, region=region, state=HoldState.HELD).exists():
         notes.append(f"Deletes from {region} wait for approval here.")
@@ -409,7 +411,7 @@ def _bucket_row(
     )
 
 
-def _counted_row(
+def _row_from_reports(
     region: str, here: BucketReport, there: BucketReport, report_age_seconds: float
 ) -> FailoverBucket:
     """Return a row that has only what the two reports say."""

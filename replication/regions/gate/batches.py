@@ -50,7 +50,7 @@ class Gate:
         self._first: dict[str, Source] = {}
         self._accounts: dict[Dot, str] = {}
         self._refused: dict[Dot, tuple[ReplicationEvent, Refusal]] = {}
-        self._mirror = mirror_terms.active_with(region)
+        self._mirror = mirror_terms.active_mirror_with(region)
         # Settings that protect a mirror's bucket, and the changes that an admin has to approve.
         self._protective: dict[Dot, mirror_terms.Mirror] = {}
         self._held: dict[Dot, tuple[ReplicationEvent, str]] = {}
@@ -63,7 +63,11 @@ class Gate:
             if isinstance(checked, Refusal):
                 return self._result(event, checked)
             opened = secrets_between_regions.unseal_from_region(checked, self._secrets)
-            checked = shared_settings.admit(opened) if event.kind in REGISTER_KINDS else opened
+            checked = (
+                shared_settings.admit_register_event(opened)
+                if event.kind in REGISTER_KINDS
+                else opened
+            )
             return self._result(event, checked) if isinstance(checked, Refusal) else checked
         except SealError as error:
             return self._result(event, Refusal("parked", Cause.SEALED, error.message))
@@ -85,7 +89,9 @@ class Gate:
             return None
         # A new incarnation continues the bucket that has its name.
         place = bucket_state.resolve_bucket(event, self._records.get(event.bucket_incarnation))
-        reason = place and mirror_changes.weakening_by(event, place.bucket, self._protective[dot])
+        reason = place and mirror_changes.describe_weakening(
+            event, place.bucket, self._protective[dot]
+        )
         if not reason:
             return None
         self._held[dot] = event, reason
@@ -93,7 +99,7 @@ class Gate:
 
     def record_refusals(self) -> None:
         for event, description in self._held.values():
-            held_changes.hold(event, region=self._region, description=description)
+            held_changes.hold_for_approval(event, region=self._region, description=description)
         for continued, event in self._created:
             held_changes.record_creation(continued, event, region=self._region)
         counts: Counter[tuple[str, str, str]] = Counter()
@@ -136,7 +142,7 @@ class Gate:
         return self._check_key_change(event)
 
     def _check_bucket_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
-        is_marked, mirror = mirror_changes.is_marked(event), self._mirror
+        is_marked, mirror = mirror_changes.is_marked_as_mirrored(event), self._mirror
         if is_marked and (refusal := mirror_changes.check_sender(mirror)):
             return refusal
         is_local_only = bool(local_only_reason(event.kind, event.payload))
@@ -145,15 +151,17 @@ class Gate:
         decision = self._decide(event)
         if isinstance(decision, Refusal):
             return Refusal("superseded") if is_local_only else decision
-        is_of_mirror = mirror is not None and mirror_changes.has_bucket(mirror, decision)
+        is_of_mirror = mirror is not None and mirror_changes.targets_mirror_bucket(mirror, decision)
         if protecting := mirror_changes.protecting_mirror(event, decision, self._region):
             self._protective[event.actor, event.seq] = protecting
         is_continued = is_of_mirror and decision.way is AdmissionMode.OWN_BUCKET
         if is_continued and decision.bucket and event.kind == EventKind.CREATE_BUCKET:
             self._created.append((decision.bucket, event))
         if mirror and is_of_mirror and is_marked:
-            event = mirror_changes.after_own_setting(event, decision.bucket, mirror)
-            return self._accept_from_mirror(mirror_changes.addressed_to(event, decision))
+            event = mirror_changes.order_after_local_setting(event, decision.bucket, mirror)
+            return self._accept_from_mirror(
+                mirror_changes.retarget_to_local_bucket(event, decision)
+            )
         if is_local_only:
             return Refusal("superseded")
         payload = {name: value for name, value in event.payload.items() if name != MIRRORED}
@@ -211,7 +219,7 @@ class Gate:
             created = {"owner": "root", "region": event.origin_region, **event.payload}
             record = {**(record or {}), **created, "name": event.bucket}
         elif record is None:
-            known = selectors.find_generation(incarnation)
+            known = selectors.find_exact_incarnation(incarnation)
             if known is None or not known.create_seq:
                 return None
             record = {"name": event.bucket, "owner": known.owner, "region": known.region}

@@ -38,7 +38,7 @@ _IGNORED = Refusal("superseded")
 def check_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     """Return an event as it is applied here, or why it is not."""
     if admitted.is_copy:
-        return _with_default_retention(copy_policies.with_name_of_copy(event), admitted)
+        return _with_default_retention(copy_policies.rename_bucket_in_policy(event), admitted)
     event = replace(event, bucket_incarnation=admitted.incarnation)
     if event.kind not in entries.KEY_KINDS:
         return _check_bucket_change(event, admitted)
@@ -51,7 +51,7 @@ def _check_bucket_change(event: ReplicationEvent, admitted: Admitted) -> Replica
         return event if admitted.way is AdmissionMode.SAME_BUCKET else Refusal("duplicate")
     if admitted.is_adopted:
         return event
-    name = copy_policies.setting_of(event)
+    name = copy_policies.changed_setting_name(event)
     if name == "object_lock" and "text" in event.payload and _needs_object_lock(admitted):
         return replace(event, payload={**event.payload, "text": _LOCK_WITHOUT_DEFAULT})
     if name in SETTINGS and SETTINGS[name].scope is Scope.COPIES:
@@ -72,18 +72,18 @@ def _check_key_change(
 ) -> ReplicationEvent | Refusal:
     if refusal := _policy_refusal(event, admitted, bucket):
         return refusal
-    if admitted.is_of_other_account and (missing := _missing_setting(event, bucket)):
+    if admitted.is_of_other_account and (missing := _missing_bucket_setting(event, bucket)):
         reason = f"the owner of {bucket.name} must turn on {missing} for this change"
         return Refusal("parked", Cause.NOT_ALLOWED, reason)
     if event.kind in entries.OBJECT_KINDS:
-        return _with_default_retention(_with_bucket_rules(event, admitted, bucket), admitted)
+        return _with_default_retention(_with_local_owner_and_acl(event, admitted, bucket), admitted)
     is_acl = event.kind == EventKind.PUT_OBJECT_ACL
     if is_acl and not _accepts_acl(event.payload.get("value"), admitted, bucket):
         return _IGNORED
     return event
 
 
-def _missing_setting(event: ReplicationEvent, bucket: Bucket) -> str:
+def _missing_bucket_setting(event: ReplicationEvent, bucket: Bucket) -> str:
     """Return the setting that another account's bucket needs, so its owner can delete a change."""
     if event.kind in entries.TOMBSTONE_KINDS:
         return ""
@@ -119,7 +119,7 @@ def _accepts_acl(acl: object, admitted: Admitted, bucket: Bucket) -> bool:
     return not (rules.blocks_public_acls(bucket) and rules.is_public_acl(acl))
 
 
-def _with_bucket_rules(
+def _with_local_owner_and_acl(
     event: ReplicationEvent, admitted: Admitted, bucket: Bucket
 ) -> ReplicationEvent:
     """Return an object with the owner and access list that its bucket here gives it."""

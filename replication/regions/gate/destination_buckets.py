@@ -55,7 +55,9 @@ class Admitted:
         """Whether a mirror has taken in the bucket here as the source's copy."""
         incarnation = str(self.bucket.incarnation) if self.bucket else ""
         is_fed = self.source.is_mirrored and self.way is AdmissionMode.OWN_BUCKET
-        return is_fed and any(incarnation in mirror.adopted for mirror in mirror_terms.active())
+        return is_fed and any(
+            incarnation in mirror.adopted for mirror in mirror_terms.active_mirrors()
+        )
 
 
 def admit_source(region: str, source: Source, first: Source | None = None) -> Admitted | Refused:
@@ -67,7 +69,7 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
     """
     bucket = selectors.find_bucket(source.name)
     is_known = bucket is not None and str(bucket.incarnation) == source.incarnation
-    if not is_known and (known := selectors.find_generation(source.incarnation)):
+    if not is_known and (known := selectors.find_exact_incarnation(source.incarnation)):
         is_known = known.create_seq > 0
         is_same = bucket_state.base_name(known) == source.name and known.owner == source.account
         if is_known and not is_same:
@@ -75,7 +77,9 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
     has_same_accounts = _has_same_account(region, source)
     holder, holder_incarnation = None, ""
     if bucket is not None:
-        holder = _holder(bucket, region, source.account, has_same_accounts=has_same_accounts)
+        holder = _describe_existing_bucket(
+            bucket, region, source.account, has_same_accounts=has_same_accounts
+        )
         holder_incarnation = str(bucket.incarnation)
     elif first is not None:
         holder, holder_incarnation = Holder.copy_of(first), first.incarnation
@@ -86,7 +90,7 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
         return Refused(f"the name {source.name} is taken by another bucket")
     if isinstance(way, Refused):
         return way
-    if holder is None and not is_known and _may_lose_name(source):
+    if holder is None and not is_known and _may_lose_name_conflict(source):
         return Refused(f"{source.account} must create the bucket {source.name} there first")
     homes = {source.home_region} if holder is None else holder.home_regions
     is_copy = way is AdmissionMode.SAME_BUCKET and settings.RS3GW_REGION not in homes
@@ -102,8 +106,8 @@ def _is_name_taken(region: str, holder: Bucket, way: AdmissionMode | Refused) ->
     """Return whether the bucket that has the name of a mirror's bucket is unrelated to it."""
     if way is not AdmissionMode.OWN_BUCKET:
         return way is not AdmissionMode.SAME_BUCKET
-    mirror = mirror_terms.active_with(region)
-    return mirror is None or not mirror_terms.has_bucket(mirror, holder)
+    mirror = mirror_terms.active_mirror_with(region)
+    return mirror is None or not mirror_terms.includes_bucket(mirror, holder)
 
 
 def find_destination(region: str, name: str, incarnation: str, account: str = "") -> Bucket | None:
@@ -142,7 +146,7 @@ def _has_local_default_retention(copy: Bucket | None) -> bool:
     )
 
 
-def _may_lose_name(source: Source) -> bool:
+def _may_lose_name_conflict(source: Source) -> bool:
     """Return whether a new bucket could be hidden, although its name is free.
 
     A copy that returns has the creation time of its original here. If another account had the name
@@ -161,7 +165,9 @@ def _has_same_account(region: str, source: Source) -> bool:
     return is_drill and Share.FAILOVER in pairing_keys.agreed_shares(region)
 
 
-def _holder(bucket: Bucket, region: str, account: str, *, has_same_accounts: bool) -> Holder:
+def _describe_existing_bucket(
+    bucket: Bucket, region: str, account: str, *, has_same_accounts: bool
+) -> Holder:
     generations = bucket_state.generations(bucket)
     undeleted = [one for one in generations if one.delete_hlc is None] or [bucket]
     is_own = bucket.owner == account

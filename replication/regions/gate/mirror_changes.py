@@ -24,13 +24,13 @@ from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.mirror_terms import WRITES_BOTH, Mirror
 from replication.regions.standby import held_changes
-from replication.regions.transforms.copy_policies import setting_of
+from replication.regions.transforms.copy_policies import changed_setting_name
 from rs3gw.common import hlc
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 
 
-def is_marked(event: ReplicationEvent) -> bool:
+def is_marked_as_mirrored(event: ReplicationEvent) -> bool:
     """Return whether the sender says that a mirror covers this change."""
     return MIRRORED in event.payload and is_sent_by_mirror(event.kind, event.payload)
 
@@ -42,14 +42,14 @@ def with_notified_mark(event: ReplicationEvent) -> ReplicationEvent:
     return replace(event, payload={**event.payload, NOTIFIED: True})
 
 
-def has_bucket(mirror: Mirror, admitted: Admitted) -> bool:
+def targets_mirror_bucket(mirror: Mirror, admitted: Admitted) -> bool:
     """Return whether admitted changes go into a bucket of the mirror, or make one."""
     if admitted.is_of_other_account:
         return False
     if admitted.bucket is None:
         source = admitted.source
         return mirror.covers(source.name) and source.home_region in (mirror.region, mirror.origin)
-    return mirror_terms.has_bucket(mirror, admitted.bucket)
+    return mirror_terms.includes_bucket(mirror, admitted.bucket)
 
 
 def check_sender(mirror: Mirror | None) -> Refusal | None:
@@ -61,7 +61,7 @@ def check_sender(mirror: Mirror | None) -> Refusal | None:
     return Refusal("retry", Cause.NOT_MAIN)
 
 
-def addressed_to(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent:
+def retarget_to_local_bucket(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent:
     """Return a setting for the bucket here, which may have been created again meanwhile."""
     bucket, incarnation = admitted.bucket, admitted.incarnation
     generations = [] if bucket is None else bucket_state.undeleted_generations(bucket)
@@ -73,7 +73,7 @@ def addressed_to(event: ReplicationEvent, admitted: Admitted) -> ReplicationEven
     return replace(event, bucket_incarnation=incarnation)
 
 
-def after_own_setting(
+def order_after_local_setting(
     event: ReplicationEvent, bucket: Bucket | None, mirror: Mirror
 ) -> ReplicationEvent:
     """Return a setting of the origin with a time that wins over one set here before the mirror."""
@@ -82,7 +82,7 @@ def after_own_setting(
     since_hlc = hlc.pack(mirror_terms.counts_since_ms(mirror, bucket))
     if event.hlc >= since_hlc:
         return event
-    stored = held_changes.setting_register(bucket, setting_of(event))
+    stored = held_changes.setting_register(bucket, changed_setting_name(event))
     if stored is None or not event.hlc <= stored.hlc < since_hlc:
         return event
     is_own = not AppliedActor.objects.filter(actor=stored.actor, is_remote=True).exists()
@@ -95,17 +95,17 @@ def protecting_mirror(event: ReplicationEvent, admitted: Admitted, region: str) 
     Its earlier terms count too: the other region can end it, and go on with an ordinary rule.
     A standby also holds such changes if a third region passes them on.
     """
-    setting = SETTINGS.get(setting_of(event))
+    setting = SETTINGS.get(changed_setting_name(event))
     if setting is None or setting.standby is not Standby.SAME_UNLESS_WEAKER:
         return None
-    accepted = (one for one in mirror_terms.active() if one.origin == one.region)
-    mirrors = (*mirror_terms.ever_with(region), *accepted)
-    return next((one for one in mirrors if has_bucket(one, admitted)), None)
+    accepted = (one for one in mirror_terms.active_mirrors() if one.origin == one.region)
+    mirrors = (*mirror_terms.mirror_history_with(region), *accepted)
+    return next((one for one in mirrors if targets_mirror_bucket(one, admitted)), None)
 
 
-def weakening_by(event: ReplicationEvent, bucket: Bucket, mirror: Mirror) -> str:
+def describe_weakening(event: ReplicationEvent, bucket: Bucket, mirror: Mirror) -> str:
     """Describe how a change of a setting would protect a bucket less; "" if it would not."""
-    name = setting_of(event)
+    name = changed_setting_name(event)
     stored_hlc = held_changes.setting_hlc(bucket, name)
     if stored_hlc > event.hlc:
         # It loses against the stored value.
@@ -113,22 +113,26 @@ def weakening_by(event: ReplicationEvent, bucket: Bucket, mirror: Mirror) -> str
     if not stored_hlc and hlc.physical_ms(event.hlc) < mirror.since_ms:
         # The admin here has accepted the mirror with the settings that it had then.
         return ""
-    return _compare(name, bucket, event)
+    return _compare_protection(name, bucket, event)
 
 
-def _compare(name: str, bucket: Bucket, event: ReplicationEvent) -> str:
+def _compare_protection(name: str, bucket: Bucket, event: ReplicationEvent) -> str:
     current = bucket_writes.get_bucket_setting(bucket, name) or ""
     new = str(event.payload["text"]) if event.kind == EventKind.PUT_BUCKET_SETTING else ""
     match name:
         case "history":
-            return weakening.weaker_history(History.from_text(current), History.from_text(new))
+            return weakening.describe_weaker_history(
+                History.from_text(current), History.from_text(new)
+            )
         case "versioning":
-            return weakening.weaker_versioning(current, new)
+            return weakening.describe_weaker_versioning(current, new)
         case "object_lock":
             parse = s3_rules.current_rules().parse_lock
-            return weakening.weaker_lock(*(parse(one) if one else None for one in (current, new)))
+            return weakening.describe_weaker_lock(
+                *(parse(one) if one else None for one in (current, new))
+            )
         case "delete_guard":
             limits = limits_from_json(json.loads(new or "{}"), delete_counts.default_limits())
-            return weakening.weaker_guard(delete_counts.limits_of(bucket), limits)
+            return weakening.describe_weaker_guard(delete_counts.bucket_limits(bucket), limits)
     # A setting without a comparison of its own.
     return "" if current in ("", new) else f"Change the setting {SETTINGS[name].label}."

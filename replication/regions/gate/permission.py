@@ -7,7 +7,7 @@ from uuid import UUID
 from django.conf import settings
 
 from cluster.errors import PeerError
-from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import call
 from replication.log import bucket_state
 from replication.log.sending import event_transport
@@ -65,7 +65,7 @@ def request_permission(
         "same_as": [passage.incarnation(i) for i in bucket_state.other_incarnations(incarnation)],
     }
     try:
-        client = event_transport.reachable_client(region_routes.destination_of(row))
+        client = event_transport.reachable_client(region_routes.region_destination(row))
         reply = call(client, PERMISSION, question)
     except PeerError:
         return None
@@ -79,7 +79,7 @@ def request_permission(
 @serve(PERMISSION)
 def handle_permission_request(caller: Caller, question: dict[str, Any]) -> PermissionAnswer:
     """Return the gate's decision about a bucket of the requesting region."""
-    with parsing_request():
+    with reject_parse_errors():
         source = Source.from_record(str(UUID(question["incarnation"])), question)
         decision = destination_buckets.admit_source(caller.region, source)
     if isinstance(decision, Refused):

@@ -18,7 +18,7 @@ from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribut
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.placing import is_removed
 from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, join
-from rs3gw.storage.core.version_at_time import needed_versions
+from rs3gw.storage.core.version_at_time import versions_visible_since
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -78,12 +78,12 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
         is_same_write = (written.actor, written.seq) == (change.actor, change.seq)
         has_same_bytes = event.kind == EventKind.PUT_OBJECT and _has_same_bytes(old, change)
         if not has_same_bytes or (old.version_id == NULL_VERSION and not is_same_write):
-            return _refusal(old, change, protection)
+            return _protection_refusal(old, change, protection)
         if protection == _HISTORY:
             continue
         if not is_same_write and not _can_transfer_lock(old, change):
             return Refusal("superseded")
-        event = _with_lock_of(old, event)
+        event = _with_inherited_lock(old, event)
     return event
 
 
@@ -100,22 +100,22 @@ def _without_bypassed_retention(old: Entry, change: Entry) -> Entry:
         or locks.is_compliance_locked(lock, _now_iso())
     ):
         return old
-    if _is_local_lock(old, RETENTION, _attribute(old, RETENTION)):
+    if _is_local_lock(old, RETENTION, _find_attribute(old, RETENTION)):
         return old
     return replace(old, headers=replace(old.headers, lock={"hold": lock.get("hold", "")}))
 
 
 def _can_transfer_lock(old: Entry, new: Entry) -> bool:
     """Return whether a lock stays as safe under a new dot, where a hold cannot name its region."""
-    hold = _attribute(old, LEGAL_HOLD)
+    hold = _find_attribute(old, LEGAL_HOLD)
     is_held_here = locks.has_legal_hold(old.headers.lock) and _is_local_lock(old, LEGAL_HOLD, hold)
     return not is_held_here and not version_attributes.read(VersionDot(new.actor, new.seq))
 
 
-def _with_lock_of(old: Entry, event: ReplicationEvent) -> ReplicationEvent:
+def _with_inherited_lock(old: Entry, event: ReplicationEvent) -> ReplicationEvent:
     headers, now = event.payload.get("headers", {}), _now_iso()
     lock = locks.strictest_lock(old.headers.lock, headers.get("lock", {}), now)
-    retention = _attribute(old, RETENTION)
+    retention = _find_attribute(old, RETENTION)
     if locks.is_retained(old.headers.lock, now) and _is_local_lock(old, RETENTION, retention):
         lock[locks.KEPT_BY] = settings.RS3GW_REGION
     return replace(event, payload={**event.payload, "headers": {**headers, "lock": lock}})
@@ -143,7 +143,7 @@ def _has_same_bytes(old: Entry, new: Entry) -> bool:
     return (old.sha256, old.parts) == (new.sha256, new.parts) and not old.is_delete_marker
 
 
-def _refusal(old: Entry, change: Entry, protection: str) -> Refusal:
+def _protection_refusal(old: Entry, change: Entry, protection: str) -> Refusal:
     message = f"{protection} protects it"
     is_shown = not change.is_tombstone or old.is_latest
     if old.version_id == NULL_VERSION and is_shown and not is_removed(change.placing):
@@ -162,7 +162,7 @@ def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEven
     if entry is None:
         # The event names its version by the dot, and the gate has admitted it to one bucket only.
         return Refusal("superseded") if _is_stored(version) else event
-    checked = _checked_lock(entry, attribute)
+    checked = _admit_lock_change(entry, attribute)
     if checked is None:
         what = "legal hold" if attribute.name == LEGAL_HOLD else "retention"
         return Refusal("parked", Cause.LOCKED, f"the source may not end or shorten its {what}")
@@ -173,22 +173,24 @@ def _without_weaker_locks(event: ReplicationEvent, bucket: Bucket) -> Replicatio
     """Return a version that brings its later changes along, without those that are refused."""
     stored = _version_at(bucket, event.key, VersionDot(event.actor, event.seq))
     entry = stored or entries.entry_from_event(event, bucket)
-    checked = filter(None, (_checked_lock(entry, one) for one in entries.changed_attributes(event)))
+    checked = filter(
+        None, (_admit_lock_change(entry, one) for one in entries.changed_attributes(event))
+    )
     return entries.with_changed_attributes(event, list(checked))
 
 
-def _checked_lock(entry: Entry, change: Attribute) -> Attribute | None:
+def _admit_lock_change(entry: Entry, change: Attribute) -> Attribute | None:
     """Return a changed attribute as it is stored; None if it would weaken a lock of this region."""
     lock, now, own = entry.headers.lock, _now_iso(), settings.RS3GW_REGION
     if change.name not in (RETENTION, LEGAL_HOLD) or not locks.is_in_force(change.name, lock, now):
         return change
-    current = _attribute(entry, change.name)
+    current = _find_attribute(entry, change.name)
     if current is not None and not supersedes(change, current):
         return change
     is_final = change.name == RETENTION and locks.is_compliance_locked(lock, now)
     if not is_final and not _is_local_lock(entry, change.name, current):
         return change
-    if locks.weakens(change.name, lock, change.value):
+    if locks.weakens_lock(change.name, lock, change.value):
         return None
     return replace(change, value={**change.value, locks.KEPT_BY: own})
 
@@ -205,7 +207,7 @@ def _is_local_lock(entry: Entry, name: str, current: Attribute | None) -> bool:
     return not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
 
 
-def _attribute(entry: Entry, name: str) -> Attribute | None:
+def _find_attribute(entry: Entry, name: str) -> Attribute | None:
     changed = version_attributes.read(VersionDot(entry.actor, entry.seq))
     return next((one for one in changed if one.name == name), None)
 
@@ -223,8 +225,8 @@ def _is_stored(version: VersionDot) -> bool:
 
 
 def _versions_kept_by_history(bucket: Bucket, key: str) -> set[str]:
-    oldest_hlc = past_versions.last_hlc(past_versions.retention_start(bucket))
-    return needed_versions(rows.read_siblings(bucket.pk, key), oldest_hlc)
+    oldest_hlc = past_versions.max_hlc_at(past_versions.retention_start(bucket))
+    return versions_visible_since(rows.read_siblings(bucket.pk, key), oldest_hlc)
 
 
 def _now_iso() -> str:

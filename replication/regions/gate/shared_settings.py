@@ -18,7 +18,7 @@ admit_target: Slot[[str, registers.Value], registers.Value | Refusal] = Slot()
 NAME_TAKEN = Refusal("superseded")
 
 
-def admit(event: ReplicationEvent) -> ReplicationEvent | Refusal:
+def admit_register_event(event: ReplicationEvent) -> ReplicationEvent | Refusal:
     """Return the event of a register as this region stores it, or why it does not."""
     scope, name = str(event.payload["scope"]), str(event.payload["name"])
     check = {

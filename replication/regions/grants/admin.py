@@ -7,7 +7,7 @@ from django.utils.safestring import SafeString
 from replication.models import ReplicationGrant
 from replication.regions import grant_rows
 from replication.regions.grants import services
-from rs3gw.common.web.admin import long_text, table
+from rs3gw.common.web.admin import table, truncated_cell
 
 NOTHING_GRANTED = {
     "account": "None. This account cannot set up replication through S3.",
@@ -21,7 +21,7 @@ def grants_table(of: str, name: str) -> SafeString:
     rows = [
         (
             _link(grant, getattr(grant, other)),
-            long_text(buckets_text(grant), 400),
+            truncated_cell(buckets_text(grant), 400),
             origin_text(grant),
         )
         for grant in grant_rows.grants().filter(**{of: name})
@@ -36,7 +36,7 @@ def _link(grant: ReplicationGrant, text: str) -> SafeString:
 
 
 def buckets_text(grant: ReplicationGrant) -> str:
-    if not services.is_for_endpoint(grant):
+    if not services.is_s3_endpoint_grant(grant):
         return "Its own, new ones, and those opened to it there"
     named = ", ".join(sorted({*grant.buckets, *services.claimed_buckets(grant)}))
     return f"{named}, and new ones" if named else "New ones"

@@ -54,7 +54,9 @@ class Verdict(Enum):
     TAKEN = auto()
 
 
-def verdict_for(account: str, bucket: str, patterns: Iterable[str], usage: Usage) -> Verdict:
+def decide_bucket_access(
+    account: str, bucket: str, patterns: Iterable[str], usage: Usage
+) -> Verdict:
     """Decide about a bucket; one that several accounts use must be listed in the grant."""
     if any(fnmatchcase(bucket, pattern) for pattern in patterns):
         return Verdict.GRANTED

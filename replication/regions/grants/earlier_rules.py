@@ -20,7 +20,7 @@ from replication.models import (
     Unsent,
 )
 from replication.regions import destinations, grant_rows
-from replication.regions.core.shares import Share, register_of
+from replication.regions.core.shares import Share, register_key
 from replication.regions.grants.core import ROOT
 from rs3gw.common import clock
 
@@ -52,7 +52,9 @@ class LegacyRule:
         rows = Register.objects.filter(
             scope=grant_rows.GRANT_SCOPE, name=f"{self.region}/{self.owner}"
         )
-        is_undecided = all(map(grant_rows.is_from_upgrade, rows.values_list("value", flat=True)))
+        is_undecided = all(
+            map(grant_rows.is_created_by_upgrade, rows.values_list("value", flat=True))
+        )
         return is_undecided and grant_rows.account_of(self.owner) == self.owner
 
 
@@ -61,7 +63,7 @@ def find_legacy_rules(**where: str) -> Iterator[LegacyRule]:
     columns = ("name", "home", "bucket", "destination_bucket", "transforms")
     rows = BucketReplicationConfig.objects.filter(**where)
     for row in rows.values(*columns, "region__name", "region__kind"):
-        value = registers.read(*register_of(Share.RULES, row["name"], row["home"]))
+        value = registers.read(*register_key(Share.RULES, row["name"], row["home"]))
         if value is None or "owner_since_ms" in value:
             continue
         bucket, region = row["bucket"], row["region__name"]
@@ -78,7 +80,7 @@ def find_legacy_rules(**where: str) -> Iterator[LegacyRule]:
             target_bucket=target,
             listed_buckets=(target,) if is_endpoint and not has_prefix else (),
             owner=owner,
-            status=bucket_owners.status_of(bucket, owner),
+            status=bucket_owners.ownership_status(bucket, owner),
             refusal=destinations.refusal_reason(region, target),
         )
 
@@ -110,5 +112,5 @@ def on_rule_saved(name: str, value: registers.Value) -> None:
 def after_migration(apps: Apps | None = None, **_: object) -> None:
     """Make the grants for the rules that an earlier release has stored."""
     # `migrate` may stop at the tables of an earlier release.
-    if apps is not None and grant_rows.has_tables(apps):
+    if apps is not None and grant_rows.has_grant_tables(apps):
         grant_destinations()

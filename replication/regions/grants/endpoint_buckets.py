@@ -27,9 +27,9 @@ from replication.regions.grants.core import (
     ROOT,
     Usage,
     Verdict,
+    decide_bucket_access,
     is_made_through_s3,
     reserves_bucket,
-    verdict_for,
 )
 from replication.regions.importing.core.import_plan import Options
 from rs3gw.common import shared_state
@@ -54,7 +54,7 @@ def check_bucket_access(account: str, region: ReplicationRegion, bucket: str) ->
         BucketNotGranted: The bucket is somebody else's.
         EndpointSilent: The endpoint does not say whether the bucket exists.
     """
-    verdict = _verdict(account, region, bucket)
+    verdict = _access_verdict(account, region, bucket)
     if verdict is Verdict.TAKEN or (verdict is Verdict.IF_NEW and _bucket_exists(region, bucket)):
         raise _in_use_error(account, region, bucket)
     return verdict is not Verdict.GRANTED
@@ -78,7 +78,7 @@ def claim_if_still_free(account: str, rules: Sequence[Rule], *, author: str) -> 
     with shared_state.locked(settings.RS3GW_DATA_DIR / "claims.lock"):
         for rule in rules:
             region = ReplicationRegion.objects.get(name=rule.region)
-            if _verdict(account, region, rule.target_bucket) is Verdict.TAKEN:
+            if _access_verdict(account, region, rule.target_bucket) is Verdict.TAKEN:
                 raise _in_use_error(account, region, rule.target_bucket)
         claim_buckets(account, rules, author=author)
 
@@ -91,7 +91,7 @@ def first_claim(region: str, bucket: str) -> ClaimedBucket | None:
 
 def claimed_hlc(claimed: ClaimedBucket) -> int:
     """Return when a claim was made; 0 if it has not been published yet."""
-    return 0 if claimed.unsent else registers.hlc_of(grant_rows.CLAIM_SCOPE, str(claimed))
+    return 0 if claimed.unsent else registers.last_write_hlc(grant_rows.CLAIM_SCOPE, str(claimed))
 
 
 def is_losing_claim(claimed: ClaimedBucket) -> bool:
@@ -100,7 +100,7 @@ def is_losing_claim(claimed: ClaimedBucket) -> bool:
     region = ReplicationRegion.objects.filter(name=claimed.region).first()
     if first is None or region is None or first.account == claimed.account:
         return False
-    return _verdict(claimed.account, region, claimed.bucket) is Verdict.TAKEN
+    return _access_verdict(claimed.account, region, claimed.bucket) is Verdict.TAKEN
 
 
 def claim_buckets(account: str, rules: Iterable[Rule], *, author: str) -> None:
@@ -123,18 +123,18 @@ def rules_without_claim(account: str, rules: Iterable[Rule]) -> list[Rule]:
     return [
         rule
         for rule in {rule.region: rule for rule in rules if rule.region in endpoints}.values()
-        if _verdict(account, endpoints[rule.region], rule.target_bucket) is Verdict.IN_USE
+        if _access_verdict(account, endpoints[rule.region], rule.target_bucket) is Verdict.IN_USE
     ]
 
 
-def _verdict(account: str, region: ReplicationRegion, bucket: str) -> Verdict:
+def _access_verdict(account: str, region: ReplicationRegion, bucket: str) -> Verdict:
     if account == ROOT:
         return Verdict.GRANTED
     grant = grant_rows.grants().filter(account=account, region=region.name).first()
     patterns = grant.buckets if grant else ()
     if _is_body_store(region, bucket) and bucket not in patterns:
         return Verdict.TAKEN
-    return verdict_for(account, bucket, patterns, _usage(region, bucket))
+    return decide_bucket_access(account, bucket, patterns, _bucket_usage(region, bucket))
 
 
 def _is_body_store(region: ReplicationRegion, bucket: str) -> bool:
@@ -147,7 +147,7 @@ def _is_body_store(region: ReplicationRegion, bucket: str) -> bool:
     return any(url.lower().endswith(ending) for url in region.endpoints)
 
 
-def _usage(region: ReplicationRegion, bucket: str) -> Usage:
+def _bucket_usage(region: ReplicationRegion, bucket: str) -> Usage:
     names = endpoint_aliases(region.name)
     rows = BucketReplicationConfig.objects.filter(region__name__in=names).select_related("region")
     rules = [row.to_rule() for row in rows if (row.destination_bucket or row.bucket) == bucket]
@@ -161,7 +161,7 @@ def _usage(region: ReplicationRegion, bucket: str) -> Usage:
         reserving={grant.account for grant in grants if reserves_bucket(grant.buckets, bucket)},
         claimants={claimed.account} if claimed else set(),
         writers={rule.owner for rule in rules if not rule.renames},
-        users={*(rule.owner for rule in rules), *map(job_owners.owner_of, imports)},
+        users={*(rule.owner for rule in rules), *map(job_owners.job_bucket_owner, imports)},
     )
 
 

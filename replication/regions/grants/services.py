@@ -33,7 +33,7 @@ def get(*, account: str, region: str) -> ReplicationGrant:
     return found
 
 
-def is_for_endpoint(granted: ReplicationGrant) -> bool:
+def is_s3_endpoint_grant(granted: ReplicationGrant) -> bool:
     return ReplicationRegion.objects.filter(name=granted.region, kind=RegionKind.S3).exists()
 
 

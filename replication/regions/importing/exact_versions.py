@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from replication.regions.importing.source_bucket import Source
 
 
-def entries_of(bucket: Bucket, key: str, version_id: str | None = None) -> list[Entry]:
+def read_key_entries(bucket: Bucket, key: str, version_id: str | None = None) -> list[Entry]:
     """Return all values of a key, or of one of its versions, with tombstones."""
     siblings = rows.read_siblings(bucket.pk, key)
     ids = [one.row_id for one in siblings if version_id in (None, one.version_id)]
@@ -70,7 +70,7 @@ class KeyHistory:
             EventRefused: A version cannot be read; all others were imported.
             PeerError, Halted, Rs3gwError: As in `import_version`.
         """
-        entries = entries_of(self.bucket, self.key)
+        entries = read_key_entries(self.bucket, self.key)
         local, refused = entries_by_version_id(entries), {}
         for listed in versions:
             try:
@@ -131,7 +131,7 @@ class KeyHistory:
     def _insert(self, listed: ListedVersion, entry: Entry, bucket: Bucket) -> list[Entry]:
         """Return a new version, followed by the current one if that must stay above it."""
         if not is_missing(
-            listed, entries_by_version_id(entries_of(bucket, self.key, listed.version_id))
+            listed, entries_by_version_id(read_key_entries(bucket, self.key, listed.version_id))
         ):
             return []
         current = selectors.find_version(bucket, self.key)
@@ -147,13 +147,13 @@ class KeyHistory:
         return list(
             map(
                 _with_preserved_date,
-                version_comparison.out_of_order_versions(entries_of(bucket, self.key)),
+                version_comparison.out_of_order_versions(read_key_entries(bucket, self.key)),
             )
         )
 
     def _tombstone(self, entry: Entry, bucket: Bucket) -> list[Entry]:
         """Return the delete of a version, unless it is protected or was replaced meanwhile."""
-        stored = entries_by_version_id(entries_of(bucket, self.key, entry.version_id)).get(
+        stored = entries_by_version_id(read_key_entries(bucket, self.key, entry.version_id)).get(
             entry.version_id
         )
         if bucket.history or stored is None or stored.headers.imported != entry.headers.imported:

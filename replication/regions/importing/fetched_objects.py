@@ -76,7 +76,7 @@ class Transfer(RateLimiter):
         return self.paced(chunks, self.halted.is_set)
 
 
-def local_state(entry: Entry | None) -> LocalKeyState | None:
+def local_key_state(entry: Entry | None) -> LocalKeyState | None:
     """Return the local state of a key for an import; None if it has no version."""
     if entry is None:
         return None
@@ -163,7 +163,7 @@ def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], N
     """Return a condition that refuses to replace a local write or delete."""
 
     def check(_: Entry | None) -> None:
-        local = local_state(selectors.newest_entries(bucket, [key]).get(key))
+        local = local_key_state(selectors.newest_entries(bucket, [key]).get(key))
         exists = local is not None or bool(rows.read_siblings(bucket.pk, key))
         if exists and (local is None or not local.mark):
             raise KeyChangedLocally

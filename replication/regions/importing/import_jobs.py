@@ -44,12 +44,12 @@ from replication.regions.importing.core.version_comparison import (
     is_imported,
     ordered_live_versions,
 )
-from replication.regions.importing.exact_versions import KeyHistory, entries_of
+from replication.regions.importing.exact_versions import KeyHistory, read_key_entries
 from replication.regions.importing.fetched_objects import (
     KeyChangedLocally,
     Transfer,
     import_version,
-    local_state,
+    local_key_state,
 )
 from replication.regions.s3_endpoints.core import SIDECAR_KEY
 from replication.repair import read_repair
@@ -110,7 +110,7 @@ def find(bucket: str) -> CopyJob:
 def is_exact_import_open(bucket: str) -> bool:
     jobs = CopyJob.objects.filter(kind=CopyKind.IMPORT, bucket=bucket, state__in=OPEN_STATES)
     exact = (job for job in jobs if Options.from_json(job.options).is_exact)
-    return not all(map(job_owners.is_of_former_owner, exact))
+    return not all(map(job_owners.has_bucket_owner_changed, exact))
 
 
 def finish(job: CopyJob, *, author: str) -> None:
@@ -128,7 +128,7 @@ def finish(job: CopyJob, *, author: str) -> None:
 
 def operator_advice(job: CopyJob) -> str:
     """Return the operator's next step for an import; "" if it is to wait."""
-    if job.is_open and (loss := job_owners.lost_bucket_message(job)):
+    if job.is_open and (loss := job_owners.bucket_gone_message(job)):
         return f"{loss} Cancel the import."
     is_waiting = job.state == JobState.RUNNING and job.phase == Phase.READY
     if is_waiting and not Options.from_json(job.options).is_finishing:
@@ -168,7 +168,7 @@ def run_import(turn: Turn[CopyJob]) -> None:
         lost = "bucket" if bucket is None else "source"
         turn.set_error(f"The {lost} no longer exists. Cancel the import.")
         return
-    if link_breakers.permission(link) is Permission.WAIT:
+    if link_breakers.send_permission(link) is Permission.WAIT:
         retry_at = link_breakers.next_try_at(link)
         turn.set_error(f"The link to {job.region} is not retried until {retry_at:%H:%M:%S} UTC.")
         return
@@ -182,7 +182,7 @@ def run_import(turn: Turn[CopyJob]) -> None:
         link_breakers.record_outcome(link, Outcome.OK)
         turn.set_error("")
     except PeerError as error:
-        link_breakers.record_outcome(link, link_breakers.outcome_of(error), error.message)
+        link_breakers.record_outcome(link, link_breakers.classify_error(error), error.message)
         raise
 
 
@@ -281,7 +281,7 @@ class _ImportRun:
         """Plan the action for each key."""
         names = [versions[-1].key for versions in keys if not key_problem(versions[-1].key)]
         local = {
-            key: local_state(entry)
+            key: local_key_state(entry)
             for key, entry in selectors.newest_entries(self._bucket, names).items()
         }
         planned = []
@@ -364,7 +364,7 @@ class _ImportRun:
         except TransferInterrupted:
             return 0, TransferInterrupted.__name__
         except Rs3gwError as error:
-            cause = _cause_of(error)
+            cause = _object_failure_cause(error)
             if cause is None:
                 raise
             return 0, cause
@@ -433,7 +433,7 @@ class _ExactImportRun(_ImportRun):
         history = KeyHistory(self._source, self._bucket, key.newest.key, self._transfer)
         history.sync(key.wanted, with_attributes=self._job.phase == Phase.LAST)
         size_bytes = sum(one.size_bytes for one in history.fetched)
-        entries = entries_of(self._bucket, key.newest.key)
+        entries = read_key_entries(self._bucket, key.newest.key)
         if all(map(is_imported, entries)):
             return size_bytes, "" if history.fetched else Step.SAME.value
         is_written = any(
@@ -463,12 +463,12 @@ class _ExactImportRun(_ImportRun):
                     continue
                 if not is_emptied:
                     KeyHistory(self._source, self._bucket, key, self._transfer).sync([])
-                if deleted_at_source([], entries_of(self._bucket, key)):
+                if deleted_at_source([], read_key_entries(self._bucket, key)):
                     self._note_difference(DELETED_AT_SOURCE, key)
             after = chunk[-1]
 
 
-def _cause_of(error: Rs3gwError) -> str | None:
+def _object_failure_cause(error: Rs3gwError) -> str | None:
     """Return why one object failed, or None if the error affects all objects."""
     if isinstance(error, WriteIndeterminate):
         # It is stored here, and on its way to the other nodes.

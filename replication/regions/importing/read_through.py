@@ -29,7 +29,11 @@ from replication.regions.importing.core.import_plan import (
     SourceObject,
     key_problem,
 )
-from replication.regions.importing.exact_versions import KeyHistory, delete_marker_entry, entries_of
+from replication.regions.importing.exact_versions import (
+    KeyHistory,
+    delete_marker_entry,
+    read_key_entries,
+)
 from replication.regions.importing.fetched_objects import (
     KeyChangedLocally,
     Transfer,
@@ -70,7 +74,7 @@ def _read_imports() -> dict[UUID, CopyJob]:
     for job in _open_imports():
         bucket = selectors.find_bucket(job.bucket)
         is_wanted = Options.from_json(job.options).reads_through
-        if is_wanted and bucket is not None and job_owners.owner_of(job) == bucket.owner:
+        if is_wanted and bucket is not None and job_owners.job_bucket_owner(job) == bucket.owner:
             by_incarnation[bucket.incarnation] = job
     return by_incarnation
 
@@ -127,7 +131,7 @@ def _find_exact_version(
     job: CopyJob, bucket: Bucket, key: str, version_id: str | None, *, is_stored: bool
 ) -> Entry | None:
     """Return the version that a client would get if the import of its key were complete."""
-    entries = entries_of(bucket, key, version_id)
+    entries = read_key_entries(bucket, key, version_id)
     local = version_comparison.entries_by_version_id(entries)
     written_here = {
         name for name, entry in local.items() if not version_comparison.is_imported(entry)
@@ -190,10 +194,10 @@ def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Ite
             raise SourceUnavailable
         chunks = source.read(head.listed, start, length)
         first = next(chunks, b"")
-    return _chain(first, chunks)
+    return _prepend_chunk(first, chunks)
 
 
-def _chain(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
+def _prepend_chunk(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
     yield first
     yield from rest
 
@@ -203,7 +207,7 @@ def _source_connection(job: CopyJob) -> Iterator["Source"]:
     """Connect to the source of an import; turn its errors into `SourceUnavailable`."""
     link = link_breakers.region_key(job.region)
     region = ReplicationRegion.objects.filter(name=job.region).first()
-    if region is None or link_breakers.permission(link) is Permission.WAIT:
+    if region is None or link_breakers.send_permission(link) is Permission.WAIT:
         raise SourceUnavailable
     if not _fetches.acquire(timeout=WAIT_SECONDS_MAX):
         raise SourceUnavailable
@@ -214,7 +218,7 @@ def _source_connection(job: CopyJob) -> Iterator["Source"]:
     try:
         yield connect(region, Options.from_json(job.options).source)
     except PeerError as error:
-        failure = link_breakers.outcome_of(error)
+        failure = link_breakers.classify_error(error)
         # One object that may not be read does not mean that the source is down.
         if failure is not None and failure is not Outcome.CONFIG_ERROR:
             outcome, reason = failure, error.message

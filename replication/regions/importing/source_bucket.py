@@ -64,7 +64,7 @@ class Source:
         """Return the newest versions that follow a key, and whether those are the last ones."""
         start = {"StartAfter": after} if after else {}
         answer = self._request("list_objects_v2", MaxKeys=LISTED_MAX, **start)
-        page = [_parse_listed_version(one) for one in _rows(answer, "Contents")]
+        page = [_parse_listed_version(one) for one in _listing_items(answer, "Contents")]
         return self._checked(page, after, answer)
 
     def versions_of(self, key: str) -> list[ListedVersion]:
@@ -252,7 +252,7 @@ class Source:
 
     def _tags(self, key: str, version_id: str) -> dict[str, str]:
         answer = self._request("get_object_tagging", **_object_arguments(key, version_id))
-        rows = _rows(answer, "TagSet")
+        rows = _listing_items(answer, "TagSet")
         if len(rows) > TAGS_MAX:
             raise EventRefused(f"{key}: it has more than {TAGS_MAX} tags")
         return {str(row.get("Key"))[:128]: str(row.get("Value", ""))[:256] for row in rows}
@@ -288,7 +288,7 @@ def _object_arguments(key: str, version_id: str) -> dict[str, str]:
     return {"Key": key} | ({"VersionId": version_id} if version_id else {})
 
 
-def _rows(answer: Mapping[str, Any], name: str) -> list[Mapping[str, Any]]:
+def _listing_items(answer: Mapping[str, Any], name: str) -> list[Mapping[str, Any]]:
     return [row for row in answer.get(name, []) if isinstance(row, dict)]
 
 
@@ -300,7 +300,7 @@ def _versions_oldest_first(answer: Mapping[str, Any]) -> list[ListedVersion]:
     """
     dated: list[tuple[str, float, bool, int, ListedVersion]] = []
     for name, is_delete in (("DeleteMarkers", True), ("Versions", False)):
-        for position, row in enumerate(_rows(answer, name)):
+        for position, row in enumerate(_listing_items(answer, name)):
             listed = _parse_listed_version(row, is_delete=is_delete)
             modified = row.get("LastModified")
             seconds = 0.0 if modified is None else modified.timestamp()

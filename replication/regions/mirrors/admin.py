@@ -91,13 +91,13 @@ def overview(request: HttpRequest) -> HttpResponse:
     context = {
         "title": "Mirrors",
         "own": settings.RS3GW_REGION,
-        "mirrors": [_with_rows(status) for status in found],
+        "mirrors": [_status_context(status) for status in found],
         "is_standby": any(status.origin == status.region for status in found),
     }
     return respond(request, "replication/mirrors.html", context, live=["mirrors"])
 
 
-def _with_rows(status: MirrorStatus) -> dict[str, Any]:
+def _status_context(status: MirrorStatus) -> dict[str, Any]:
     reasons = list(status.buckets.reasons.items())
     return {
         "status": status,
@@ -119,7 +119,7 @@ def new(request: HttpRequest) -> HttpResponse:
         terms = mirror_steps.checked_terms(**fields)
         if region == NEW_REGION:
             return _token_page(request, mirror_steps.invite(terms, author=author))
-        _report(request, "Made the offer.", mirror_steps.offer(region, terms, author=author))
+        _flash_result(request, "Made the offer.", mirror_steps.offer(region, terms, author=author))
         return None
 
     context = {"title": "Mirror this region", "button": "Offer the mirror", "is_new": True}
@@ -161,16 +161,18 @@ def accept(request: HttpRequest, region: str) -> HttpResponse:
         author, offer_id = request.user.get_username(), request.POST.get("offer_id", "none")
         with errors_as_messages(request):
             if "decline" in request.POST:
-                _report(request, "Removed the offer.", mirror_steps.decline(region, author=author))
+                _flash_result(
+                    request, "Removed the offer.", mirror_steps.decline(region, author=author)
+                )
             else:
                 warning = mirror_steps.accept(region, offer_id=offer_id, author=author)
-                _report(request, f"Accepted the mirror of {region}.", warning)
+                _flash_result(request, f"Accepted the mirror of {region}.", warning)
         return redirect("admin:mirrors")
     status = _status_or_404(region, for_offer=True)
     if status.offer is None or status.origin != region:
         return redirect("admin:mirrors")
     context = {"title": f"Keep a copy of {region}?", "own": settings.RS3GW_REGION}
-    return respond(request, "replication/mirror_accept.html", context | _with_rows(status))
+    return respond(request, "replication/mirror_accept.html", context | _status_context(status))
 
 
 @page("mirrors/<str:region>/change/", "mirror-change")
@@ -180,7 +182,7 @@ def change(request: HttpRequest, region: str) -> HttpResponse:
     initial = {"include": status.include, "exclude": status.exclude, "writes": status.writes}
 
     def save(**fields: Any) -> None:
-        _report(request, "Saved the terms.", mirror_steps.change(region, **fields))
+        _flash_result(request, "Saved the terms.", mirror_steps.change(region, **fields))
 
     context = {"title": f"Change the mirror with {region}", "button": "Save", "status": status}
     form = TermsForm(request.POST or None, initial=initial)
@@ -192,7 +194,9 @@ def change(request: HttpRequest, region: str) -> HttpResponse:
 def compare(request: HttpRequest, region: str) -> HttpResponse:
     if request.method == "POST":
         with errors_as_messages(request):
-            sent = setting_checks.send_again(region, author=request.user.get_username()).sent
+            sent = setting_checks.resend_differing_settings(
+                region, author=request.user.get_username()
+            ).sent
             messages.success(request, f"Settings sent again: {sent}. They arrive within seconds.")
         return redirect("admin:mirror-compare", region)
     context: dict[str, Any] = {"own": settings.RS3GW_REGION, "other": region}
@@ -213,7 +217,7 @@ def end(request: HttpRequest, region: str) -> HttpResponse:
         return redirect("admin:mirrors")
 
     def save(*, author: str) -> None:
-        _report(request, "Ended the mirror.", mirror_steps.end(region, author=author))
+        _flash_result(request, "Ended the mirror.", mirror_steps.end(region, author=author))
 
     intro = (
         "The copies stay, and take writes again. Nothing more is copied, not even changes that "
@@ -233,7 +237,7 @@ def _status_or_404(region: str, *, for_offer: bool = False) -> MirrorStatus:
         raise Http404 from None
 
 
-def _report(request: HttpRequest, done: str, warning: str) -> None:
+def _flash_result(request: HttpRequest, done: str, warning: str) -> None:
     level = messages.WARNING if warning else messages.SUCCESS
     messages.add_message(request, level, f"{done} {warning}".strip())
 

@@ -174,7 +174,7 @@ class LeaveOutView(_MirrorsApi):
     @operation("mirrors_leave_out", body=LeaveOutSerializer, answer=MirrorSerializer)
     def post(self, request: Request, data: Data, region: str) -> object:
         """Leave a bucket out of a mirror. Its copy stays, and takes writes again."""
-        return _status(region, mirror_steps.leave_out(region, **data, author=self.author))
+        return _status(region, mirror_steps.exclude_bucket(region, **data, author=self.author))
 
 
 class DifferencesView(_MirrorsApi):
@@ -188,7 +188,7 @@ class SendAgainView(_MirrorsApi):
     @operation("mirrors_send_again", answer=SentAgainSerializer)
     def post(self, request: Request, region: str) -> object:
         """Let the region that has the current value send each setting that differs."""
-        return setting_checks.send_again(region, author=self.author)
+        return setting_checks.resend_differing_settings(region, author=self.author)
 
 
 class InviteView(_MirrorsApi):

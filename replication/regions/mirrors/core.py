@@ -20,7 +20,7 @@ from replication.regions.core.mirror_agreement import (
     parse_mirror,
     parse_terms,
 )
-from replication.regions.core.mirror_rule_checks import alteration
+from replication.regions.core.mirror_rule_checks import describe_copy_changes
 
 PATTERNS_MAX = 200
 ENDED_IDS_MAX = 20
@@ -32,13 +32,15 @@ def make_terms(
     include: Iterable[str] = (), exclude: Iterable[str] = (), writes: str = WRITES_MAIN
 ) -> Terms:
     """Return terms with sorted patterns; raises `ValueError` if they are invalid."""
-    terms = Terms(include=_patterns(include), exclude=_patterns(exclude), writes=writes)
+    terms = Terms(
+        include=_validate_patterns(include), exclude=_validate_patterns(exclude), writes=writes
+    )
     if writes not in (WRITES_MAIN, WRITES_BOTH):
         raise ValueError(f'writes is "{WRITES_MAIN}" or "{WRITES_BOTH}"')
     return terms
 
 
-def _patterns(given: Iterable[str]) -> tuple[str, ...]:
+def _validate_patterns(given: Iterable[str]) -> tuple[str, ...]:
     patterns = sorted(set(given))
     if len(patterns) > PATTERNS_MAX:
         raise ValueError(f"give at most {PATTERNS_MAX} patterns")
@@ -51,19 +53,19 @@ def _patterns(given: Iterable[str]) -> tuple[str, ...]:
     return tuple(patterns)
 
 
-def terms_of(terms: Terms) -> Terms:
+def comparable_terms(terms: Terms) -> Terms:
     """Return only the patterns and `writes`, so that terms can be compared."""
     return Terms(include=terms.include, exclude=terms.exclude, writes=terms.writes)
 
 
-def gives_more(former: Terms, wanted: Terms) -> bool:
+def may_widen_terms(former: Terms, wanted: Terms) -> bool:
     """Return whether new terms may cover more buckets, or change which regions take writes."""
-    includes_more = not _are_within(wanted.include or ("*",), former.include or ("*",))
-    excludes_less = not _are_within(former.exclude, wanted.exclude)
+    includes_more = not _are_patterns_covered(wanted.include or ("*",), former.include or ("*",))
+    excludes_less = not _are_patterns_covered(former.exclude, wanted.exclude)
     return includes_more or excludes_less or wanted.writes != former.writes
 
 
-def _are_within(patterns: Iterable[str], others: Sequence[str]) -> bool:
+def _are_patterns_covered(patterns: Iterable[str], others: Sequence[str]) -> bool:
     # A ? in the wider pattern would match a * in the narrower one.
     return all(
         any(one == other or ("?" not in other and fnmatchcase(one, other)) for other in others)
@@ -73,13 +75,17 @@ def _are_within(patterns: Iterable[str], others: Sequence[str]) -> bool:
 
 def common_terms(ours: Terms, theirs: Terms) -> Terms:
     """Return terms that cover no bucket which either of them leaves out."""
-    theirs = replace(terms_of(theirs), writes=ours.writes)
-    if not gives_more(theirs, ours):
-        return terms_of(ours)
-    if not gives_more(ours, theirs):
+    theirs = replace(comparable_terms(theirs), writes=ours.writes)
+    if not may_widen_terms(theirs, ours):
+        return comparable_terms(ours)
+    if not may_widen_terms(ours, theirs):
         return theirs
-    include = {one for one in ours.include if _are_within([one], theirs.include or ("*",))}
-    include |= {one for one in theirs.include if _are_within([one], ours.include or ("*",))}
+    include = {
+        one for one in ours.include if _are_patterns_covered([one], theirs.include or ("*",))
+    }
+    include |= {
+        one for one in theirs.include if _are_patterns_covered([one], ours.include or ("*",))
+    }
     is_empty = not include and bool(ours.include or theirs.include)
     exclude = {"*"} if is_empty else {*ours.exclude, *theirs.exclude}
     return replace(theirs, include=tuple(sorted(include)), exclude=tuple(sorted(exclude)))
@@ -87,15 +93,15 @@ def common_terms(ours: Terms, theirs: Terms) -> Terms:
 
 def with_terms(mirror: Mirror, terms: Terms, now_ms: int) -> Mirror:
     """Return a mirror that has other terms from now on."""
-    if terms_of(terms) == terms_of(mirror):
+    if comparable_terms(terms) == comparable_terms(mirror):
         return mirror
-    earlier = mirror.revisions or (replace(terms_of(mirror), since_ms=mirror.since_ms),)
+    earlier = mirror.revisions or (replace(comparable_terms(mirror), since_ms=mirror.since_ms),)
     return replace(
         mirror,
         include=terms.include,
         exclude=terms.exclude,
         writes=terms.writes,
-        revisions=(*earlier, replace(terms_of(terms), since_ms=now_ms)),
+        revisions=(*earlier, replace(comparable_terms(terms), since_ms=now_ms)),
     )
 
 
@@ -140,7 +146,7 @@ def _checked_terms(value: Mapping[str, Any]) -> Terms:
     # Merged terms have the patterns of both regions, so their number is not checked.
     if not all(map(_PATTERN.fullmatch, (*terms.include, *terms.exclude))):
         raise ValueError("a pattern is invalid")
-    return replace(terms_of(terms), writes=make_terms(writes=terms.writes).writes)
+    return replace(comparable_terms(terms), writes=make_terms(writes=terms.writes).writes)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -191,7 +197,7 @@ class State:
         )
 
 
-def accepted(state: State, region: str, at_ms: int, found: Mirror | None = None) -> State:
+def accept_offer(state: State, region: str, at_ms: int, found: Mirror | None = None) -> State:
     """Return the state after its offer was accepted; `found` names the exceptional buckets."""
     offer = state.offer
     assert offer is not None
@@ -224,7 +230,7 @@ def merge(ours: State, theirs: State, *, own: str, region: str, now_ms: int) -> 
     offer, mirror = ours.open_offer, theirs.mirror
     if offer and offer.origin == own and mirror and mirror.offer_id == offer.offer_id:
         at_ms = int((mirror.revisions or (mirror,))[-1].since_ms)
-        ours = accepted(ours, region, at_ms, mirror)
+        ours = accept_offer(ours, region, at_ms, mirror)
     return _merge_offers(_merge_terms(ours, theirs, now_ms), theirs, own, region)
 
 
@@ -267,7 +273,7 @@ def blocking_reason(rules: Sequence[Rule], feeder: Rule | None) -> str:
     if any(rule.is_mirror for rule in rules):
         return ""
     for rule in rules:
-        if problem := alteration(rule):
+        if problem := describe_copy_changes(rule):
             return (
                 f"The rule {rule.name} {problem} in {rule.region}, so the mirror cannot copy this "
                 "bucket. Delete that rule, or leave the bucket out."
@@ -280,13 +286,13 @@ def blocking_reason(rules: Sequence[Rule], feeder: Rule | None) -> str:
     return ""
 
 
-def rule_to_take_in(own_rules: Sequence[Rule]) -> Rule | None:
+def rule_to_adopt(own_rules: Sequence[Rule]) -> Rule | None:
     """Return the rule of a bucket that becomes the mirror's; None if it needs a new one."""
     ranked = sort_by_priority(own_rules)
     return next((r for r in ranked if r.is_mirror or r.filter == ReplicationFilter()), None)
 
 
-def completed(rule: Rule, *, forwards: bool) -> Rule:
+def widen_to_full_copy(rule: Rule, *, forwards: bool) -> Rule:
     """Return a rule that sends everything; its limits, targets and pause stay."""
     return replace(
         rule,

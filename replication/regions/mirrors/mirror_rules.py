@@ -59,7 +59,7 @@ class RulesTo:
         rows = _ROWS.filter(region__name=region)
         self._shared = set(rows.filter(home__gt="").values_list("name", flat=True))
         disabled = [row.to_rule() for row in rows.filter(is_enabled=False)]
-        rules = [*rule_index.rules_to(region).ranked, *disabled]
+        rules = [*rule_index.rules_to_region(region).ranked, *disabled]
         for rule in sorted(rules, key=lambda one: (one.bucket, -one.priority, one.name)):
             self._by_bucket[rule.bucket].append(rule)
             if rule.target_bucket != rule.bucket:
@@ -69,7 +69,7 @@ class RulesTo:
         return [r for r in self._by_bucket.get(bucket.name, ()) if r.owner in ("", bucket.owner)]
 
     def to_take_in(self, bucket: Bucket) -> Rule | None:
-        return core.rule_to_take_in([r for r in self.of(bucket) if r.name not in self._shared])
+        return core.rule_to_adopt([r for r in self.of(bucket) if r.name not in self._shared])
 
     def marked(self) -> list[Rule]:
         return [rule for rules in self._by_bucket.values() for rule in rules if rule.is_mirror]
@@ -91,23 +91,25 @@ def served_buckets() -> list[Bucket]:
 def is_pass_due() -> bool:
     """Return whether buckets, rules or mirrors may have changed; this reads no buckets."""
     last = _last_pass.get("")
-    return last is None or last.inputs != _inputs() or clock.monotonic() >= last.due
+    return last is None or last.inputs != _pass_fingerprint() or clock.monotonic() >= last.due
 
 
-def _inputs() -> object:
+def _pass_fingerprint() -> object:
     # Each change of a bucket, a mirror or an ordinary rule empties the cache.
-    return cache.version(), [(one, _sends_all(one)) for one in mirror_terms.active()]
+    return cache.version(), [
+        (one, _sends_all_buckets(one)) for one in mirror_terms.active_mirrors()
+    ]
 
 
-def _sends_all(mirror: Mirror) -> bool:
+def _sends_all_buckets(mirror: Mirror) -> bool:
     return mirror.origin == settings.RS3GW_REGION or mirror_terms.sends_all_buckets(mirror)
 
 
 def run_batch(seconds: float | None = None) -> bool:
     """Create, complete and release rules for a while; return whether more work is left."""
-    inputs, wait_seconds = _inputs(), float("inf")
+    inputs, wait_seconds = _pass_fingerprint(), float("inf")
     started = clock.monotonic()
-    steps, has_lost_rules = _plan()
+    steps, has_lost_rules = _plan_rule_changes()
     if seconds is None:
         # Each batch plans anew, which must not take most of the time when buckets are many.
         planning_seconds = clock.monotonic() - started
@@ -127,11 +129,11 @@ def run_batch(seconds: float | None = None) -> bool:
     return False
 
 
-def _plan() -> tuple[list[Step], bool]:
+def _plan_rule_changes() -> tuple[list[Step], bool]:
     """Return the steps that are due, and whether rules of deleted buckets are kept for now."""
-    mirrors = {mirror.region: mirror for mirror in mirror_terms.active()}
+    mirrors = {mirror.region: mirror for mirror in mirror_terms.active_mirrors()}
     unneeded = _ROWS.filter(is_mirror=True).exclude(region__name__in=mirrors)
-    steps: list[Step] = [partial(_release, row.to_rule()) for row in unneeded]
+    steps: list[Step] = [partial(_delete_or_detach_rule, row.to_rule()) for row in unneeded]
     if not mirrors:
         return steps, False
     # The newest first: a new bucket does not wait for thousands of existing ones.
@@ -143,8 +145,8 @@ def _plan() -> tuple[list[Step], bool]:
         rules = RulesTo(mirror.region)
         steps += _steps_for_buckets(mirror, newest_first, rules, names)
         for rule in rules.marked():
-            if _is_surplus(mirror, rule, buckets, rules):
-                steps.append(partial(_release, rule))
+            if _is_rule_obsolete(mirror, rule, buckets, rules):
+                steps.append(partial(_delete_or_detach_rule, rule))
             elif rule.bucket not in buckets or rule not in rules.of(buckets[rule.bucket]):
                 has_lost_rules = True
     return steps, has_lost_rules
@@ -153,9 +155,11 @@ def _plan() -> tuple[list[Step], bool]:
 def _steps_for_buckets(
     mirror: Mirror, buckets: Sequence[Bucket], rules: RulesTo, names: set[str]
 ) -> Iterator[Step]:
-    own, sends_all = settings.RS3GW_REGION, _sends_all(mirror)
+    own, sends_all = settings.RS3GW_REGION, _sends_all_buckets(mirror)
     for bucket in buckets:
-        if not (sends_all or bucket.region == own) or not mirror_terms.has_bucket(mirror, bucket):
+        if not (sends_all or bucket.region == own) or not mirror_terms.includes_bucket(
+            mirror, bucket
+        ):
             continue
         if not sends_all and str(bucket.incarnation) in mirror.adopted:
             continue
@@ -169,10 +173,10 @@ def _steps_for_buckets(
             since_hlc=since_hlc,
         )
         # The origin passes the writes of one standby on to the others.
-        wanted = core.completed(rule, forwards=mirror.origin == own)
+        wanted = core.widen_to_full_copy(rule, forwards=mirror.origin == own)
         wanted = replace(wanted, since_hlc=min(rule.since_hlc, since_hlc))
         if wanted != existing:
-            yield partial(_save, wanted)
+            yield partial(_save_rule, wanted)
 
 
 def _oldest_write_hlc(mirror: Mirror, bucket: Bucket) -> int:
@@ -183,13 +187,15 @@ def _oldest_write_hlc(mirror: Mirror, bucket: Bucket) -> int:
     return hlc.pack(since_ms) if is_older and mirror.origin == mirror.region else 0
 
 
-def _is_surplus(mirror: Mirror, rule: Rule, buckets: Mapping[str, Bucket], rules: RulesTo) -> bool:
+def _is_rule_obsolete(
+    mirror: Mirror, rule: Rule, buckets: Mapping[str, Bucket], rules: RulesTo
+) -> bool:
     bucket = buckets.get(rule.bucket)
     if not mirror.covers(rule.bucket):
         return True
     if bucket is None or rule not in rules.of(bucket):
         return _has_sent_last_changes(rule)
-    return not mirror_terms.has_bucket(mirror, bucket) or rule != rules.to_take_in(bucket)
+    return not mirror_terms.includes_bucket(mirror, bucket) or rule != rules.to_take_in(bucket)
 
 
 def _has_sent_last_changes(rule: Rule) -> bool:
@@ -203,9 +209,9 @@ def _has_sent_last_changes(rule: Rule) -> bool:
     return not events.filter(bucket_incarnation__in=incarnations).exists()
 
 
-def _save(rule: Rule) -> None:
+def _save_rule(rule: Rule) -> None:
     # The mirror may have ended since this step was planned.
-    mirror = mirror_terms.active_with(rule.region)
+    mirror = mirror_terms.active_mirror_with(rule.region)
     if rule.is_mirror and (mirror is None or not mirror.covers(rule.bucket)):
         return
     rule_writes.save_rule(
@@ -220,9 +226,9 @@ def _save(rule: Rule) -> None:
     )
 
 
-def _release(rule: Rule) -> None:
+def _delete_or_detach_rule(rule: Rule) -> None:
     """Delete a rule that a mirror made; make one that it took in an ordinary rule again."""
     if is_made_by_mirror(rule):
         delete_register(scope=RULE_SCOPE, name=rule.name, author=AUTHOR)
     else:
-        _save(replace(rule, is_mirror=False))
+        _save_rule(replace(rule, is_mirror=False))

@@ -57,14 +57,16 @@ def offer(region: str, terms: Terms, *, author: str) -> str:
         ControlError: There can be no such mirror, or the other region does not answer.
     """
     state = mirror_states.read(region)
-    if state.mirror and not core.gives_more(state.mirror, terms):
+    if state.mirror and not core.may_widen_terms(state.mirror, terms):
         narrowed = core.with_terms(state.mirror, terms, clock.now_ms())
         changed = state if state.mirror.origin == region else state.without_offer()
-        return _apply_alone(region, state, replace(changed, mirror=narrowed), author)
-    _refuse_if(_role_refusal(region, state) or preconditions.pair_refusal(region, is_origin=True))
+        return _apply_unilaterally(region, state, replace(changed, mirror=narrowed), author)
+    _refuse_if(
+        _role_refusal(region, state) or preconditions.pair_refusal_reason(region, is_origin=True)
+    )
     is_repeated = state.open_offer is not None and state.open_offer.terms == terms
     offered = state if is_repeated else replace(state.without_offer(), offer=_new_offer(terms))
-    theirs, refusal = _ask(region, lambda row: state_exchange.send_state(row, offered))
+    theirs, refusal = _call_region(region, lambda row: state_exchange.send_state(row, offered))
     _refuse_if(refusal)
     if not is_repeated:
         # A mirror that the other region has ended must not take the new offer with it.
@@ -110,7 +112,7 @@ def change(
     return offer(region, terms, author=author)
 
 
-def leave_out(region: str, bucket: str, *, author: str) -> str:
+def exclude_bucket(region: str, bucket: str, *, author: str) -> str:
     """Add a bucket's name, or a pattern, to those that a mirror leaves out."""
     return change(region, exclude=(*_current_terms(region).exclude, bucket), author=author)
 
@@ -130,9 +132,9 @@ def fetch_offer(region: str) -> Offer | None:
     Raises:
         ControlError: This region cannot keep its mirror, or that region does not answer.
     """
-    _refuse_if(preconditions.pair_refusal(region, is_origin=False))
+    _refuse_if(preconditions.pair_refusal_reason(region, is_origin=False))
     ours = mirror_states.read(region)
-    theirs, refusal = _ask(region, lambda row: state_exchange.send_state(row, ours))
+    theirs, refusal = _call_region(region, lambda row: state_exchange.send_state(row, ours))
     state_exchange.merge_state(region, theirs)
     _refuse_if(refusal)
     known = mirror_states.read(region).open_offer
@@ -155,25 +157,27 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
     present, state = fetch_offer(region), mirror_states.read(region)
     if present is None:
         if state.mirror and state.mirror.origin == region:
-            return _announce(region, author)
+            return _notify_region(region, author)
         if state.mirror or (state.open_offer and state.open_offer.origin != region):
             raise ControlError(f"This region made the offer. Accept it in {region}.")
         raise NoSuchMirror(region)
     if offer_id not in ("", present.offer_id):
         raise StaleEdit(f"{region} has changed its offer. Check the new terms, and accept again.")
-    report = _ask(region, lambda _: progress.fetch_report(region, for_offer=True))
+    report = _call_region(region, lambda _: progress.fetch_report(region, for_offer=True))
     # This region takes up its role first, so that it is ready for the first change that arrives.
-    return _apply_alone(region, state, _accepted(region, state, report), author)
+    return _apply_unilaterally(region, state, _build_accepted_state(region, state, report), author)
 
 
-def _accepted(region: str, state: State, report: progress.Report) -> State:
+def _build_accepted_state(region: str, state: State, report: progress.Report) -> State:
     local = mirror_rules.served_buckets()
     # Every bucket that is here now must count as older than the mirror.
     made_ms = [round(one.created_at.timestamp() * 1000) for one in local if one.region != region]
     at_ms = max(clock.now_ms(), max(made_ms, default=0) + 1)
-    mirror = core.accepted(state, region, at_ms).mirror
+    mirror = core.accept_offer(state, region, at_ms).mirror
     assert mirror is not None
-    return core.accepted(state, region, at_ms, progress.with_local_buckets(mirror, report, local))
+    return core.accept_offer(
+        state, region, at_ms, progress.with_local_buckets(mirror, report, local)
+    )
 
 
 def decline(region: str, *, author: str) -> str:
@@ -183,7 +187,7 @@ def decline(region: str, *, author: str) -> str:
         if state.mirror:
             raise ControlError(f"The mirror with {region} has no open offer. You can end it.")
         raise NoSuchMirror(region)
-    return _apply_alone(region, state, state.without_offer(), author)
+    return _apply_unilaterally(region, state, state.without_offer(), author)
 
 
 def end(region: str, *, author: str) -> str:
@@ -194,24 +198,26 @@ def end(region: str, *, author: str) -> str:
     state = mirror_states.read(region)
     if state.mirror is None and state.offer is None:
         raise NoSuchMirror(region)
-    return _apply_alone(region, state, state.without_mirror(), author)
+    return _apply_unilaterally(region, state, state.without_mirror(), author)
 
 
 def invite(
     terms: Terms, *, author: str, expires_seconds: float = pairing.EXPIRES_SECONDS
 ) -> MirrorInvitation:
     """Return a pairing token that offers a mirror to the region that uses it."""
-    _refuse_if(preconditions.own_refusal("", is_origin=True))
+    _refuse_if(preconditions.local_refusal_reason("", is_origin=True))
     token = pairing.invite_region(author=author, expires_seconds=expires_seconds)
-    mirror_states.save_token_offer(pairing.invite_id_of(token), _new_offer(terms), author=author)
+    mirror_states.save_token_offer(
+        pairing.invite_id_from_token(token), _new_offer(terms), author=author
+    )
     return MirrorInvitation(token, f"rs3gw mirror join {token}")
 
 
-def offer_to_invited(invite_id: str, region: str) -> None:
+def offer_after_pairing(invite_id: str, region: str) -> None:
     """Offer a mirror to a region that has just paired, if its token carries one."""
     author, state = f"region {region}", mirror_states.read(region)
     carried = mirror_states.take_token_offer(invite_id, author=author)
-    if carried is None or preconditions.pair_refusal(region, is_origin=True):
+    if carried is None or preconditions.pair_refusal_reason(region, is_origin=True):
         return
     # A region that pairs again may have lost its data, so its mirror starts anew.
     offered = replace(state.without_mirror(), offer=replace(carried, offered_ms=clock.now_ms()))
@@ -221,7 +227,7 @@ def offer_to_invited(invite_id: str, region: str) -> None:
 def pair_for_offer(token: str, *, author: str) -> Offer:
     """Pair with the region that made a token, and return the offer that it carries."""
     region = pairing.read_token(token).region
-    _refuse_if(preconditions.own_refusal(region, is_origin=False))
+    _refuse_if(preconditions.local_refusal_reason(region, is_origin=False))
     pairing.join_region(token, author=author)
     if carried := fetch_offer(region):
         return carried
@@ -238,23 +244,23 @@ def join(token: str, *, author: str) -> str:
     return carried.origin
 
 
-def _apply_alone(region: str, former: State, state: State, author: str) -> str:
+def _apply_unilaterally(region: str, former: State, state: State, author: str) -> str:
     """Store a change that needs no consent; return a warning if the other region was not told."""
     mirror_states.save(region, former, state, author=author)
-    warning = _announce(region, author)
+    warning = _notify_region(region, author)
     mirror_rules.run_batch(mirror_rules.BATCH_SECONDS / 4)
     return warning
 
 
-def _announce(region: str, author: str) -> str:
+def _notify_region(region: str, author: str) -> str:
     try:
-        _ask(region, lambda row: state_exchange.synchronize(row, author=author))
+        _call_region(region, lambda row: state_exchange.synchronize(row, author=author))
     except ControlError:
         return f"{region} does not answer. It follows as soon as it is reachable again."
     return ""
 
 
-def _ask(region: str, request: Callable[[ReplicationRegion], T]) -> T:
+def _call_region(region: str, request: Callable[[ReplicationRegion], T]) -> T:
     """Make a request to a paired region; raises `ControlError` if that fails."""
     row = preconditions.paired_regions().get(region)
     if row is None:

@@ -14,7 +14,7 @@ def paired_regions() -> dict[str, ReplicationRegion]:
     return {row.name: row for row in rows}
 
 
-def pair_refusal(region: str, *, is_origin: bool) -> str:
+def pair_refusal_reason(region: str, *, is_origin: bool) -> str:
     """Return why there can be no mirror with a region, and what to do; "" if there can."""
     own, row = settings.RS3GW_REGION, paired_regions().get(region)
     if region == own:
@@ -29,15 +29,15 @@ def pair_refusal(region: str, *, is_origin: bool) -> str:
             f"A mirror shares all accounts, but {own} treats those of {region} as unrelated. "
             f"Turn has_same_accounts on for {region} in {own} first."
         )
-    return own_refusal(region, is_origin=is_origin)
+    return local_refusal_reason(region, is_origin=is_origin)
 
 
-def own_refusal(region: str, *, is_origin: bool) -> str:
+def local_refusal_reason(region: str, *, is_origin: bool) -> str:
     """Return why this region cannot take a role in a mirror with `region`; "" if it can."""
     own = settings.RS3GW_REGION
     if older := cluster.nodes_without(FEATURE):
         return f"Upgrade {', '.join(older)} in {own} first: its release has no mirrors."
-    for mirror in mirror_terms.active():
+    for mirror in mirror_terms.active_mirrors():
         if mirror.region == region:
             continue
         if mirror.origin == own and not is_origin:

@@ -143,9 +143,9 @@ def status_of(region: str, *, for_offer: bool = False) -> MirrorStatus:
 
 def _status(region: str, state: State, *, for_offer: bool = False) -> MirrorStatus:
     for_offer = state.mirror is None or (for_offer and state.offer is not None)
-    mirror, offer = _mirror_of(region, state, for_offer=for_offer), state.offer
+    mirror, offer = _current_or_offered_mirror(region, state, for_offer=for_offer), state.offer
     assert mirror is not None
-    buckets, problem = _buckets(mirror, for_offer=for_offer)
+    buckets, problem = _classify_buckets(mirror, for_offer=for_offer)
     pending = MirrorState.OFFERED if state.open_offer else MirrorState.DECLINED
     return MirrorStatus(
         region=region,
@@ -182,10 +182,10 @@ def _next_step(region: str, state: State) -> str:
     return f"{where}: rs3gw mirror accept {origin}"
 
 
-def _mirror_of(region: str, state: State, *, for_offer: bool) -> Mirror | None:
+def _current_or_offered_mirror(region: str, state: State, *, for_offer: bool) -> Mirror | None:
     """Return the mirror as it is, or as it would be if the offer were accepted now."""
     if for_offer and state.offer:
-        mirror = core.accepted(state, region, clock.now_ms()).mirror
+        mirror = core.accept_offer(state, region, clock.now_ms()).mirror
         if mirror is None or mirror.origin == region:
             return mirror
         served = Bucket.objects.filter(state__in=SERVED_STATES).order_by()
@@ -194,7 +194,7 @@ def _mirror_of(region: str, state: State, *, for_offer: bool) -> Mirror | None:
     return state.mirror
 
 
-def _buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets, str]:
+def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets, str]:
     local = mirror_rules.served_buckets()
     (ours, left_out), problem = _own_report(mirror, local), ""
     try:
@@ -212,30 +212,33 @@ def _buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets, str]:
     adopted = [one.name for one in local if str(one.incarnation) in mirror.adopted]
     taken = {**theirs["name_taken"], **ours["name_taken"]}
     if mirror.origin == mirror.region:
-        taken |= {one.name: _taken_here(one.name) for one in _name_holders(mirror, theirs, local)}
+        taken |= {
+            one.name: _name_conflict_message(one.name)
+            for one in _name_conflict_buckets(mirror, theirs, local)
+        }
     blocked = {**theirs["blocked"], **ours["blocked"]}
     stuck = {*taken, *blocked}
     waiting = {*ours["waiting"], *theirs["waiting"]} - stuck
     copied = {*ours["copied"], *theirs["copied"]} - stuck - waiting
     buckets = MirrorBuckets(
-        covered=_group(copied | waiting | stuck),
-        copied=_group(copied),
-        waiting=_group(waiting),
-        name_taken=_group(taken),
-        blocked=_group(blocked.keys() - taken.keys()),
-        left_out=replace(_group(left_out), count=len(left_out) + theirs["left_out_count"]),
-        adopted=_group(adopted),
+        covered=_bucket_group(copied | waiting | stuck),
+        copied=_bucket_group(copied),
+        waiting=_bucket_group(waiting),
+        name_taken=_bucket_group(taken),
+        blocked=_bucket_group(blocked.keys() - taken.keys()),
+        left_out=replace(_bucket_group(left_out), count=len(left_out) + theirs["left_out_count"]),
+        adopted=_bucket_group(adopted),
         reasons=dict(sorted({**blocked, **taken}.items())),
     )
     return buckets, problem
 
 
-def _group(names: Iterable[str]) -> BucketGroup:
+def _bucket_group(names: Iterable[str]) -> BucketGroup:
     ordered = sorted(set(names))
     return BucketGroup(len(ordered), ordered)
 
 
-def _taken_here(name: str) -> str:
+def _name_conflict_message(name: str) -> str:
     return (
         f"{settings.RS3GW_REGION} has another bucket named {name}, which stays as it is. Delete "
         "that bucket to receive the copy, or leave the name out of the mirror."
@@ -244,17 +247,17 @@ def _taken_here(name: str) -> str:
 
 def with_local_buckets(mirror: Mirror, origins: Report, local: Sequence[Bucket]) -> Mirror:
     """Return a mirror that is being accepted, with the roles of the buckets that are here."""
-    own, names, fed = settings.RS3GW_REGION, _sent_names(origins), origins["fed"]
+    own, names, fed = settings.RS3GW_REGION, _reported_bucket_names(origins), origins["fed"]
     inherited = frozenset(origins["inherited"]) - {own, mirror.region}
     unrelated = (
         one
         for one in local
         if one.region in inherited
         and one.name not in names
-        and not mirror_terms.has_bucket(mirror, one)
+        and not mirror_terms.includes_bucket(mirror, one)
     )
     mirror = replace(mirror, inherited=inherited, unrelated=_incarnations(unrelated))
-    holders = [one for one in _name_holders(mirror, origins, local) if one.name in fed]
+    holders = [one for one in _name_conflict_buckets(mirror, origins, local) if one.name in fed]
     adopted = [one for one in holders if (one.region, one.owner) == (own, fed[one.name])]
     return replace(
         mirror,
@@ -267,17 +270,21 @@ def _incarnations(buckets: Iterable[Bucket]) -> frozenset[str]:
     return frozenset(str(bucket.incarnation) for bucket in buckets)
 
 
-def _sent_names(report: Report) -> set[str]:
+def _reported_bucket_names(report: Report) -> set[str]:
     return {*report["copied"], *report["waiting"], *report["name_taken"]}
 
 
-def _name_holders(mirror: Mirror, origins: Report, local: Sequence[Bucket]) -> list[Bucket]:
+def _name_conflict_buckets(
+    mirror: Mirror, origins: Report, local: Sequence[Bucket]
+) -> list[Bucket]:
     """Return the buckets here that have the name of one of the origin's, but are not its copy."""
-    names = _sent_names(origins)
-    return [one for one in local if one.name in names and not mirror_terms.has_bucket(mirror, one)]
+    names = _reported_bucket_names(origins)
+    return [
+        one for one in local if one.name in names and not mirror_terms.includes_bucket(mirror, one)
+    ]
 
 
-def _is_original(mirror: Mirror, bucket: Bucket) -> bool:
+def _originates_here(mirror: Mirror, bucket: Bucket) -> bool:
     """Return whether this region, rather than the other one, brought a bucket into a mirror."""
     if mirror.origin != mirror.region:
         return bucket.region != mirror.region
@@ -289,7 +296,7 @@ def fetch_report(region: str, *, for_offer: bool) -> Report:
     row: ReplicationRegion | None = preconditions.paired_regions().get(region)
     if row is None:
         raise PeerError(f"{region} is not paired.")
-    destination = region_routes.destination_of(row)
+    destination = region_routes.region_destination(row)
     peer = event_transport.peer_group(destination, node_timeout_seconds=3.0)
     return call(peer, MIRROR_REPORT, ReportQuery(for_offer=for_offer))
 
@@ -299,7 +306,9 @@ def handle_report(caller: Caller, query: ReportQuery) -> Report:
     """Report the buckets that a mirror with the caller covers, or that were offered to it."""
     state = mirror_states.read(caller.region)
     is_offered = state.offer is not None and state.offer.origin == settings.RS3GW_REGION
-    mirror = _mirror_of(caller.region, state, for_offer=query["for_offer"] and is_offered)
+    mirror = _current_or_offered_mirror(
+        caller.region, state, for_offer=query["for_offer"] and is_offered
+    )
     report = _own_report(mirror, mirror_rules.served_buckets())[0] if mirror else _empty_report()
     return {**report, "has_mirror": state.mirror is not None or state.open_offer is not None}
 
@@ -325,11 +334,11 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
     covered = coverage.coverage_by_rule(rules.marked())
     for bucket in local:
         name = bucket.name
-        if not mirror_terms.has_bucket(mirror, bucket):
+        if not mirror_terms.includes_bucket(mirror, bucket):
             if mirror.origin != mirror.region and not name.startswith(DRILL_PREFIX):
                 left_out.append(name)
             continue
-        if not _is_original(mirror, bucket):
+        if not _originates_here(mirror, bucket):
             continue
         own_rules = rules.of(bucket)
         if reason := rules.blocking_reason(bucket):
@@ -362,9 +371,9 @@ def _report_from_copies(mirror: Mirror, local: Sequence[Bucket]) -> Report:
     report["copied"] = [
         bucket.name
         for bucket in local
-        if mirror_terms.has_bucket(mirror, bucket) and not _is_original(mirror, bucket)
+        if mirror_terms.includes_bucket(mirror, bucket) and not _originates_here(mirror, bucket)
     ]
     refusals = Refusal.objects.filter(region=mirror.region, cause=RefusalCause.NOT_ALLOWED)
     for name in filter(mirror.covers, refusals.values_list("bucket", flat=True)):
-        report["name_taken"][name] = _taken_here(name)
+        report["name_taken"][name] = _name_conflict_message(name)
     return report

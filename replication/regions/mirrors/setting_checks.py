@@ -33,12 +33,12 @@ def compare(region: str) -> MirrorDifferences:
     )
 
 
-def send_again(region: str, *, author: str) -> SentAgain:
+def resend_differing_settings(region: str, *, author: str) -> SentAgain:
     """Raises `NoSuchMirror`, or `PeerError` if the other region does not answer."""
     _require_mirror(region)
-    return SentAgain(share_comparison.send_again(region, author=author))
+    return SentAgain(share_comparison.resend_differing_settings(region, author=author))
 
 
 def _require_mirror(region: str) -> None:
-    if mirror_terms.active_with(region) is None:
+    if mirror_terms.active_mirror_with(region) is None:
         raise NoSuchMirror(region)

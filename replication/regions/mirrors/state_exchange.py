@@ -7,7 +7,7 @@ from typing import Any, TypedDict
 from django.conf import settings
 
 from cluster.errors import PeerError, PeerRefused
-from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call, json_of
 from cluster.rpc.membership_endpoints import PING
 from replication.log.sending import event_transport
@@ -54,7 +54,7 @@ MIRROR_STATE = Endpoint(
 @serve(MIRROR_STATE)
 def handle_state(caller: Caller, message: dict[str, Any]) -> StateAnswer:
     """Merge the other region's state, and answer this one's."""
-    with parsing_request():
+    with reject_parse_errors():
         theirs = State.from_json(caller.region, message)
     refusal = merge_state(caller.region, theirs)
     return {"state": mirror_states.read(caller.region).to_json(), "refusal": refusal}
@@ -64,11 +64,11 @@ def merge_state(region: str, theirs: State) -> str:
     """Store what follows from another region's state; return why an offer is refused, or ""."""
     own, ours, refusal = settings.RS3GW_REGION, mirror_states.read(region), ""
     if theirs.open_offer and theirs.open_offer.origin == region:
-        refusal = preconditions.pair_refusal(region, is_origin=False)
+        refusal = preconditions.pair_refusal_reason(region, is_origin=False)
     heard, kept = replace(theirs, offer=None) if refusal else theirs, ours
     if ours.open_offer and ours.open_offer.origin == own:
         # What was true at the offer may have changed before the accept.
-        problem = preconditions.pair_refusal(region, is_origin=True)
+        problem = preconditions.pair_refusal_reason(region, is_origin=True)
         kept, refusal = ours.without_offer() if problem else ours, problem or refusal
     merged = core.merge(kept, heard, own=own, region=region, now_ms=clock.now_ms())
     if merged != ours:
@@ -92,7 +92,7 @@ def _describe_change(before: State, after: State) -> str:
 
 def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:
     """Return the other region's state, and why it refuses the offer; raises `PeerError`."""
-    client = event_transport.reachable_client(region_routes.destination_of(region))
+    client = event_transport.reachable_client(region_routes.region_destination(region))
     try:
         answer = call(client, MIRROR_STATE, ours.to_json())
     except PeerRefused as error:

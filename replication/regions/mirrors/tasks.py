@@ -8,14 +8,14 @@ from rs3gw.common.background_tasks.declarations import Every, background_task
 BATCH_EXPIRES_SECONDS = 30.0
 
 
-def _is_assigned_here() -> bool:
-    return member_progress.is_active_member() and job_scheduler.is_assigned_here("mirrors")
+def _is_assigned_to_this_node() -> bool:
+    return member_progress.is_active_member() and job_scheduler.is_assigned_to_this_node("mirrors")
 
 
 @background_task("replication.tasks.keep_mirror_rules", Every(2.0, "keep-mirror-rules"))
 def keep_mirror_rules(**_: object) -> bool:
     """Give each bucket of a mirror its rule, and remove those that no mirror needs."""
-    if not mirror_rules.is_pass_due() or not _is_assigned_here():
+    if not mirror_rules.is_pass_due() or not _is_assigned_to_this_node():
         return True
     if mirror_rules.run_batch():
         keep_mirror_rules.apply_async(expires=BATCH_EXPIRES_SECONDS)
@@ -31,6 +31,6 @@ def synchronize_mirrors(**_: object) -> bool:
     """Learn of mirrors that the other region changed or ended while it was cut off."""
     if not mirror_states.read_all():
         return True
-    if _is_assigned_here():
+    if _is_assigned_to_this_node():
         state_exchange.synchronize_all()
     return False

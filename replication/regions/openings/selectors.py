@@ -6,9 +6,9 @@ from datetime import datetime
 
 from replication.log.bucket_owners import current_owners
 from replication.models import BucketOpening, Refusal, RefusalCause, ReplicationRegion
-from replication.regions.openings.services import is_of_former_owner
+from replication.regions.openings.services import has_bucket_owner_changed
 from replication.regions.refusals import services as refusals
-from replication.regions.refusals.core import advice_on, is_problem, title_of
+from replication.regions.refusals.core import needs_operator, refusal_advice, refusal_title
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,7 +61,7 @@ def refused_changes(*, region: str = "", bucket: str = "") -> list[RefusedChange
     writers = {
         (one.region, one.account, one.bucket, one.owner)
         for one in opened.filter(account__in={row.account for row in rows})
-        if not is_of_former_owner(one)
+        if not has_bucket_owner_changed(one)
     }
     same = ReplicationRegion.objects.filter(has_same_accounts=True).values_list("name", flat=True)
     writers |= {(name, owner, bucket, owner) for name in same for bucket, owner in owners.items()}
@@ -79,10 +79,10 @@ def _refused_changes(
         bucket=row.bucket,
         account=row.account,
         cause=row.cause,
-        is_problem=is_problem(row.cause, row.message),
-        title=title_of(row.cause, region=row.region, bucket=row.bucket, account=row.account),
+        is_problem=needs_operator(row.cause, row.message),
+        title=refusal_title(row.cause, region=row.region, bucket=row.bucket, account=row.account),
         message=row.message,
-        fix=advice_on(row.cause, region=row.region, owner=owner, may_write=may_write),
+        fix=refusal_advice(row.cause, region=row.region, owner=owner, may_write=may_write),
         can_be_opened=is_closed and bool(row.account),
         key=row.key,
         count=row.count,
@@ -97,7 +97,7 @@ def _opening(row: BucketOpening, owner: str | None) -> Opening:
         why_not = f"The bucket was deleted. This applies again if {row.owner} creates it again."
     elif owner != row.owner:
         why_not = f"It was opened for a bucket of {row.owner}. The name now belongs to {owner}."
-    elif is_of_former_owner(row):
+    elif has_bucket_owner_changed(row):
         why_not = f"It was opened for a bucket of a deleted account that was also called {owner}."
     return Opening(
         region=row.region,

@@ -30,16 +30,16 @@ def is_open(region: str, account: str, bucket: Bucket) -> bool:
     opening = BucketOpening.objects.filter(
         region=region, account=account, bucket=bucket.name, owner=bucket.owner
     ).first()
-    return opening is not None and not is_of_former_owner(opening)
+    return opening is not None and not has_bucket_owner_changed(opening)
 
 
-def is_of_former_owner(opening: BucketOpening) -> bool:
+def has_bucket_owner_changed(opening: BucketOpening) -> bool:
     """Return whether a bucket's name has passed to another account, even one with the same ID."""
     name = _register_name(opening.region, opening.bucket, opening.account)
-    return bucket_owners.is_register_of_former_owner(SCOPE, name, opening.bucket)
+    return bucket_owners.is_register_for_former_owner(SCOPE, name, opening.bucket)
 
 
-def owner_of(opening: BucketOpening) -> str:
+def opened_bucket_owner(opening: BucketOpening) -> str:
     """Return the owner of the bucket that was opened."""
     name = _register_name(opening.region, opening.bucket, opening.account)
     return bucket_owners.owner_of_register(SCOPE, name, opening.bucket)
@@ -82,7 +82,7 @@ def close_all(region: str, *, author: str) -> None:
 
 def require_gate_on_all_nodes() -> None:
     """Raise `ControlError` if a node here would still accept every change of a paired region."""
-    if older := refusal_registers.older_nodes():
+    if older := refusal_registers.nodes_needing_upgrade():
         raise ControlError(
             f"Upgrade {', '.join(older)} first: older releases accept the changes of every account "
             "of a paired region."

@@ -21,7 +21,7 @@ DURATIONS = (
 DEFAULT_SECONDS = 3600
 
 
-def verdict_of(nodes: Outage, regions: Sequence[RegionOutage]) -> tuple[str, str]:
+def outage_headline(nodes: Outage, regions: Sequence[RegionOutage]) -> tuple[str, str]:
     """Return the tone and the headline for the worst effect of an outage."""
     if nodes.unreadable.bodies:
         return "bad", f"{nodes.unreadable.bodies:,} objects could not be read"
@@ -59,7 +59,7 @@ def simulator(request: HttpRequest) -> HttpResponse:
     }
     try:
         found = outage.simulate(nodes=nodes, regions=regions, lasts_seconds=lasts_seconds)
-        tone, headline = verdict_of(found.region, found.regions)
+        tone, headline = outage_headline(found.region, found.regions)
         context |= {"found": found, "tone": tone, "headline": headline}
     except Rs3gwError as error:
         context["problem"] = error.message

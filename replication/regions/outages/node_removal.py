@@ -15,7 +15,7 @@ from replication.log.errors import ControlError
 from replication.models import DestinationKind, Lane
 from replication.regions.outages import simulator
 from replication.regions.outages.core.outage_effects import predict_node_outage
-from replication.regions.outages.core.removal_effects import Effect, Facts, Step, effects
+from replication.regions.outages.core.removal_effects import Effect, Facts, Step, predict_effects
 from replication.repair.healing import body_health
 
 
@@ -61,12 +61,12 @@ def predict_step(node_id: str, step: Step) -> StepPrediction:
     """Predict a step's effects on a node and its region; raises the errors of `check_step`."""
     check_step(node_id, step)
     is_departure = step in (Step.LEAVE, Step.REMOVE)
-    facts = _facts_without(node_id, step) if is_departure else Facts(node_id=node_id)
+    facts = _facts_without_node(node_id, step) if is_departure else Facts(node_id=node_id)
     if step is Step.REBUILD:
         held = body_health.preview().before.get(node_id, Load())
         facts = replace(facts, held=held, missing=body_health.summary().missing)
     return StepPrediction(
-        effects=effects(step, facts),
+        effects=predict_effects(step, facts),
         moved=facts.moved,
         seconds=facts.seconds,
         refusing=facts.outage.refusing,
@@ -90,7 +90,7 @@ def _unavailable_reason(node: NodeInfo, step: Step) -> str:
     )
 
 
-def _facts_without(node_id: str, step: Step) -> Facts:
+def _facts_without_node(node_id: str, step: Step) -> Facts:
     """Return the state of the region without a node."""
     now = simulator.region_facts()
     after = core.without_member(now.plan, node_id)

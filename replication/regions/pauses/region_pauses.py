@@ -14,7 +14,7 @@ from replication.log.errors import ControlError
 from replication.log.sending import link_breakers
 from replication.log.writes.register_writes import put_register
 from replication.models import ReplicationRegion
-from replication.regions.core.shares import Share, register_of
+from replication.regions.core.shares import Share, register_key
 from rs3gw.common import clock
 
 PAUSE_DURATION_MAX = timedelta(days=90)
@@ -51,7 +51,7 @@ def resume(regions: Regions, *, author: str) -> None:
 def _update_registers(regions: Regions, change: dict[str, object], author: str) -> None:
     values = {}
     for region in regions:
-        register = register_of(Share.REGIONS, region.name, region.home)
+        register = register_key(Share.REGIONS, region.name, region.home)
         if (value := registers.read(*register)) is None:
             raise ControlError(f"{region.name} is not complete yet: give it endpoints and a key.")
         values[register] = {name: item for name, item in value.items() if name != "pause"} | change

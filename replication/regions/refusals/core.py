@@ -28,12 +28,12 @@ RESEND_SECONDS_MAX = 600.0
 CLEARINGS_MAX = 3
 
 
-def is_problem(cause: str, message: str) -> bool:
+def needs_operator(cause: str, message: str) -> bool:
     """Return whether a refusal leaves changes parked at the sender, so that somebody must act."""
     return cause != SETTINGS_STAY and message != KEPT_BY_HISTORY
 
 
-def title_of(cause: str, *, region: str, bucket: str, account: str) -> str:
+def refusal_title(cause: str, *, region: str, bucket: str, account: str) -> str:
     """Return the headline of a refusal in the receiving region."""
     sender = f"{account} in {region}" if account else region
     if cause == Cause.NOT_ALLOWED:
@@ -45,7 +45,7 @@ def title_of(cause: str, *, region: str, bucket: str, account: str) -> str:
     return f"Changes from {sender} to the bucket {bucket} were refused"
 
 
-def advice_on(cause: str, *, region: str, owner: str | None, may_write: bool) -> str:
+def refusal_advice(cause: str, *, region: str, owner: str | None, may_write: bool) -> str:
     """Return advice for operators in the receiving region.
 
     Args:

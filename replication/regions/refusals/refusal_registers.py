@@ -9,7 +9,7 @@ FEATURE = "gate"
 TEXT_CHARS_MAX = 1024
 
 
-def older_nodes() -> list[str]:
+def nodes_needing_upgrade() -> list[str]:
     """Return the nodes of this region whose release does not know refusals."""
     return cluster.nodes_without(FEATURE)
 
@@ -18,7 +18,7 @@ def store_register(
     scope: str, name: str, value: registers.Value, apply: registers.Apply, *, author: str = ""
 ) -> None:
     """Write a register whose scope is applied by `apply`; it does not wait for other nodes."""
-    if older_nodes():
+    if nodes_needing_upgrade():
         # An older node would refuse the register, and its lane would show a problem.
         commit.run(lambda: apply(name, value))
     else:

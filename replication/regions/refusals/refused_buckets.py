@@ -53,7 +53,7 @@ def clear_for_former_owner(region: str, bucket: str) -> None:
     """Clear a refusal that was recorded before the bucket's name passed to another account."""
     name = f"{region}/{bucket}"
     # During an upgrade there is no register, and the region's next answer decides.
-    if registers.read(SCOPE, name) and bucket_owners.is_register_of_former_owner(
+    if registers.read(SCOPE, name) and bucket_owners.is_register_for_former_owner(
         SCOPE, name, bucket
     ):
         clear_refusal(region, bucket)

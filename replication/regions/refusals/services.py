@@ -58,7 +58,7 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
 def clear(*, region: str, bucket: str, account: str) -> None:
     """Clear the refusal of an account that may write to a bucket now. It never raises."""
     try:
-        is_refused = (bucket, account) in _not_allowed_pairs(region)
+        is_refused = (bucket, account) in _denied_bucket_accounts(region)
         if is_refused and _clearings.take((region, bucket, account), clock.utcnow()):
             cause = RefusalCause.NOT_ALLOWED
             dismiss_all(region, bucket=bucket, account=account, cause=cause, author="")
@@ -78,7 +78,7 @@ def dismiss_all(region: str, *, author: str, **fields: str) -> int:
 
 
 @cache.cached
-def _not_allowed_pairs(region: str) -> frozenset[tuple[str, str]]:
+def _denied_bucket_accounts(region: str) -> frozenset[tuple[str, str]]:
     rows = Refusal.objects.filter(region=region, cause=RefusalCause.NOT_ALLOWED)
     return frozenset(rows.values_list("bucket", "account"))
 

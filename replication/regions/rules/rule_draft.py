@@ -10,7 +10,7 @@ from replication.models import BucketReplicationConfig, RegionKind, ReplicationR
 from replication.regions.rules.core.rule_commands import NotReversible, curl_command, reverse_rule
 from replication.regions.rules.core.rule_wording import describe_filter, rule_notes
 from replication.regions.rules.destination_checks import destination_warnings
-from replication.regions.rules.rule_preview import Preview, Trial, preview, try_key
+from replication.regions.rules.rule_preview import Preview, Trial, evaluate_key, preview
 from rs3gw.common.slots import Slot
 
 # Shell variables in the commands: the page does not know by which address a node is reached.
@@ -105,7 +105,7 @@ def preview_draft(
         words=describe_filter(rule.filter),
         notes=tuple(rule_notes(rule)),
         preview=replace(found, warnings=[*destination_warnings(rule), *found.warnings]),
-        tried=try_key(rule, key, tags) if key else None,
+        tried=evaluate_key(rule, key, tags) if key else None,
         calls=api_calls_for(rule),
     )
 

@@ -92,7 +92,7 @@ class Trial:
     is_there: bool
 
 
-def try_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
+def evaluate_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
     """Test a rule with a key, which need not exist; `tags`, if any, replace the object's."""
     bucket = selectors.find_bucket(rule.bucket)
     entry = None if bucket is None else selectors.find_entry(bucket, key)
@@ -218,7 +218,7 @@ def _fetch_free_bytes(region_name: str) -> int | None:
     if region is None or not region.sealed_pairing_key:
         return None
     try:
-        client = event_transport.reachable_client(region_routes.destination_of(region))
+        client = event_transport.reachable_client(region_routes.region_destination(region))
         return call(client, SPACE, None)
     except cluster_transport.PeerError:
         return None

@@ -12,13 +12,13 @@ from replication.log import bucket_owners
 from replication.log.errors import ControlError, StaleEdit
 from replication.models import BucketReplicationConfig, RegisterRevision, ReplicationRegion
 from replication.regions import rule_owners
-from replication.regions.core.shares import Share, register_of
+from replication.regions.core.shares import Share, register_key
 from replication.regions.rules.core.rule_wording import (
     SINCE,
     Change,
-    content_of,
-    etag_of,
     option_changes,
+    options_etag,
+    options_from_register,
 )
 from replication.regions.rules.rule_writes import save_rule
 
@@ -47,17 +47,17 @@ class RuleRevision:
 def rule_revisions(rule: BucketReplicationConfig) -> list[RuleRevision]:
     """Return a rule's revisions, the newest first; `rule.region` must be loaded."""
     rows = list(_revisions_of(rule)[: SHOWN_MAX + 1])
-    current = content_of_row(rule)
+    current = options_from_row(rule)
     revisions: list[RuleRevision] = []
     has_current = False
     for index, row in enumerate(rows[:SHOWN_MAX]):
         before = next((older for older in rows[index + 1 :] if older.is_winner), None)
-        content = content_of(row.value or {})
+        content = options_from_register(row.value or {})
         is_current = not has_current and row.is_winner and content == current
         has_current |= is_current
         edits: tuple[Change, ...] = ()
         if before is not None and not before.is_deleted and not row.is_deleted:
-            edits = option_changes(content_of(before.value or {}), content)
+            edits = option_changes(options_from_register(before.value or {}), content)
         revisions.append(
             RuleRevision(
                 name=f"{row.actor}.{row.seq}",
@@ -72,14 +72,14 @@ def rule_revisions(rule: BucketReplicationConfig) -> list[RuleRevision]:
     return revisions
 
 
-def content_of_row(row: BucketReplicationConfig) -> dict[str, Any]:
-    """Return a stored rule as `content_of` returns its register; `row.region` must be loaded."""
+def options_from_row(row: BucketReplicationConfig) -> dict[str, Any]:
+    """Return a stored rule as `options_from_register` returns its register; `row.region` must be loaded."""
     rule = row.to_rule()
     return {**rule.to_json(), "bucket": rule.bucket, "region": rule.region, SINCE: rule.since_hlc}
 
 
 def _revisions_of(rule: BucketReplicationConfig) -> QuerySet[RegisterRevision]:
-    scope, name = register_of(Share.RULES, rule.name, rule.home)
+    scope, name = register_key(Share.RULES, rule.name, rule.home)
     rows = RegisterRevision.objects.filter(register__scope=scope, register__name=name)
     return rows.order_by("-hlc", "-actor", "-seq")
 
@@ -94,7 +94,7 @@ def restore_rule(
     row = rows.filter(actor=int(actor), seq=int(seq)).first() if is_name else None
     if row is None:
         raise ControlError(f"{rule.name} has no revision {revision[:80]!r}.")
-    content = content_of(row.value or {})
+    content = options_from_register(row.value or {})
     region = ReplicationRegion.objects.filter(name=content["region"]).first()
     if region is None:
         raise ControlError(
@@ -148,16 +148,16 @@ class StaleRule(StaleEdit):
 
 
 def etag_of_rule(rule: BucketReplicationConfig) -> str:
-    return etag_of(content_of_row(rule))
+    return options_etag(options_from_row(rule))
 
 
-def refuse_stale(name: str, etag: str) -> None:
+def require_current_etag(name: str, etag: str) -> None:
     """Raise `StaleRule` if a rule no longer has the given ETag; "" skips the check."""
     rule = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
     if not etag or rule is None or etag_of_rule(rule) == etag:
         return
     rows = list(_revisions_of(rule)[:SHOWN_MAX])
-    contents = (content_of(row.value or {}) for row in rows)
-    seen = next((content for content in contents if etag_of(content) == etag), None)
+    contents = (options_from_register(row.value or {}) for row in rows)
+    seen = next((content for content in contents if options_etag(content) == etag), None)
     last = next((row for row in rows if row.is_winner), None)
-    raise StaleRule(name, last, seen, content_of_row(rule))
+    raise StaleRule(name, last, seen, options_from_row(rule))

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.db.models import Max, Q
 
 from replication.core.job_state import JobSpec
-from replication.core.rules import OnDeselect, Rule, RuleOptions, may_select_more
+from replication.core.rules import OnDeselect, Rule, RuleOptions, may_widen_selection
 from replication.core.schedule import check_rate, parse_schedule
 from replication.jobs import controls
 from replication.log import bucket_owners, registers
@@ -23,7 +23,7 @@ from replication.models import (
 )
 from replication.regions import destinations, rule_owners, shared_rows
 from replication.regions.copying.copy_removal import serialize_rule
-from replication.regions.core.shares import Share, register_of
+from replication.regions.core.shares import Share, register_key
 from replication.regions.rules import mirror_guard, rule_preview
 from replication.regions.sending import region_routes
 from replication.regions.serving import allowed_buckets
@@ -48,7 +48,7 @@ class MirrorMark:
 
 
 def bucket_status(rule: BucketReplicationConfig) -> BucketStatus:
-    return bucket_owners.status_of(rule.bucket, rule.owner)
+    return bucket_owners.ownership_status(rule.bucket, rule.owner)
 
 
 def validate_rule(
@@ -83,7 +83,7 @@ def validate_rule(
     if stored is not None and stored.is_mirror:
         rule = replace(rule, is_mirror=stored.bucket == bucket and stored.region == region)
         mirror_guard.check_edit(stored.to_rule(), rule)
-    mirror_guard.check_siblings(rule, others)
+    mirror_guard.check_overlap_with_mirror(rule, others)
     try:
         check_rule(rule, others)
         check_rate(rule.bandwidth_bytes_per_second, "its bandwidth limit")
@@ -105,7 +105,7 @@ def _check_destination(rule: Rule, stored: BucketReplicationConfig | None) -> No
                 "rule."
             )
         is_moved = (former.region, former.target_bucket) != (rule.region, rule.target_bucket)
-        if not is_moved and not may_select_more(former, rule):
+        if not is_moved and not may_widen_selection(former, rule):
             return
     if refusal := destinations.refusal_reason(rule.region, rule.target_bucket):
         raise ControlError(refusal)
@@ -152,23 +152,25 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     """
     wanted, stored = validate_rule(name=name, bucket=bucket, region=region, **options)
     former, home = (stored.to_rule(), stored.home) if stored else (None, "")
-    wanted = replace(wanted, since_hlc=_since_hlc(former, copies_existing=copies_existing))
+    wanted = replace(wanted, since_hlc=_copy_cutoff_hlc(former, copies_existing=copies_existing))
     if mark is not None:
         wanted = replace(wanted, is_mirror=mark.is_mirror, since_hlc=mark.since_hlc)
     elif former is not None:
         mirror_guard.check_edit(former, wanted)
-    is_in_effect = bucket_owners.status_of(bucket, wanted.owner) is not BucketStatus.OTHER_OWNER
+    is_in_effect = (
+        bucket_owners.ownership_status(bucket, wanted.owner) is not BucketStatus.OTHER_OWNER
+    )
     negotiate_with_region(wanted, region, sends_offer=sends_offer and is_in_effect)
     removes_copies = former is not None and _removes_copies(former, wanted, left)
     selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
     removal = _removal_job(former, places_since_ms) if former and removes_copies else None
-    scope, register = register_of(Share.RULES, name, home)
+    scope, register = register_key(Share.RULES, name, home)
     previous = (registers.read(scope, register) if stored else None) or {}
     value = {
         **wanted.to_json(),
         **rule_owners.binding_to_save(stored, bucket, places_since_ms).to_json(),
         "saved_in": settings.RS3GW_REGION,
-        "region_home": shared_rows.home_of(region),
+        "region_home": shared_rows.endpoint_home_region(region),
         "bucket": bucket,
         "region": region.name,
         "since_hlc": wanted.since_hlc,
@@ -184,7 +186,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         controls.start(removal, "the rule selects fewer objects", author=author, restart=True)
     if is_in_effect:
         _start_backfill(former, wanted, author)
-        if region.kind == RegionKind.RS3GW and may_select_more(former, wanted):
+        if region.kind == RegionKind.RS3GW and may_widen_selection(former, wanted):
             _resend_overlapping_policies(wanted, author)
     return BucketReplicationConfig.objects.select_related("region").get(name=name)
 
@@ -192,7 +194,7 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
 def _start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
     """Start a job that copies the objects which a saved rule newly selects, if there may be any."""
     is_resumed = former is not None and former.is_paused and not wanted.is_paused
-    if may_select_more(former, wanted) or (is_resumed and wanted.is_enabled):
+    if may_widen_selection(former, wanted) or (is_resumed and wanted.is_enabled):
         order = JobSpec(
             kind=CopyKind.BACKFILL, region=wanted.region, bucket=wanted.bucket, rule=wanted.name
         )
@@ -202,7 +204,7 @@ def _start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
 
 def _resend_overlapping_policies(rule: Rule, author: str) -> None:
     """Start the jobs of other buckets whose copied policy would open a rule's copies too."""
-    for other in copy_policies.rules_to_same_keys(rule):
+    for other in copy_policies.rules_with_overlapping_keys(rule):
         if other.is_enabled and copy_policies.may_have_granted_access(other):
             order = JobSpec(
                 kind=CopyKind.BACKFILL, region=other.region, bucket=other.bucket, rule=other.name
@@ -235,11 +237,11 @@ def _removal_job(former: Rule, edited_at_ms: int) -> JobSpec:
         former=serialize_rule(replace(former, places_since_ms=edited_at_ms)),
     )
     # Before the rule is saved: this refuses too many edits while such a job runs.
-    controls.previous_rules(order)
+    controls.rules_to_clean_up(order)
     return order
 
 
-def _since_hlc(former: Rule | None, *, copies_existing: bool | None) -> int:
+def _copy_cutoff_hlc(former: Rule | None, *, copies_existing: bool | None) -> int:
     """Return the time of the oldest objects that a rule copies; 0 for all."""
     if copies_existing is None:
         return 0 if former is None else former.since_hlc
@@ -270,8 +272,8 @@ def _refuse_transforming_loop(rule: Rule, region: ReplicationRegion) -> None:
 
     If the region does not answer now, `GET /api/topology/` warns later.
     """
-    edges = topology.fetch_rules(region_routes.destination_of(region)) or []
-    if problem := transforming_loop_problem(topology.edge_of(rule), edges):
+    edges = topology.fetch_rules(region_routes.region_destination(region)) or []
+    if problem := transforming_loop_problem(topology.edge_from_rule(rule), edges):
         raise ControlError(f"{problem}.")
 
 
@@ -299,5 +301,5 @@ def delete_rule(*, rule: BucketReplicationConfig, author: str = "") -> None:
     """Remove a rule, also in a region that shares it. Its copies stay."""
     if rule.is_mirror:
         mirror_guard.check_delete(rule.to_rule())
-    scope, name = register_of(Share.RULES, rule.name, rule.home)
+    scope, name = register_key(Share.RULES, rule.name, rule.home)
     delete_register(scope=scope, name=name, author=author)

@@ -116,7 +116,7 @@ class BucketChecks(FeatureTests):
         self._body = os.urandom(CANARY_BYTES)
         started = clock.monotonic()
         self._client.put_object(**self.named(), Body=self._body)
-        return _rate(CANARY_BYTES, clock.monotonic() - started)
+        return _format_rate(CANARY_BYTES, clock.monotonic() - started)
 
     def _read(self) -> str:
         started = clock.monotonic()
@@ -130,7 +130,9 @@ class BucketChecks(FeatureTests):
             self._connection.features.note_opaque_tags(self._bucket)
         elif self._bucket in self._connection.features.known.opaque_tag_buckets:
             self._connection.features.recheck_entity_tags(self._bucket)
-        return _rate(CANARY_BYTES, took_seconds) + ("" if is_plain else ", ETags are not MD5")
+        return _format_rate(CANARY_BYTES, took_seconds) + (
+            "" if is_plain else ", ETags are not MD5"
+        )
 
     def _metadata(self) -> str:
         self.metadata()
@@ -240,7 +242,7 @@ NO_DELETES: FailureAdvice = (
 )
 
 
-def _rate(size_bytes: int, seconds: float) -> str:
+def _format_rate(size_bytes: int, seconds: float) -> str:
     return units.format_rate(size_bytes / max(seconds, 1e-6))
 
 

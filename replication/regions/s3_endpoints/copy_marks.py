@@ -51,29 +51,29 @@ class CopyMark:
         return {IDENTITY_NAME: self.identity.to_text(), **content}
 
 
-def _size_of(metadata: Mapping[str, str]) -> int:
+def _metadata_size(metadata: Mapping[str, str]) -> int:
     """Return the size of metadata as the strictest servers count it: with the headers' prefix."""
     return sum(len(f"x-amz-meta-{name}{text}".encode()) for name, text in metadata.items())
 
 
-def has_room(metadata: Mapping[str, str], mark: CopyMark, metadata_bytes: int) -> bool:
-    return _size_of(metadata) + _size_of(mark.to_metadata()) <= metadata_bytes
+def fits_in_metadata(metadata: Mapping[str, str], mark: CopyMark, metadata_bytes: int) -> bool:
+    return _metadata_size(metadata) + _metadata_size(mark.to_metadata()) <= metadata_bytes
 
 
-def read_mark(remote: RemoteKey, answer: Mapping[str, Any]) -> CopyMark:
+def read_copy_mark(remote: RemoteKey, answer: Mapping[str, Any]) -> CopyMark:
     """Return the mark of an object, given its HEAD response."""
     metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
-    if IDENTITY_NAME in metadata or _size_of(metadata) + MARK_BYTES_MAX <= METADATA_BYTES:
-        return _mark_of(metadata)
-    sidecar = sidecar_key(remote.key, etag_of(answer))
+    if IDENTITY_NAME in metadata or _metadata_size(metadata) + MARK_BYTES_MAX <= METADATA_BYTES:
+        return _mark_from_metadata(metadata)
+    sidecar = sidecar_key(remote.key, response_etag(answer))
     # The sidecar may be missing, or another program may have written an object of that name.
     with ignoring(is_absent), contextlib.suppress(ValueError, AttributeError):
         body = remote.client.get_object(Bucket=remote.bucket, Key=sidecar)["Body"]
-        return _mark_of(json.loads(body.read(SIDECAR_BYTES_MAX)), sidecar)
+        return _mark_from_metadata(json.loads(body.read(SIDECAR_BYTES_MAX)), sidecar)
     return CopyMark()
 
 
-def _mark_of(metadata: Mapping[str, Any], sidecar: str = "") -> CopyMark:
+def _mark_from_metadata(metadata: Mapping[str, Any], sidecar: str = "") -> CopyMark:
     return CopyMark(
         identity=parse_identity(str(metadata.get(IDENTITY_NAME, ""))),
         content=parse_content(str(metadata.get(CONTENT_NAME, ""))),
@@ -81,7 +81,7 @@ def _mark_of(metadata: Mapping[str, Any], sidecar: str = "") -> CopyMark:
     )
 
 
-def etag_of(answer: Mapping[str, Any]) -> str:
+def response_etag(answer: Mapping[str, Any]) -> str:
     return str(answer.get("ETag", "")).strip('"')
 
 

@@ -170,7 +170,7 @@ def plan_parts(
     unless they are uneven and the destination does not accept that.
     """
     start, pieces = 0, []
-    if parts and (may_be_uneven or _are_even([part.size_bytes for part in parts])):
+    if parts and (may_be_uneven or _are_parts_equal_size([part.size_bytes for part in parts])):
         for part in parts:
             pieces.append(Piece(part.number, start, part.size_bytes, part.etag))
             start += part.size_bytes
@@ -185,7 +185,7 @@ def plan_parts(
     )
 
 
-def _are_even(sizes: Sequence[int]) -> bool:
+def _are_parts_equal_size(sizes: Sequence[int]) -> bool:
     """Return whether all sizes but the last are the same, and that one is no larger."""
     return set(sizes[:-1]) <= {sizes[0]} and sizes[-1] <= sizes[0]
 
@@ -199,7 +199,7 @@ class ListedObject:
     modified_ms: int
 
 
-def listing_proves_copy(
+def is_copy_proven_by_listing(
     listed: ListedObject, *, etag: str, size_bytes: int, written_ms: int
 ) -> bool:
     """Return whether a listing proves that an object is the untransformed copy of a version.

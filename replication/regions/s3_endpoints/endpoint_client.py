@@ -51,7 +51,7 @@ def open_client(access: EndpointConfig) -> Any:
         DestinationRefused: Its address is forbidden.
     """
     url = urlsplit(access.endpoint)
-    addresses.resolve_allowed(url.hostname or "", url.port or 443, called=access.endpoint)
+    addresses.resolve_and_check_host(url.hostname or "", url.port or 443, called=access.endpoint)
     with translate_errors(access.endpoint):
         return _client(access)
 
@@ -72,7 +72,7 @@ def _client(access: EndpointConfig) -> Any:
         connections=settings.RS3GW_S3_REGION_CONNECTIONS,
         make_error=_error_for,
         # Small pieces under a low limit keep the server from timing out.
-        throttle=partial(throttling.paced, is_whole=True),
+        throttle=partial(throttling.throttle_chunks, is_whole=True),
     )
     client = make_client(options)
     client.meta.events.register("before-call.s3", lambda **_: wait_for_sync())

@@ -21,7 +21,7 @@ from replication.models import (
 from replication.regions.s3_endpoints.endpoint_connection import Connection, connect
 from replication.regions.s3_endpoints.errors import result_for_error, translate_errors
 from replication.regions.s3_endpoints.key_sync import KeyUpdate, SyncCertainty, sync_key
-from replication.regions.s3_endpoints.outgoing import event_of
+from replication.regions.s3_endpoints.outgoing import event_for_version
 from rs3gw.common import clock
 from rs3gw.storage import selectors
 
@@ -62,7 +62,7 @@ def _schedule_next_attempt(row: UnconfirmedKey) -> bool:
     return True
 
 
-def _delay_without_attempt(row: UnconfirmedKey) -> None:
+def _postpone_recheck(row: UnconfirmedKey) -> None:
     """Delay a recheck without counting it as an attempt."""
     row.next_look_at = clock.utcnow() + PAUSE
     row.save()
@@ -117,12 +117,12 @@ def _recheck_key(
             raise
         certainty = SyncCertainty.OVERTAKEN
         if result.code != "parked":
-            _delay_without_attempt(row)
+            _postpone_recheck(row)
             return certainty
     if certainty is SyncCertainty.SURE:
         row.delete()
     elif certainty is SyncCertainty.UNCLAIMED:
-        _delay_without_attempt(row)
+        _postpone_recheck(row)
     elif not _schedule_next_attempt(row):
         logger.warning("%s has a version that this region does not know; keeping it", row)
     return certainty
@@ -134,7 +134,7 @@ def _key_update_for(rules: Sequence[Rule], row: UnconfirmedKey) -> KeyUpdate | N
     if bucket is None:
         return None
     entry = selectors.find_entry(bucket, row.key)
-    facts = None if entry is None else object_properties(event_of(bucket, entry))
+    facts = None if entry is None else object_properties(event_for_version(bucket, entry))
     for rule in rules:
         if rule.bucket == row.bucket and (facts is None or rule.filter.accepts(facts)):
             return KeyUpdate(bucket=bucket, key=row.key, rule=rule, has_new_tags=True)

@@ -48,9 +48,9 @@ from replication.regions.s3_endpoints.errors import (
 )
 from replication.regions.s3_endpoints.outgoing import (
     OutgoingVersion,
-    event_of,
+    copy_identity,
+    event_for_version,
     expected_content,
-    identity_of,
     needs_preparation,
     prepare_version,
 )
@@ -60,7 +60,7 @@ from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.siblings import key_context
+from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.upload_check import describe_mismatch
 from rs3gw.storage.models import Bucket, ClockShard
 
@@ -120,7 +120,7 @@ def sync_key(
     remote = RemoteKey(
         connection, update.rule.target_bucket, destination_key(update.key, update.rule)
     )
-    sent_bytes, ready = _prepare(remote, update, is_over)
+    sent_bytes, ready = _prepare_upload(remote, update, is_over)
     started = clock.monotonic()
     with contextlib.ExitStack() as stack:
         is_claimed = True
@@ -159,7 +159,7 @@ class _PreparedUpload:
     complete: Callable[[], None] | None = None
 
 
-def _prepare(
+def _prepare_upload(
     remote: RemoteKey, update: KeyUpdate, is_over: Callable[[], bool]
 ) -> tuple[int, _PreparedUpload | None]:
     """Do the slow work before the key is claimed: transform the body and upload parts."""
@@ -173,7 +173,7 @@ def _prepare(
     ):
         return 0, None
     found, _ = _read_remote(remote, update, entry)
-    if next_step(identity_of(entry, rule), found) is not Step.COPY:
+    if next_step(copy_identity(entry, rule), found) is not Step.COPY:
         return 0, None
     prepared = prepare_version(source, entry, rule, known)
     if not prepared.pieces:
@@ -186,7 +186,7 @@ def _prepare(
 
 def _matches_rule(update: KeyUpdate, entry: Entry) -> bool:
     """Return whether the rule matches the version that the key shows now."""
-    return update.rule.filter.accepts(object_properties(event_of(update.bucket, entry)))
+    return update.rule.filter.accepts(object_properties(event_for_version(update.bucket, entry)))
 
 
 def _update_remote_key(
@@ -199,7 +199,7 @@ def _update_remote_key(
             _delete_remote_version(remote, version_id)
     entry = selectors.find_version(update.bucket, update.key)
     found, mark = _read_remote(remote, update, entry)
-    if entry is None and not _was_in_this_bucket(remote, update, found):
+    if entry is None and not _was_in_current_incarnation(remote, update, found):
         return 0, Step.NOTHING
     if entry is None or entry.is_delete_marker:
         is_plain = entry is not None or not update.bucket.versioning
@@ -210,7 +210,7 @@ def _update_remote_key(
             remote, update, found
         )
         return 0, _delete(remote, found, mark) if is_leaving else Step.NOTHING
-    wanted = identity_of(entry, rule)
+    wanted = copy_identity(entry, rule)
     step = next_step(wanted, found)
     if step is not Step.COPY:
         resumable_uploads.abort(remote)
@@ -234,7 +234,7 @@ def _remove_old_sidecar(remote: RemoteKey, update: KeyUpdate, mark: CopyMark) ->
             copy_marks.remove_sidecar(remote, mark)
 
 
-def _was_in_this_bucket(
+def _was_in_current_incarnation(
     remote: RemoteKey, update: KeyUpdate, found: DestinationState | None
 ) -> bool:
     """Return whether a key that is gone was in this bucket, not in an earlier one of its name.
@@ -256,7 +256,7 @@ def _is_written_by_this_region(
 
 def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _PreparedUpload | None) -> int:
     rule = update.rule
-    if ready is None or not ready.prepared.identity.is_same_copy(identity_of(entry, rule)):
+    if ready is None or not ready.prepared.identity.is_same_copy(copy_identity(entry, rule)):
         if needs_preparation(entry, rule, remote.features.known):
             raise UploadUnfinished("a newer version was written meanwhile")
         ready = _PreparedUpload(prepare_version(update.bucket, entry, rule, remote.features.known))
@@ -266,7 +266,7 @@ def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _PreparedUp
     resumable_uploads.abort(remote)
     prepared = ready.prepared
     return endpoint_connection.run_with_bucket_creation(
-        remote, update.bucket, lambda: resumable_uploads.put_whole(remote, prepared, rule)
+        remote, update.bucket, lambda: resumable_uploads.put_single_part(remote, prepared, rule)
     )
 
 
@@ -324,7 +324,7 @@ def destination_state(
     identity = head.mark.identity
     return DestinationState(
         identity=identity,
-        is_known=identity is None or _is_known(bucket, key, identity),
+        is_known=identity is None or _is_version_applied(bucket, key, identity),
         is_intact=entry is None or _is_intact(remote, head, entry, rule),
     )
 
@@ -344,11 +344,11 @@ def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) 
     return not describe_mismatch(sent, replace(head.content, etag=""))
 
 
-def _is_known(bucket: Bucket, key: str, identity: SourceIdentity) -> bool:
+def _is_version_applied(bucket: Bucket, key: str, identity: SourceIdentity) -> bool:
     """Return whether this node's index has applied a version."""
     actor, seq = identity.actor, identity.seq
     siblings = rows.read_siblings(bucket.pk, key)
-    if key_context(siblings).covers(actor, seq):
+    if causal_context(siblings).covers(actor, seq):
         return True
     if ClockShard.objects.filter(actor=actor, seq__gte=seq).exists():
         return True
@@ -361,7 +361,7 @@ def _delete_remote_version(remote: RemoteKey, version_id: str) -> None:
         return
     versions = []
     with ignoring(is_absent), ignoring(is_unsupported), ignoring(is_bucket_missing):
-        versions = _versions_of(remote)
+        versions = _list_remote_versions(remote)
     for version in versions:
         if version.get("VersionId", "null") == "null":
             continue
@@ -371,7 +371,7 @@ def _delete_remote_version(remote: RemoteKey, version_id: str) -> None:
             copy_marks.remove_sidecar(remote, mark)
 
 
-def _versions_of(remote: RemoteKey) -> list[Mapping[str, Any]]:
+def _list_remote_versions(remote: RemoteKey) -> list[Mapping[str, Any]]:
     """Return the versions of a key; a listing has them before those of longer keys."""
     pages = remote.client.get_paginator("list_object_versions")
     of_key: list[Mapping[str, Any]] = []

@@ -24,9 +24,9 @@ from replication.regions.s3_endpoints.core import (
     SIDECAR_KEY,
     ListedObject,
     SourceIdentity,
+    is_copy_proven_by_listing,
     is_out_of_date,
     item_if_written_here,
-    listing_proves_copy,
 )
 from replication.regions.s3_endpoints.endpoint_connection import Connection, RemoteKey
 from replication.regions.s3_endpoints.errors import ignoring, is_bucket_missing, translate_errors
@@ -36,7 +36,7 @@ from replication.regions.s3_endpoints.key_sync import (
     head_or_none,
     keeps_newer_version,
 )
-from replication.regions.s3_endpoints.outgoing import event_of, identity_of
+from replication.regions.s3_endpoints.outgoing import copy_identity, event_for_version
 from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
 from replication.regions.transforms.core.event_rewriting import body_steps, rewrite_event
 from rs3gw.common import hlc
@@ -101,7 +101,7 @@ class _ExpectedKey:
     def identity(self) -> SourceIdentity | None:
         """The version that should be there, None if nothing should."""
         is_deleted = self.entry.is_tombstone or self.entry.is_delete_marker
-        return None if is_deleted else identity_of(self.entry, self.rule)
+        return None if is_deleted else copy_identity(self.entry, self.rule)
 
     def is_confirmed_by(self, listing: _Listing) -> bool:
         """Return whether a listing alone shows that the copy is as it should be."""
@@ -110,7 +110,7 @@ class _ExpectedKey:
             return self.identity is None and listing.covers(self.key)
         if self.identity is None or body_steps(self.rule):
             return False
-        return listing_proves_copy(
+        return is_copy_proven_by_listing(
             listed,
             etag=self.entry.etag,
             size_bytes=self.entry.size_bytes,
@@ -211,7 +211,7 @@ def _compare_expected(
     lacking: set[Item] = set()
     older: list[Item] = []
     for one in unclear:
-        if not _differs(copy, source, one, heads.get(one.key)):
+        if not _remote_object_differs(copy, source, one, heads.get(one.key)):
             continue
         there = heads[one.key].mark.identity if one.key in heads else None
         lacking |= one.items_to_send(there)
@@ -232,7 +232,9 @@ def _expected_keys(source: Bucket, originals: Sequence[Original]) -> Iterator[_E
                 yield _ExpectedKey(group, original, entry)
 
 
-def _differs(copy: Copy, source: Bucket, one: _ExpectedKey, head: RemoteObject | None) -> bool:
+def _remote_object_differs(
+    copy: Copy, source: Bucket, one: _ExpectedKey, head: RemoteObject | None
+) -> bool:
     """Return whether sending a key would change the remote object, which may be None."""
     found = None
     if head is not None:
@@ -273,7 +275,7 @@ def _missing_tag_changes(copy: Copy, source: Bucket, intact: Sequence[_ExpectedK
         entry = selectors.find_entry(source, one.entry.key) if change is not None else None
         if change is not None and entry is not None:
             event = rewrite_event(
-                event_of(source, entry), one.rule, own_region=settings.RS3GW_REGION
+                event_for_version(source, entry), one.rule, own_region=settings.RS3GW_REGION
             )
             asked.append((one.key, change, event.payload.get("tags", {})))
 

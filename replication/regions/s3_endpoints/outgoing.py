@@ -76,7 +76,7 @@ def prepare_version(
         BodyMissing: No reachable node has its bytes.
     """
     try:
-        shaped = body_transforms.transform_event(event_of(bucket, entry), rule)
+        shaped = body_transforms.transform_event(event_for_version(bucket, entry), rule)
     except Rs3gwError as error:
         if error.retryable:
             raise
@@ -88,14 +88,14 @@ def prepare_version(
     copy = entries.entry_from_event(shaped, bucket)
     incarnation = bucket_mapping(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))
     return OutgoingVersion(
-        identity=replace(identity_of(entry, rule), place=location_hash(incarnation, copy.key)),
+        identity=replace(copy_identity(entry, rule), place=location_hash(incarnation, copy.key)),
         entry=copy,
         pieces=plan_parts(copy.size_bytes, copy.parts, may_be_uneven=known.uneven_parts),
         is_unchanged=not body_steps(rule) and has_local_etag(entry),
     )
 
 
-def event_of(bucket: Bucket, entry: Entry) -> ReplicationEvent:
+def event_for_version(bucket: Bucket, entry: Entry) -> ReplicationEvent:
     """Return a version as the event that would report it, which is what rules match."""
     return entries.event_from_entry(entry, bucket, origin_region=settings.RS3GW_REGION)
 
@@ -132,7 +132,7 @@ def expected_content(entry: Entry, rule: Rule, shape: str) -> Content:
     )
 
 
-def identity_of(entry: Entry, rule: Rule) -> SourceIdentity:
+def copy_identity(entry: Entry, rule: Rule) -> SourceIdentity:
     """Return the identity of the copy that a rule makes of a version."""
     entry = entry.as_written()
     bodies = [sha256 for sha256, _ in entry.contents()]

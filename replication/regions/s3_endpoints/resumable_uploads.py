@@ -22,7 +22,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, NotStored
 from replication.models import ForeignPart, ForeignUpload
 from replication.regions.s3_endpoints import copy_marks
-from replication.regions.s3_endpoints.copy_marks import CopyMark, etag_of
+from replication.regions.s3_endpoints.copy_marks import CopyMark, response_etag
 from replication.regions.s3_endpoints.core import Piece, SourceIdentity, parse_identity
 from replication.regions.s3_endpoints.endpoint_connection import RemoteKey
 from replication.regions.s3_endpoints.errors import UploadUnfinished, is_refusal
@@ -65,7 +65,7 @@ def head(remote: RemoteKey, version_id: str = "") -> RemoteObject:
     if _needs_sha256(remote):
         extra["ChecksumMode"] = "ENABLED"
     answer = remote.client.head_object(**remote.named(), **extra)
-    mark = copy_marks.read_mark(remote, answer)
+    mark = copy_marks.read_copy_mark(remote, answer)
     encryption = str(answer.get("ServerSideEncryption", ""))
     return RemoteObject(mark=mark, content=_reported_content(remote, answer), encryption=encryption)
 
@@ -75,7 +75,7 @@ def _reported_content(remote: RemoteKey, answer: Mapping[str, Any]) -> Content:
     is_plain = answer.get("ServerSideEncryption") in PLAIN_ENCRYPTIONS
     has_tag = is_plain and remote.bucket not in remote.features.known.opaque_tag_buckets
     return Content(
-        etag=etag_of(answer).lower() if has_tag else "",
+        etag=response_etag(answer).lower() if has_tag else "",
         size_bytes=answer.get("ContentLength"),
         sha256=_checksum_to_hex(str(answer.get("ChecksumSHA256", ""))),
     )
@@ -124,7 +124,7 @@ def _put_arguments(
     arguments: dict[str, Any] = {name: text for name, text in texts.items() if text}
     with contextlib.suppress(ValueError, TypeError):
         arguments["Expires"] = parsedate_to_datetime(headers.expires)
-    marks = mark.to_metadata() if _has_room(remote, prepared, mark) else {}
+    marks = mark.to_metadata() if _fits_in_metadata(remote, prepared, mark) else {}
     return arguments | {"Metadata": {**_user_metadata(prepared), **marks}}
 
 
@@ -132,11 +132,13 @@ def _user_metadata(prepared: OutgoingVersion) -> dict[str, str]:
     return {name: _as_ascii(text) for name, text in prepared.headers.metadata.items()}
 
 
-def _has_room(remote: RemoteKey, prepared: OutgoingVersion, mark: CopyMark) -> bool:
-    return copy_marks.has_room(_user_metadata(prepared), mark, remote.features.known.metadata_bytes)
+def _fits_in_metadata(remote: RemoteKey, prepared: OutgoingVersion, mark: CopyMark) -> bool:
+    return copy_marks.fits_in_metadata(
+        _user_metadata(prepared), mark, remote.features.known.metadata_bytes
+    )
 
 
-def _mark_of(prepared: OutgoingVersion, etag: str = "") -> CopyMark:
+def _build_copy_mark(prepared: OutgoingVersion, etag: str = "") -> CopyMark:
     content = Content(etag=etag, size_bytes=prepared.entry.size_bytes)
     return CopyMark(identity=prepared.identity, content=None if prepared.is_unchanged else content)
 
@@ -146,11 +148,11 @@ def _as_ascii(text: str) -> str:
     return text if text.isascii() else Header(text, "utf-8").encode(linesep="", maxlinelen=10**6)
 
 
-def put_whole(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) -> int:
+def put_single_part(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) -> int:
     """Send an object in one request and return its size; raises `NotStored` on a mismatch."""
     size_bytes = prepared.entry.size_bytes
     md5 = prepared.md5 or md5_of(_body(prepared, 0, size_bytes))
-    mark = _mark_of(prepared, md5)
+    mark = _build_copy_mark(prepared, md5)
     sha256 = prepared.sha256 if _needs_sha256(remote) else ""
 
     def send() -> Any:
@@ -171,8 +173,8 @@ def put_whole(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) -> int:
 def _write_sidecar(
     remote: RemoteKey, prepared: OutgoingVersion, mark: CopyMark, answer: Mapping[str, Any]
 ) -> None:
-    if not _has_room(remote, prepared, mark):
-        copy_marks.write_sidecar(remote, etag_of(answer), mark)
+    if not _fits_in_metadata(remote, prepared, mark):
+        copy_marks.write_sidecar(remote, response_etag(answer), mark)
 
 
 def _body(prepared: OutgoingVersion, start: int, size_bytes: int) -> RangeReader | bytes:
@@ -285,7 +287,7 @@ def _complete_upload(
         # Keep the upload's row: it has the expected ETag.
         upload.parts.all().delete()
         raise
-    _write_sidecar(remote, prepared, _mark_of(prepared), answer)
+    _write_sidecar(remote, prepared, _build_copy_mark(prepared), answer)
     upload.delete()
 
 
@@ -299,10 +301,10 @@ def _head_if_completed(
     """
     with contextlib.suppress(ClientError):
         answer: Mapping[str, Any] = remote.client.head_object(**remote.named())
-        identity = copy_marks.read_mark(remote, answer).identity
+        identity = copy_marks.read_copy_mark(remote, answer).identity
         metadata = {name.lower(): text for name, text in answer.get("Metadata", {}).items()}
         # A sidecar is written after the object, so it may be missing.
-        needs_sidecar = not _has_room(remote, prepared, _mark_of(prepared))
+        needs_sidecar = not _fits_in_metadata(remote, prepared, _build_copy_mark(prepared))
         is_unmarked = needs_sidecar and metadata == _user_metadata(prepared)
         if prepared.identity.is_same_copy(identity) or is_unmarked:
             return answer
@@ -319,7 +321,7 @@ def _requires_even_parts(remote: RemoteKey, prepared: OutgoingVersion, seen: Cap
     return not remote.features.known.uneven_parts
 
 
-def _uploads_of(remote: RemoteKey) -> Any:
+def _upload_rows(remote: RemoteKey) -> Any:
     return ForeignUpload.objects.filter(
         region=remote.connection.region, bucket=remote.bucket, key=remote.key
     )
@@ -328,7 +330,7 @@ def _uploads_of(remote: RemoteKey) -> Any:
 def _begin_upload(remote: RemoteKey, prepared: OutgoingVersion, rule: Rule) -> ForeignUpload:
     def create() -> tuple[str, bool]:
         has_sha256 = _needs_sha256(remote)
-        arguments = _put_arguments(remote, prepared, rule, _mark_of(prepared))
+        arguments = _put_arguments(remote, prepared, rule, _build_copy_mark(prepared))
         if has_sha256:
             arguments["ChecksumAlgorithm"] = "SHA256"
         begun = MultipartUpload.begin(remote.client, remote.named(), **arguments)
@@ -357,7 +359,7 @@ def _resume_upload(
     An upload that disappeared after its last part may have been completed, so it is returned with
     all parts.
     """
-    upload = _uploads_of(remote).first()
+    upload = _upload_rows(remote).first()
     if upload is None:
         return None
     if not prepared.identity.is_same_copy(parse_identity(upload.identity)):
@@ -377,7 +379,7 @@ def _list_parts(
 ) -> dict[int, str]:
     sizes = {piece.number: piece.size_bytes for piece in prepared.pieces}
     return {
-        part["PartNumber"]: etag_of(part)
+        part["PartNumber"]: response_etag(part)
         for part in _remote_upload(remote, upload).list_parts()
         if sizes.get(part["PartNumber"]) == part["Size"]
     }
@@ -385,7 +387,7 @@ def _list_parts(
 
 def abort(remote: RemoteKey) -> None:
     """Abort a key's multipart upload and delete its row."""
-    for row in _uploads_of(remote):
+    for row in _upload_rows(remote):
         with contextlib.suppress(ClientError):
             _remote_upload(remote, row).abort()
         row.delete()
@@ -393,7 +395,7 @@ def abort(remote: RemoteKey) -> None:
 
 def unconfirmed_content(remote: RemoteKey, identity: SourceIdentity) -> Content | None:
     """Return the expected content of an upload whose completion is unconfirmed, or None."""
-    upload = _uploads_of(remote).exclude(etag="").first()
+    upload = _upload_rows(remote).exclude(etag="").first()
     if upload is None or not identity.is_same_copy(parse_identity(upload.identity)):
         return None
     return Content(etag=upload.etag)

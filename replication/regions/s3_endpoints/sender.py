@@ -11,7 +11,7 @@ from django.db import connections
 from cluster.errors import PeerError, PeerUnreachable
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
-from replication.core.rules import Rule, predates_selection
+from replication.core.rules import Rule, predates_selection_change
 from replication.log.bucket_owners import owner_of_incarnation
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.envelope import ItemResult
@@ -97,11 +97,11 @@ class S3Sender:
     def _send_group(self, group: Sequence[OutgoingEvent], is_over: Callable[[], bool]) -> KeyResult:
         """Bring one key up to date; errors that are not about this key alone are raised."""
         last = group[-1]
-        source = _bucket_of(last.event)
+        source = _source_bucket(last.event)
         assert last.rule is not None
         if source is None:
             return KeyResult("stale_bucket")
-        if last.is_leaving and predates_selection(last.event, last.rule):
+        if last.is_leaving and predates_selection_change(last.event, last.rule):
             # The operator decided about such copies when the rule was edited.
             return KeyResult("superseded")
         try:
@@ -144,7 +144,7 @@ def sender_to(region: ReplicationRegion, rules: Sequence[Rule]) -> S3Sender:
     return S3Sender(endpoint_connection.connect(region, bucket), bucket)
 
 
-def _bucket_of(event: ReplicationEvent) -> Bucket | None:
+def _source_bucket(event: ReplicationEvent) -> Bucket | None:
     """Return the owner's present bucket of that name, else the one that the event is about."""
     owner = owner_of_incarnation(event.bucket_incarnation)
     present = selectors.find_bucket(event.bucket)

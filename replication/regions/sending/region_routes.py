@@ -55,7 +55,7 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
     if region is None:
         return None
     # With the rules of deleted buckets, whose last changes may still wait.
-    rules = rule_index.rules_to(name).ranked
+    rules = rule_index.rules_to_region(name).ranked
     if region.kind == RegionKind.S3:
         # An S3 endpoint does not count deletes, so the sender does.
         return Route(
@@ -66,7 +66,7 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
         )
 
     def connect() -> Sender:
-        sender = connect_to(destination_of(region))
+        sender = connect_to(region_destination(region))
         return GuardedSender(sender, name) if settings.RS3GW_DELETE_GUARD_SENDING else sender
 
     select = _region_selector(rules, name, pairing_keys.agreed_shares(name))
@@ -81,11 +81,13 @@ def _s3_sender(region: ReplicationRegion, rules: Sequence[Rule]) -> Sender:
     from replication.regions.s3_endpoints import sender
 
     # The first rule's destination tests the link, and that of a deleted bucket may be gone too.
-    lost_last = sorted(rules, key=lambda r: bucket_owners.status_of(r.bucket, r.owner).is_lost)
+    lost_last = sorted(
+        rules, key=lambda r: bucket_owners.ownership_status(r.bucket, r.owner).is_lost
+    )
     return sender.sender_to(region, lost_last)
 
 
-def destination_of(region: ReplicationRegion) -> event_transport.Destination:
+def region_destination(region: ReplicationRegion) -> event_transport.Destination:
     """Return the addresses and the key for a region of rs3gw nodes."""
     return event_transport.Destination(
         name=region.name,
@@ -115,7 +117,7 @@ def _region_selector(
                 if pairing_keys.is_shared_event(entry.event, region, shared)
                 else None
             )
-        rules = bucket_owners.rules_for(entry.event, rules)
+        rules = bucket_owners.rules_for_event(entry.event, rules)
         if not entry.event.key:
             entry = replace(entry, event=outgoing_settings.marked(entry.event, rules))
         rule = choose_rule(rules, entry.event, own_region=settings.RS3GW_REGION)

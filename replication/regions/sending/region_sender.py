@@ -56,7 +56,7 @@ class RegionSender(PeerSender):
         outgoing = [self._outgoing(parcel, former) for parcel in parcels]
         events = [event for some in outgoing if isinstance(some, list) for event in some]
         if not events:
-            return lambda: (0, _results(originals, outgoing, []))
+            return lambda: (0, _results_per_source_event(originals, outgoing, []))
         coding = event_transport.encoding_for([parcel.rule for parcel in parcels], self._secret)
         # `settled` lets the region close its gaps: much of this log is not meant for it.
         batch = event_transport.pack_batch(
@@ -69,7 +69,7 @@ class RegionSender(PeerSender):
 
         def deliver() -> tuple[int, list[ItemResult]]:
             sent_bytes, answers = send_bodies_and_batch(self.client, batch, coding)
-            return sent_bytes, _results(originals, outgoing, answers)
+            return sent_bytes, _results_per_source_event(originals, outgoing, answers)
 
         return deliver
 
@@ -103,13 +103,13 @@ class RegionSender(PeerSender):
         is_large = event.body_size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES
         if is_large and rule and refused_buckets.refusal_for_rule(rule):
             return "parked", reason_text(Cause.NOT_ALLOWED, _DATA_NOT_SENT)
-        tagged = body_transforms.tagged_object(event, rule) if rule else None
+        tagged = body_transforms.object_for_tag_change(event, rule) if rule else None
         try:
             if rule is None:
                 return [seal_for_region(event, self._secret)]
             return [
                 seal_for_region(
-                    body_transforms.transform_event(_with_earlier_context(former, one), rule),
+                    body_transforms.transform_event(_merge_former_bucket_clocks(former, one), rule),
                     self._secret,
                 )
                 for one in filter(None, (tagged, event))
@@ -124,7 +124,7 @@ class RegionSender(PeerSender):
             return "parked", reason_text(Cause.CANNOT_SEND, f"{type(error).__name__}: {error}")
 
 
-def _results(
+def _results_per_source_event(
     originals: Sequence[ReplicationEvent],
     outgoing: Sequence[Outgoing],
     answers: Sequence[ItemResult],
@@ -145,7 +145,7 @@ def _results(
     return results
 
 
-def _with_earlier_context(
+def _merge_former_bucket_clocks(
     former: Mapping[str, VectorClock], event: ReplicationEvent
 ) -> ReplicationEvent:
     """Merge the clocks of earlier buckets of the same name into an event's context.

@@ -63,15 +63,19 @@ def send_offer(rule: Rule) -> None:
 def source_regions(bucket_name: str, owner: str) -> tuple[str, ...]:
     """Return the regions that a bucket here may read from, by priority."""
     regions = ReplicationRegion.objects.values_list("name", "read_through_buckets")
-    return tuple(region for region, offer in regions if _includes(offer or (), bucket_name, owner))
+    return tuple(
+        region
+        for region, offer in regions
+        if _offer_includes_bucket(offer or (), bucket_name, owner)
+    )
 
 
-def _includes(offer: Collection[str], name: str, owner: str) -> bool:
+def _offer_includes_bucket(offer: Collection[str], name: str, owner: str) -> bool:
     names_owner = any(entry.startswith(f"{name}/") for entry in offer)
     return (f"{name}/{owner}" if names_owner else name) in offer
 
 
-def _is_valid(entry: object) -> bool:
+def _is_valid_offer_entry(entry: object) -> bool:
     is_short = isinstance(entry, str) and len(entry) <= ENTRY_CHARS_MAX
     return is_short and not check_bucket_name(_bucket_name_of(str(entry)))
 
@@ -82,7 +86,7 @@ def _bucket_name_of(entry: str) -> str:
 
 def save_offer(region: str, buckets: Iterable[str]) -> None:
     row = ReplicationRegion.objects.filter(name=region)
-    names = set(filter(_is_valid, buckets))
+    names = set(filter(_is_valid_offer_entry, buckets))
     changed = names ^ set(row.values_list("read_through_buckets", flat=True).first() or ())
 
     def write() -> None:

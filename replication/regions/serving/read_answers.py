@@ -42,7 +42,7 @@ def is_being_copied(rule: Rule) -> bool:
     )
 
 
-def copy_job_test(region: str) -> Callable[[str, str], bool]:
+def being_copied_predicate(region: str) -> Callable[[str, str], bool]:
     """Return `is_being_copied` for many rules to a region; it takes a bucket and a rule's name."""
     jobs = set(_copy_jobs(region).order_by().values_list("bucket", "rule"))
     return lambda bucket, rule: not jobs.isdisjoint(product(("", bucket), ("", rule)))

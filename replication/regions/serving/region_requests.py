@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from cluster.errors import PeerUnreachable
-from cluster.peer.serving import Caller, Handler, parsing_request, serve
+from cluster.peer.serving import Caller, Handler, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, Format, PeerGroup, bytes_of, call, start_calls
 from cluster.rpc.calls import PendingCalls
 from replication.log.core import frames
@@ -30,10 +30,12 @@ def call_region(
     timeout_seconds: float | None = None,
 ) -> Answer:
     """Return the response of the first reachable node of a region; else raise `PeerError`."""
-    group = _nodes_of(region)
+    group = _region_peer_group(region)
     if not group.clients:
         raise PeerUnreachable(f"{region} does not answer.")
-    return call(group, _encrypted(region, endpoint), request, timeout_seconds=timeout_seconds)
+    return call(
+        group, _encrypted_endpoint(region, endpoint), request, timeout_seconds=timeout_seconds
+    )
 
 
 def start_call(
@@ -43,18 +45,22 @@ def start_call(
     on_answer: Callable[[str, Answer], None],
 ) -> PendingCalls[Answer]:
     """Like `call_region`, but in the background."""
-    requests = [(_nodes_of(region), request)]
-    return start_calls(_encrypted(region, endpoint), requests, on_answer=on_answer)
+    requests = [(_region_peer_group(region), request)]
+    return start_calls(_encrypted_endpoint(region, endpoint), requests, on_answer=on_answer)
 
 
-def _nodes_of(region: str) -> PeerGroup:
+def _region_peer_group(region: str) -> PeerGroup:
     row = ReplicationRegion.objects.filter(name=region).exclude(sealed_pairing_key="").first()
     if row is None:
         return PeerGroup(region, ())
-    return event_transport.peer_group(region_routes.destination_of(row), skip_seconds=SKIP_SECONDS)
+    return event_transport.peer_group(
+        region_routes.region_destination(row), skip_seconds=SKIP_SECONDS
+    )
 
 
-def _encrypted(region: str, endpoint: Endpoint[Request, Answer]) -> Endpoint[Request, Answer]:
+def _encrypted_endpoint(
+    region: str, endpoint: Endpoint[Request, Answer]
+) -> Endpoint[Request, Answer]:
     """Return an endpoint for one call: the response is bound to a nonce in the request."""
     nonce, plain = secrets.token_hex(), endpoint.answer
 
@@ -90,7 +96,7 @@ def serve_encrypted(
     def decorate(function: Callable[[str, Request], Answer]) -> Handler[bytes, bytes]:
         @serve(on_wire)
         def answer(caller: Caller, data: bytes) -> bytes:
-            with parsing_request():
+            with reject_parse_errors():
                 plain = _decrypt(caller.region, data, endpoint.path)
                 request = _request_format(endpoint).decode(plain)
                 body = endpoint.answer.encode(function(caller.region, request))

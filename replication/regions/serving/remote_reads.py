@@ -46,7 +46,7 @@ def find_remote_version(
     """Return a version, the other region that has it, and a region that did not answer, or ""."""
     unreachable = ""
     question: EntryRequest = {"bucket": bucket.name, "key": key, "version_id": version_id}
-    with _acquired(_lookups, READ_ENTRY.timeout_seconds + 1):
+    with _read_slot(_lookups, READ_ENTRY.timeout_seconds + 1):
         deadline = clock.monotonic() + READ_ENTRY.timeout_seconds
         for region in regions:
             try:
@@ -57,7 +57,7 @@ def find_remote_version(
                 _lookups_total.labels(region, "unreachable").inc()
                 unreachable = region
                 continue
-            entry = _pending_entry(region, bucket, answer) if answer else None
+            entry = _unreplicated_entry(region, bucket, answer) if answer else None
             if entry is not None and not _is_deleted_here(entry, is_current=version_id is None):
                 _lookups_total.labels(region, "found").inc()
                 return entry, region, ""
@@ -66,7 +66,7 @@ def find_remote_version(
     return selectors.find_version(bucket, key, version_id), "", unreachable
 
 
-def _pending_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entry | None:
+def _unreplicated_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entry | None:
     """Return the version in a response, if it has not been replicated to this bucket yet."""
     event = _admitted_event(region, bucket, reply)
     if event is None:
@@ -124,7 +124,7 @@ def open_body(
             "length": min(PIECE_BYTES, end - start),
         }
         try:
-            with _acquired(_pieces, READ_PIECE.timeout_seconds):
+            with _read_slot(_pieces, READ_PIECE.timeout_seconds):
                 data = region_requests.call_region(region, READ_PIECE, question)
         except PeerError:
             raise ReadRefused(
@@ -139,7 +139,7 @@ def open_body(
 
 
 @contextmanager
-def _acquired(slots: threading.BoundedSemaphore, wait_seconds: float) -> Iterator[None]:
+def _read_slot(slots: threading.BoundedSemaphore, wait_seconds: float) -> Iterator[None]:
     if not slots.acquire(timeout=wait_seconds):
         raise ReadRefused("Too many reads are waiting for another region. Retry.")
     try:

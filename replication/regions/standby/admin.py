@@ -28,11 +28,11 @@ def decide(request: HttpRequest) -> HttpResponse:
     decision = approvals.approve if "approve" in request.POST else approvals.reject
     with errors_as_messages(request):
         change = decision(request.POST.get("id", ""), author=request.user.get_username())
-        messages.success(request, _outcome(change))
+        messages.success(request, _outcome_message(change))
     return redirect("admin:held-changes")
 
 
-def _outcome(change: held_changes.HeldChange) -> str:
+def _outcome_message(change: held_changes.HeldChange) -> str:
     if change.state == held_changes.REJECTED:
         return f"Rejected. {change.bucket} stays as it is in this region."
     if change.kind != held_changes.DELETION:

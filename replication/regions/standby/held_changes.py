@@ -80,7 +80,7 @@ def _apply(name: str, value: registers.Value) -> None:
         write_holds.update_buckets()
 
 
-def hold(event: ReplicationEvent, *, region: str, description: str) -> None:
+def hold_for_approval(event: ReplicationEvent, *, region: str, description: str) -> None:
     """Store a weaker setting or a bucket's deletion, unless it or a later one is stored."""
     bucket = selectors.find_incarnation(event.bucket_incarnation)
     if bucket is not None:
@@ -97,23 +97,23 @@ def store(bucket: Bucket, kind: str, changed_hlc: int, details: Mapping[str, obj
         value = {**details, "kind": kind, "hlc": changed_hlc, "state": WAITING}
         value["incarnation"] = str(bucket.incarnation)
         put_register(
-            scope=SCOPE, name=_name(bucket, kind), value=value, author=str(value["region"])
+            scope=SCOPE, name=_register_name(bucket, kind), value=value, author=str(value["region"])
         )
 
 
 def read(bucket: Bucket, kind: str) -> Mapping[str, Any] | None:
     """Return a bucket's latest held change of a kind, even if it no longer matters."""
-    value = registers.read(SCOPE, _name(bucket, kind))
-    return value if value and _is_of(bucket, value) else None
+    value = registers.read(SCOPE, _register_name(bucket, kind))
+    return value if value and _is_for_this_incarnation(bucket, value) else None
 
 
-def _is_of(bucket: Bucket, value: Mapping[str, Any]) -> bool:
+def _is_for_this_incarnation(bucket: Bucket, value: Mapping[str, Any]) -> bool:
     """Return whether a change was held for this bucket, not for an earlier one of its name."""
     generations = bucket_state.undeleted_generations(bucket)
     return any(str(one.incarnation) == value["incarnation"] for one in generations)
 
 
-def _name(bucket: Bucket, kind: str) -> str:
+def _register_name(bucket: Bucket, kind: str) -> str:
     return f"{bucket.name}/{kind}"
 
 
@@ -140,13 +140,13 @@ def record_creation(bucket: Bucket, event: ReplicationEvent, *, region: str) -> 
     deletion = read(bucket, DELETION)
     if deletion is not None and created_hlc(bucket, deletion) < event.hlc:
         value = {**deletion, "created_hlc": event.hlc}
-        put_register(scope=SCOPE, name=_name(bucket, DELETION), value=value, author=region)
+        put_register(scope=SCOPE, name=_register_name(bucket, DELETION), value=value, author=region)
 
 
-def _matters(bucket: Bucket, value: Mapping[str, Any]) -> bool:
+def _is_still_relevant(bucket: Bucket, value: Mapping[str, Any]) -> bool:
     """Return whether a change has neither taken effect nor been replaced by a later one."""
     kind, changed_hlc = value["kind"], int(value["hlc"])
-    if not _is_of(bucket, value):
+    if not _is_for_this_incarnation(bucket, value):
         return False
     if kind == DELETION:
         return created_hlc(bucket, value) < changed_hlc
@@ -161,7 +161,7 @@ def stored_changes() -> Iterator[Stored]:
     """Yield the changes that wait, and the rejected ones that can still be approved."""
     for name, value in registers.read_all([SCOPE]).items():
         bucket = selectors.find_bucket(name.partition("/")[0])
-        if bucket and _matters(bucket, value):
+        if bucket and _is_still_relevant(bucket, value):
             yield Stored(name, value, bucket)
 
 
@@ -170,15 +170,17 @@ def list_changes() -> list[HeldChange]:
     return sorted(changes, key=lambda one: (one.state != WAITING, one.bucket, one.kind))
 
 
-def waiting() -> list[HeldChange]:
+def awaiting_approval() -> list[HeldChange]:
     return [change for change in list_changes() if change.state == WAITING]
 
 
 def find(bucket: Bucket, kind: str) -> HeldChange | None:
     """Return a bucket's held change of a kind; this reads a cache unless there is one."""
-    name = _name(bucket, kind)
+    name = _register_name(bucket, kind)
     value = _stored_values("").get(name)
-    return Stored(name, value, bucket).change if value and _matters(bucket, value) else None
+    return (
+        Stored(name, value, bucket).change if value and _is_still_relevant(bucket, value) else None
+    )
 
 
 @cache.cached
@@ -196,9 +198,9 @@ def keeps_default_retention(bucket: Bucket) -> bool:
     return find(bucket, "object_lock") is not None
 
 
-def mirror_holds() -> write_holds.HoldOf:
+def write_hold_lookup() -> write_holds.HoldOf:
     """Return the mirrors' write holds, without those of copies whose removal was approved."""
-    hold_of = mirror_terms.mirror_holds()
+    hold_of = mirror_terms.write_hold_lookup()
 
     @functools.cache
     def removals() -> dict[str, Any]:
@@ -207,7 +209,7 @@ def mirror_holds() -> write_holds.HoldOf:
 
     def unless_approved(bucket: Bucket, own_hold: str) -> str:
         region = hold_of(bucket, own_hold)
-        removal = removals().get(_name(bucket, DELETION)) if region else None
-        return own_hold if removal and _matters(bucket, removal) else region
+        removal = removals().get(_register_name(bucket, DELETION)) if region else None
+        return own_hold if removal and _is_still_relevant(bucket, removal) else region
 
     return unless_approved

@@ -73,7 +73,7 @@ class ExpiryLimit:
     @cached_property
     def _allowed(self) -> int:
         """The safety limit; 0 if it is off."""
-        limits = delete_counts.limits_of(self._bucket)
+        limits = delete_counts.bucket_limits(self._bucket)
         live = ObjectVersion.objects.filter(
             bucket=self._bucket, is_latest=True, state=ObjectState.LIVE
         )
@@ -101,9 +101,13 @@ def _unapproved_rules(bucket: Bucket) -> _Rules | None:
             continue
         writer = AppliedActor.objects.filter(actor=row.actor, is_remote=True).first()
         # Ending the mirror must not lift the limit.
-        if writer and (mirror_terms.active() or mirror_terms.ever_with(writer.region)):
+        if writer and (
+            mirror_terms.active_mirrors() or mirror_terms.mirror_history_with(writer.region)
+        ):
             return _Rules(row, writer.region, is_for_copy=False)
-        accepted = (one for one in mirror_terms.mirrors_of(bucket) if one.origin == one.region)
+        accepted = (
+            one for one in mirror_terms.mirrors_with_bucket(bucket) if one.origin == one.region
+        )
         starts_ms = (mirror_terms.counts_since_ms(one, bucket) for one in accepted)
         if not writer and any(row.hlc < hlc.pack(since_ms) for since_ms in starts_ms):
             return _Rules(row, settings.RS3GW_REGION, is_for_copy=True)

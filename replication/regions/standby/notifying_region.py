@@ -7,17 +7,19 @@ from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket
 
 
-def is_notified_here(event: ReplicationEvent, bucket: Bucket, *, is_late: bool = False) -> bool:
+def should_notify_locally(
+    event: ReplicationEvent, bucket: Bucket, *, is_late: bool = False
+) -> bool:
     """Return whether this region sends the notifications of a change.
 
     Args:
         is_late: Whether the change was found in the log afterwards.
     """
-    if not mirror_terms.active():
+    if not mirror_terms.active_mirrors():
         return True
     if not mirror_terms.is_main_for(bucket):
         return False
-    for mirror in mirror_terms.mirrors_of(bucket):
+    for mirror in mirror_terms.mirrors_with_bucket(bucket):
         is_earlier = hlc.physical_ms(event.hlc) < mirror_terms.main_since_ms(mirror)
         if event.written_in == mirror.region:
             # Without writes at the standby, it was written while that region was main.

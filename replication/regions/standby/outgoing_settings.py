@@ -28,18 +28,18 @@ def marked(event: ReplicationEvent, rules: Sequence[Rule]) -> ReplicationEvent:
         return event
     # A change that arrived through one mirror is not sent as such through every rule.
     payload = {name: value for name, value in event.payload.items() if name != MIRRORED}
-    mirror = mirror_terms.active_with(rules[0].region) if rules else None
+    mirror = mirror_terms.active_mirror_with(rules[0].region) if rules else None
     keeps_name = all(rule.target_bucket == rule.bucket for rule in rules)
-    if mirror is not None and keeps_name and _is_sent(event, mirror):
+    if mirror is not None and keeps_name and _does_mirror_send(event, mirror):
         payload[MIRRORED] = True
     return replace(event, payload=payload)
 
 
-def _is_sent(event: ReplicationEvent, mirror: Mirror) -> bool:
+def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
     if mirror.writes != WRITES_BOTH and mirror_terms.main_region(mirror) != settings.RS3GW_REGION:
         return False
     place = bucket_state.find_known_bucket(event.bucket_incarnation)
-    if place is None or not mirror_terms.has_bucket(mirror, place.bucket):
+    if place is None or not mirror_terms.includes_bucket(mirror, place.bucket):
         return False
     changed_ms = hlc.physical_ms(event.hlc)
     if event.kind == EventKind.DELETE_BUCKET and _was_standby(mirror, changed_ms):
@@ -52,7 +52,7 @@ def _is_sent(event: ReplicationEvent, mirror: Mirror) -> bool:
     if event.kind == EventKind.DELETE_BUCKET or mirror.origin != settings.RS3GW_REGION:
         # What was set for a copy before the mirror was not meant for its original.
         return False
-    return registers.hlc_of(scope, name) <= event.hlc
+    return registers.last_write_hlc(scope, name) <= event.hlc
 
 
 def _was_standby(mirror: Mirror, at_ms: int) -> bool:
@@ -69,7 +69,7 @@ def reset_earlier_settings(bucket: Bucket) -> None:
 
     The standby keeps a deleted bucket's copy, and continues it as the copy of the new one.
     """
-    if not mirror_terms.mirrors_of(bucket):
+    if not mirror_terms.mirrors_with_bucket(bucket):
         return
     scopes = [f"bucket:{one}" for one in bucket_state.other_incarnations(str(bucket.incarnation))]
     if not scopes:

@@ -7,7 +7,7 @@ from replication.regions.standby import held_changes
 from rs3gw.storage.models import Bucket
 
 
-def notes(bucket: Bucket, name: str) -> list[str]:
+def notes_for_setting(bucket: Bucket, name: str) -> list[str]:
     found = []
     if held := held_changes.find(bucket, name):
         state = "waits for approval" if held.state == held_changes.WAITING else "was rejected"

@@ -141,10 +141,10 @@ def link_statuses(
 
     Pass this node's lanes and tasks if they were read already.
     """
-    now, watch = clock.utcnow(), region_watch.report(tasks)
+    now, watch = clock.utcnow(), region_watch.contact_report(tasks)
     canaries = {(row.kind, row.destination): row for row in LinkCanary.objects.all()}
     incomplete = coverage.incomplete_rules()
-    compared, obstacles = _last_comparisons(incomplete), _obstacles(watch, incomplete)
+    compared, obstacles = _last_comparisons(incomplete), _out_of_sync_reasons(watch, incomplete)
     limits, refusals = _evidence_age_limits(), _refusals()
     by_destination: dict[Link, list[selectors.LaneStatus]] = {
         (REGION, name): [] for name in (*watch.contacts, *region_pauses.current_pauses())
@@ -175,7 +175,9 @@ def link_statuses(
     return report
 
 
-def _obstacles(watch: region_watch.WatchReport, incomplete: Incomplete) -> dict[Link, list[str]]:
+def _out_of_sync_reasons(
+    watch: region_watch.WatchReport, incomplete: Incomplete
+) -> dict[Link, list[str]]:
     """Return why destinations are not in sync, even if no change waits."""
     found: dict[Link, list[str]] = defaultdict(list)
     for node in cluster_selectors.peers():

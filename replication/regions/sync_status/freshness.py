@@ -19,7 +19,7 @@ from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, Lane, LaneState, ReplicationRegion
 from replication.regions.region_endpoints import NODE_LAG, REGION_LAG, LagQuery, RuleLag
 from replication.regions.serving import region_requests
-from replication.regions.serving.read_answers import copy_job_test
+from replication.regions.serving.read_answers import being_copied_predicate
 from replication.regions.sync_status import rule_states
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.errors import SealError
@@ -100,7 +100,7 @@ def _local_lags(region: str) -> list[RuleLag]:
     lanes = Lane.objects.filter(destination_kind="region", destination=region)
     lane_states = set(lanes.values_list("state", flat=True))
     is_known = bool(lane_states) and LaneState.RESYNC not in lane_states
-    is_being_copied = copy_job_test(region)
+    is_being_copied = being_copied_predicate(region)
     return [
         (
             row.destination_bucket or row.bucket,

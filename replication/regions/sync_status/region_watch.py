@@ -90,7 +90,7 @@ def contacts() -> dict[str, Contact]:
     return {name: stored.get(name, Contact()) for name in names}
 
 
-def report(tasks: Sequence[TaskStatus] | None = None) -> WatchReport:
+def contact_report(tasks: Sequence[TaskStatus] | None = None) -> WatchReport:
     """Return the states with their age; pass this node's tasks if they were read already."""
     known = contacts()
     if not known:
@@ -139,25 +139,25 @@ def _react_to_changes(former: Mapping[str, Contact], current: Mapping[str, Conta
 
 def _probe(regions: Sequence[ReplicationRegion]) -> dict[str, Contact]:
     """Ask one node of each region, and all of its nodes unless that one reports no problem."""
-    clients = {region.name: _clients_of(region) for region in regions}
+    clients = {region.name: _region_node_clients(region) for region in regions}
     first = {
         name: [client for client in group if client.name == _preferred.get(name)]
         for name, group in clients.items()
     }
-    results = _ask_regions(first)
-    return results | _ask_regions({n: clients[n] for n in clients if results[n].is_lost})
+    results = _probe_each_region(first)
+    return results | _probe_each_region({n: clients[n] for n in clients if results[n].is_lost})
 
 
-def _clients_of(region: ReplicationRegion) -> list[PeerClient]:
+def _region_node_clients(region: ReplicationRegion) -> list[PeerClient]:
     try:
-        return list(event_transport.peer_clients(region_routes.destination_of(region)))
+        return list(event_transport.peer_clients(region_routes.region_destination(region)))
     except SealError:
         return []
 
 
-def _ask_regions(clients: Mapping[str, Sequence[PeerClient]]) -> dict[str, Contact]:
+def _probe_each_region(clients: Mapping[str, Sequence[PeerClient]]) -> dict[str, Contact]:
     """Return the best response of each region's nodes."""
-    by_address = _ask_nodes([client for group in clients.values() for client in group])
+    by_address = _probe_nodes([client for group in clients.values() for client in group])
     results = {}
     for name, group in clients.items():
         responses = [(by_address[client.name], client.name) for client in group]
@@ -169,35 +169,38 @@ def _ask_regions(clients: Mapping[str, Sequence[PeerClient]]) -> dict[str, Conta
     return results
 
 
-def _ask_nodes(clients: Sequence[PeerClient]) -> dict[str, Contact]:
+def _probe_nodes(clients: Sequence[PeerClient]) -> dict[str, Contact]:
     if not clients:
         return {}
     seconds = PROBE_SHARE * settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS
     seconds = min(PROBE_SECONDS_MAX, max(PROBE_SECONDS_MIN, seconds))
-    current = [client for client in clients if not _is_old(client)]
+    current = [client for client in clients if not _runs_old_release(client)]
     replies = call_many(current, CONTACT, None, timeout_seconds=seconds)
     _found_old_at.update(dict.fromkeys(replies.refused_with(NOT_FOUND), clock.monotonic()))
-    old = [client for client in clients if _is_old(client)]
+    old = [client for client in clients if _runs_old_release(client)]
     pings = call_many(old, PING, None, timeout_seconds=seconds)
     return (
-        {name: _from_error(error) for name, error in (replies.errors | pings.errors).items()}
+        {
+            name: _contact_from_error(error)
+            for name, error in (replies.errors | pings.errors).items()
+        }
         | dict.fromkeys(pings.answers, Contact(state=ContactState.ANSWERING))
-        | {name: _from_answer(answer) for name, answer in replies.answers.items()}
+        | {name: _contact_from_response(answer) for name, answer in replies.answers.items()}
     )
 
 
-def _is_old(client: PeerClient) -> bool:
+def _runs_old_release(client: PeerClient) -> bool:
     return clock.monotonic() - _found_old_at.get(client.name, -math.inf) < UPGRADE_CHECK_SECONDS
 
 
-def _from_error(error: PeerError) -> Contact:
+def _contact_from_error(error: PeerError) -> Contact:
     text = error.message[:ERROR_CHARS_MAX]
     if isinstance(error, PeerRefused):
         text = f"{text.rstrip('.')}. Test the connection on the region's page."
     return Contact(state=ContactState.SILENT, error=text)
 
 
-def _from_answer(answer: ContactAnswer) -> Contact:
+def _contact_from_response(answer: ContactAnswer) -> Contact:
     nodes_up, nodes = (min(NODES_MAX, max(0, count)) for count in answer["nodes"])
     contact = Contact(has_paused=answer["has_paused"], nodes_up=min(nodes_up, nodes), nodes=nodes)
     if not answer["has_worker"]:

@@ -86,7 +86,7 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
             copies[name] = _Copy.COMPLETE
     for name in _awaiting_mirror_rule(served, region):
         copies[name] = copies[name] or _Copy.UNDER_WAY
-    marked = _marked_as_not_needed()
+    marked = _buckets_needing_no_copy()
     names: dict[_Copy | None, list[str]] = defaultdict(list)
     for name in sorted(homes):
         is_excused = name in marked and copies[name] < _Copy.UNDER_WAY
@@ -126,18 +126,18 @@ def _copies_by_rules(region: str) -> dict[str, _Copy]:
 
 def _awaiting_mirror_rule(served: QuerySet[Bucket], region: str) -> list[str]:
     """Return the new buckets of a mirror, which get their rules within seconds."""
-    mirrors = [mirror for mirror in mirror_terms.active() if region in ("", mirror.region)]
+    mirrors = [mirror for mirror in mirror_terms.active_mirrors() if region in ("", mirror.region)]
     if not mirrors:
         return []
     new = served.filter(created_at__gt=clock.utcnow() - MIRROR_RULE_DELAY)
     return [
         bucket.name
         for bucket in new.exclude(name__in=RefusedBucket.objects.values("bucket"))
-        if any(mirror_terms.has_bucket(mirror, bucket) for mirror in mirrors)
+        if any(mirror_terms.includes_bucket(mirror, bucket) for mirror in mirrors)
     ]
 
 
-def _marked_as_not_needed() -> set[str]:
+def _buckets_needing_no_copy() -> set[str]:
     """Return the marked buckets, with two queries however many they are."""
     registers = Register.objects.filter(name=SETTING, scope__startswith="bucket:")
     rows = list(registers.order_by("hlc", "actor", "seq").values_list("scope", "value"))
@@ -147,12 +147,12 @@ def _marked_as_not_needed() -> set[str]:
         Bucket.objects.filter(delete_hlc=None).exclude(state=BucketState.RENAMED)
     )
     newest = {names[scope]: value for scope, value in rows if scope in names}
-    return {name for name, value in newest.items() if value and _is_marked(str(value["text"]))}
+    return {name for name, value in newest.items() if value and _needs_no_copy(str(value["text"]))}
 
 
 def _names_by_scope(buckets: Iterable[Bucket]) -> dict[str, str]:
     return {bucket_writes.setting_scope(bucket): bucket.name for bucket in buckets}
 
 
-def _is_marked(text: str) -> bool:
+def _needs_no_copy(text: str) -> bool:
     return bool(json.loads(text or "{}").get("needs_no_copy"))

@@ -9,7 +9,7 @@ from django.db.models import Count, Max, Min
 
 from replication.core.failure_causes import PER_BUCKET_CAUSES
 from replication.log import bucket_owners
-from replication.log.core.owner_periods import BucketStatus, status_of
+from replication.log.core.owner_periods import BucketStatus, ownership_status
 from replication.log.status import rule_backlog
 from replication.models import (
     BucketReplicationConfig,
@@ -67,7 +67,7 @@ def states_by_rule_id(rules: Iterable[BucketReplicationConfig]) -> dict[int, Rul
     by_id = {}
     for rule in rules:
         route = rule.region.name, rule.bucket
-        status = status_of(rule.owner, owners.get(rule.bucket))
+        status = ownership_status(rule.owner, owners.get(rule.bucket))
         state, oldest = _summarise_failures(rule, deliveries.get(route, []))
         if oldest is not None and rule.revision == 1:
             oldest = max(oldest, clock.from_ms(rule.selects_since_ms))
@@ -114,7 +114,7 @@ def _summarise_failures(
     rule: BucketReplicationConfig, failed: list[_FailedChanges]
 ) -> tuple[RuleState, datetime | None]:
     """Sum up the failed changes of a rule's owner, with the date of the oldest."""
-    others = bucket_owners.incarnations_of_others(rule.bucket, rule.owner) if failed else []
+    others = bucket_owners.incarnations_of_other_owners(rule.bucket, rule.owner) if failed else []
     own = [one for one in failed if one.incarnation not in others]
     if not own:
         return RuleState(), None

@@ -56,7 +56,7 @@ class Topology:
     silent: tuple[str, ...]
 
 
-def edge_of(rule: Rule) -> Edge:
+def edge_from_rule(rule: Rule) -> Edge:
     """Return a rule of this region as other regions may know it."""
     return Edge(
         source=Place(settings.RS3GW_REGION, rule.bucket),
@@ -67,8 +67,13 @@ def edge_of(rule: Rule) -> Edge:
 
 
 def local_edges() -> list[Edge]:
-    rules = [rule for name in rule_index.enabled_rules() for rule in rule_index.in_effect(name)]
-    return [edge_of(rule) for rule in sorted(rules, key=lambda r: (r.bucket, -r.priority, r.name))]
+    rules = [
+        rule for name in rule_index.enabled_rules() for rule in rule_index.effective_rules(name)
+    ]
+    return [
+        edge_from_rule(rule)
+        for rule in sorted(rules, key=lambda r: (r.bucket, -r.priority, r.name))
+    ]
 
 
 def _regions_visible_to(asking: str) -> frozenset[str]:
@@ -85,7 +90,7 @@ def _regions_visible_to(asking: str) -> frozenset[str]:
 
 def _paired_regions() -> list[event_transport.Destination]:
     paired = ReplicationRegion.objects.filter(is_enabled=True, kind=RegionKind.RS3GW)
-    return [region_routes.destination_of(row) for row in paired.exclude(sealed_pairing_key="")]
+    return [region_routes.region_destination(row) for row in paired.exclude(sealed_pairing_key="")]
 
 
 def _peer_group(region: event_transport.Destination) -> PeerGroup:
@@ -152,7 +157,7 @@ def refresh_link_reports() -> None:
         allowed_buckets.save_offer(name, offered)
 
 
-def refresh_troubled_reports() -> bool:
+def refresh_if_link_unhealthy() -> bool:
     """Fetch the reports again if one shows trouble on a link to here; return whether one does."""
     is_troubled = any(
         link.way is not LinkStatus.PAUSED
@@ -180,7 +185,9 @@ def received_buckets(regions: Collection[str]) -> set[str]:
         again_at = now + RECEIVED_FRESH_SECONDS
         _received.update({name: (again_at, known.get(name, (0.0, ()))[1]) for name in due})
         requests = [(_peer_group(one), None) for one in _paired_regions() if one.name in due]
-        calls = start_calls(RULES.parsed_by(_parse_rules), requests, on_answer=_store_received)
+        calls = start_calls(
+            RULES.parsed_by(_parse_rules), requests, on_answer=_cache_received_buckets
+        )
         calls.wait(seconds_max=RECEIVED_WAIT_SECONDS)
         known = _received.copy()
     refusals = Refusal.objects.filter(cause=RefusalCause.NOT_ALLOWED)
@@ -193,7 +200,7 @@ def received_buckets(regions: Collection[str]) -> set[str]:
     }
 
 
-def _store_received(region: str, edges: list[Edge]) -> None:
+def _cache_received_buckets(region: str, edges: list[Edge]) -> None:
     buckets = tuple(
         edge.target.bucket
         for edge in edges

@@ -18,7 +18,7 @@ from replication.core.events import EventKind
 from replication.core.failure_causes import PER_BUCKET_CAUSES, Cause
 from replication.core.rules import Rule, sort_by_priority
 from replication.log import bucket_owners
-from replication.log.core.applied_by_all import ranges_of
+from replication.log.core.applied_by_all import numbers_to_ranges
 from replication.log.entries import entry_properties
 from replication.log.sending import drain, link_breakers
 from replication.log.status import rule_index
@@ -84,7 +84,7 @@ def replication_status(bucket_name: str, entry: Entry) -> Arrival | None:
     """Return the replication status of a version; None if no rule copies it."""
     if is_replica(entry):
         return Arrival(ArrivalStatus.REPLICA)
-    rules = _rules_of(bucket_name)
+    rules = _bucket_rules(bucket_name)
     if not rules:
         return None
     regions: dict[str, ArrivalStatus] = {}
@@ -99,7 +99,7 @@ def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
     for since, until, status in _refusals.get().get((rule.region, rule.bucket), ()):
         if since <= hlc.physical_ms(entry.hlc) / 1000 <= until:
             return status
-    sent = _progress(rule.region, entry.actor)
+    sent = _writer_progress(rule.region, entry.actor)
     status = sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
     # A region may confirm to a lane a version that it has only in a former destination.
     is_older = hlc.physical_ms(entry.hlc) < rule.places_since_ms
@@ -108,9 +108,9 @@ def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
     return status
 
 
-def _read_not_copied() -> frozenset[str]:
-    edited = coverage.buckets_with_several_runs()
-    return coverage.rules_with_misplaced_copies([r for name in edited for r in _rules_of(name)])
+def _read_misplaced_copy_rules() -> frozenset[str]:
+    edited = coverage.recopied_buckets()
+    return coverage.rules_with_misplaced_copies([r for name in edited for r in _bucket_rules(name)])
 
 
 def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalStatus]]]:
@@ -133,19 +133,19 @@ def _rule_sends_version(rule: Rule, entry: Entry) -> bool:
     return is_seen and rule.filter.accepts(entry_properties(entry))
 
 
-def _progress(region: str, actor: int) -> Progress:
+def _writer_progress(region: str, actor: int) -> Progress:
     own = _own.get().get(region, {})
     return own.get(actor) or _reports.find(region, actor) or Progress()
 
 
-def _rules_of(bucket_name: str) -> list[Rule]:
+def _bucket_rules(bucket_name: str) -> list[Rule]:
     rules = [rule for to in _rules.get().values() for rule in to.by_bucket.get(bucket_name, ())]
-    owner = _owner(bucket_name) if rules else None
+    owner = _cached_bucket_owner(bucket_name) if rules else None
     return sort_by_priority(rule for rule in rules if owner is None or rule.owner in ("", owner))
 
 
 @cached
-def _owner(bucket_name: str) -> str | None:
+def _cached_bucket_owner(bucket_name: str) -> str | None:
     return bucket_owners.current_owner(bucket_name)
 
 
@@ -164,12 +164,12 @@ def read_local_progress() -> dict[str, dict[int, Progress]]:
     lanes = database.fetch_all(_LANES, ())
     if not lanes:
         return {}
-    undelivered, end = _undelivered()
+    undelivered, end = _undelivered_changes()
     report: dict[str, dict[int, Progress]] = {}
     for region, actor, last_seq, next_seq in lanes:
         through = last_seq if next_seq is None else next_seq - 1
         waiting, failed = (
-            tuple(ranges_of(undelivered.get((region, actor, is_failed), ())))
+            tuple(numbers_to_ranges(undelivered.get((region, actor, is_failed), ())))
             for is_failed in (False, True)
         )
         report.setdefault(region, {})[actor] = Progress(
@@ -178,7 +178,7 @@ def read_local_progress() -> dict[str, dict[int, Progress]]:
     return report
 
 
-def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
+def _undelivered_changes() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     """Return retried and failed changes to regions, and the number at which the list is cut."""
     given_up = Q(state=DeliveryState.SKIPPED) & ~Q(reason=drain.NO_LONGER_SELECTED)
     open_states = Q(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
@@ -199,7 +199,7 @@ def _undelivered() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
 def _omitted_from_report() -> Q:
     """Return which refused changes a report leaves out, so that they do not crowd out others."""
     is_no_version = Q(cause__in=PER_BUCKET_CAUSES) & ~Q(event__kind__in=_VERSION_KINDS)
-    if refusal_registers.older_nodes():
+    if refusal_registers.nodes_needing_upgrade():
         return is_no_version
     # Every node knows that these have failed.
     of_refused_bucket = RefusedBucket.objects.filter(
@@ -211,7 +211,7 @@ def _omitted_from_report() -> Q:
 
 
 _refusals = Expiring(_read_refusals, FRESH_SECONDS)
-_not_copied = Expiring(_read_not_copied, FRESH_SECONDS)
+_not_copied = Expiring(_read_misplaced_copy_rules, FRESH_SECONDS)
 _rules = Expiring(rule_index.enabled_rules, FRESH_SECONDS)
 _remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
 _own = Expiring(read_local_progress, OWN_FRESH_SECONDS)

@@ -15,8 +15,8 @@ from replication.log.sending import operator_actions
 from replication.log.status import failures, selectors
 from replication.models import DestinationKind
 from replication.regions.copying import single_object
-from replication.regions.tracing.core.timeline import steps
-from replication.regions.tracing.core.trace_summary import newest_of, summarise
+from replication.regions.tracing.core.timeline import build_timeline
+from replication.regions.tracing.core.trace_summary import newest_local_version, summarise
 from replication.regions.tracing.key_trace import TraceQuery, trace
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
@@ -71,7 +71,7 @@ def _trace_context(data: dict[str, str]) -> dict[str, Any]:
     except Rs3gwError as error:
         return {"problem": error.message}
     rules = [rule for rule in report["rules"] if rule["bucket"] == question.bucket]
-    newest, summary = newest_of(report), summarise(report)
+    newest, summary = newest_local_version(report), summarise(report)
     rule_ids = selectors.rule_ids(question.bucket)
     regions = [{"place": place, "rule_id": rule_ids.get(place.rule)} for place in summary.regions]
     return {
@@ -82,7 +82,7 @@ def _trace_context(data: dict[str, str]) -> dict[str, Any]:
         "regions": regions,
         "about": next((region for region in regions if region["place"] == summary.about), None),
         "newest": newest,
-        "steps": steps(report["events"], rules, newest.dot if newest else (0, 0)),
+        "steps": build_timeline(report["events"], rules, newest.dot if newest else (0, 0)),
         "versions": report["versions"][:VERSIONS_MAX],
         "own_node": identity.load().node_id,
     }

@@ -19,10 +19,10 @@ from replication.core.failure_causes import Cause
 from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
 from replication.log import bodies, entries, event_log
 from replication.log.body_holders import holder_ids
-from replication.log.bucket_owners import rules_for
+from replication.log.bucket_owners import rules_for_event
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.sending import event_transport, link_breakers
-from replication.log.status.selectors import rules_of
+from replication.log.status.selectors import bucket_rules
 from replication.log.writes import quorum_reads
 from replication.models import (
     BucketReplicationConfig,
@@ -36,7 +36,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.copying.copy_answers import is_shared_with
-from replication.regions.copying.local_versions import writers_of
+from replication.regions.copying.local_versions import region_writer_ids
 from replication.regions.gate import destination_buckets
 from replication.regions.pauses import region_pauses
 from replication.regions.region_endpoints import TRACE
@@ -48,8 +48,8 @@ from replication.regions.tracing.core.key_locations import (
     KeyReport,
     ServedKind,
     ServedVersion,
+    describe_locations,
     newest_version,
-    verdict,
 )
 from replication.regions.tracing.core.timeline import is_readable
 from replication.regions.tracing.core.trace_summary import (
@@ -61,7 +61,7 @@ from replication.regions.tracing.core.trace_summary import (
 )
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc, identity
-from rs3gw.common.logs.request_ids import request_of
+from rs3gw.common.logs.request_ids import request_id_of_event
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -105,11 +105,11 @@ def served_version_of(entry: Entry) -> ServedVersion:
     )
 
 
-def entry_of(bucket: Bucket | None, question: TraceQuery) -> Entry | None:
+def find_traced_entry(bucket: Bucket | None, question: TraceQuery) -> Entry | None:
     """Return the version that readers get here, or that has the id; deletes count too."""
     if bucket is None:
         return None
-    for entry in quorum_reads.entries_of(bucket, question.key):
+    for entry in quorum_reads.local_versions(bucket, question.key):
         # The newest come first, and for each version id the newest value counts.
         if question.version_id == entry.version_id:
             return entry
@@ -120,7 +120,7 @@ def entry_of(bucket: Bucket | None, question: TraceQuery) -> Entry | None:
 
 def local_report(question: TraceQuery) -> dict[str, Any]:
     """Return this node's report of a key, as JSON values."""
-    entry = entry_of(selectors.find_bucket(question.bucket), question)
+    entry = find_traced_entry(selectors.find_bucket(question.bucket), question)
     local = () if entry is None or entry.headers.tier else entry.bodies()[:BODIES_MAX]
     return {
         "served": None if entry is None else served_version_of(entry).to_json(),
@@ -141,7 +141,7 @@ def _events(question: TraceQuery) -> list[dict[str, Any]]:
     deliveries = {
         (row.event_id, row.lane_id): row for row in Delivery.objects.filter(event__in=ids)
     }
-    rules = [rule for rule in rules_of(question.bucket) if rule.is_enabled]
+    rules = [rule for rule in bucket_rules(question.bucket) if rule.is_enabled]
     described = []
     for entry in reversed(event_log.read_rows(ids)):
         event = entry.event
@@ -158,7 +158,7 @@ def _events(question: TraceQuery) -> list[dict[str, Any]]:
                 "kind": event.kind.value,
                 "actor": event.actor,
                 "seq": event.seq,
-                "request_id": request_of(event.event_id),
+                "request_id": request_id_of_event(event.event_id),
                 "version_id": event.version_id,
                 "written_at": clock.from_ms(hlc.physical_ms(event.hlc)).isoformat(),
                 "written_in": event.written_in,
@@ -181,12 +181,12 @@ def _delivery_status(
             # The operator's reason for skipping replaces the earlier failure.
             cause="" if row.state == DeliveryState.SKIPPED else row.cause,
             next_attempt_ms=_next_attempt_ms(lane, row.next_attempt_at) if will_retry else 0,
-            since_ms=_ms(row.created_at),
+            since_ms=_to_epoch_ms(row.created_at),
             delivery=row.pk,
         )
     if lane.destination_kind == DestinationKind.REGION:
         own = settings.RS3GW_REGION
-        there = [rule for rule in rules_for(event, rules) if rule.region == lane.destination]
+        there = [rule for rule in rules_for_event(event, rules) if rule.region == lane.destination]
         rule = choose_rule(there, event, own_region=own) or choose_removal_rule(
             there, event, own_region=own
         )
@@ -208,12 +208,12 @@ def _delivery_status(
         state=DeliveryPhase.WAITING,
         attempts=lane.attempts,
         reason=_LANE_STATES.get(LaneState(lane.state), lane.last_error),
-        cause=_cause_of(lane),
+        cause=_lane_stall_cause(lane),
         next_attempt_ms=_next_attempt_ms(lane, lane.next_attempt_at),
     )
 
 
-def _cause_of(lane: Lane) -> str:
+def _lane_stall_cause(lane: Lane) -> str:
     """Return why a running lane makes no progress; "" if it does."""
     if lane.state != LaneState.RUNNING or not lane.last_error:
         return ""
@@ -226,11 +226,11 @@ def _next_attempt_ms(lane: Lane, planned_at: datetime | None) -> int:
     breaker = link_breakers.get(link_breakers.lane_key(lane))
     is_open = breaker.effective_state(clock.now()) is not BreakerState.CLOSED
     tried_ms = int(breaker.next_try_at(clock.now()) * 1000) if is_open else 0
-    next_ms = max(_ms(planned_at), tried_ms)
+    next_ms = max(_to_epoch_ms(planned_at), tried_ms)
     return next_ms if next_ms > clock.now_ms() else 0
 
 
-def _ms(moment: datetime | None) -> int:
+def _to_epoch_ms(moment: datetime | None) -> int:
     return 0 if moment is None else int(moment.timestamp() * 1000)
 
 
@@ -250,7 +250,7 @@ class RegionPoll:
             if region.kind != RegionKind.RS3GW:
                 self._s3_regions[region.name] = NOT_RS3GW
                 continue
-            destination = region_routes.destination_of(region)
+            destination = region_routes.region_destination(region)
             group = event_transport.peer_group(
                 destination, node_timeout_seconds=ADDRESS_SECONDS_MAX
             )
@@ -295,16 +295,22 @@ def handle_region_query(region: str, query: Mapping[str, object]) -> dict[str, o
     if bucket is None or bucket.state not in SERVED_STATES:
         return {"served": None}
     if is_shared_with(region, bucket, incarnation):
-        entry = entry_of(bucket, TraceQuery(bucket=bucket.name, key=key, version_id=version_id))
+        entry = find_traced_entry(
+            bucket, TraceQuery(bucket=bucket.name, key=key, version_id=version_id)
+        )
     else:
-        entry = _newest_from(region, bucket, key, version_id)
+        entry = _newest_written_by_region(region, bucket, key, version_id)
     return {"served": None if entry is None else served_version_of(entry).to_json()}
 
 
-def _newest_from(region: str, bucket: Bucket, key: str, version_id: str | None) -> Entry | None:
+def _newest_written_by_region(
+    region: str, bucket: Bucket, key: str, version_id: str | None
+) -> Entry | None:
     """Return the newest value of a key, or of one version, that a region wrote."""
-    writers = writers_of(region)
-    theirs = (e for e in quorum_reads.entries_of(bucket, key) if e.as_written().actor in writers)
+    writers = region_writer_ids(region)
+    theirs = (
+        e for e in quorum_reads.local_versions(bucket, key) if e.as_written().actor in writers
+    )
     return next((entry for entry in theirs if version_id in (None, entry.version_id)), None)
 
 
@@ -336,23 +342,23 @@ def trace(question: TraceQuery) -> dict[str, Any]:
         NoSuchBucket: There is no such bucket.
     """
     bucket = selectors.get_bucket(question.bucket)
-    entry = entry_of(bucket, question)
+    entry = find_traced_entry(bucket, question)
     rows = BucketReplicationConfig.in_effect.select_related("region")
     rules = sort_by_priority(row.to_rule() for row in rows)
-    explained = [] if entry is None else _explain(rules, entry, bucket)
+    explained = [] if entry is None else _explain_rule_matches(rules, entry, bucket)
     poll = RegionPoll(_region_queries(bucket, question, rules, explained))
     reports: dict[str, Json] = {identity.load().node_id: local_report(question)}
     reports |= _reports_of_members(question)
-    node_ids = [node.node_id for node in cluster_selectors.registered()]
+    node_ids = [node.node_id for node in cluster_selectors.registered_members()]
     members = [_parse_report(node_id, reports.get(node_id, NO_RESPONSE)) for node_id in node_ids]
     regions = [_parse_report(name, report) for name, report in sorted(poll.answers().items())]
     events = [event for report in reports.values() for event in _readable_events(report)]
     wanted = {rule.region for rule in explained if rule.is_chosen}
-    versions = quorum_reads.entries_of(bucket, question.key)
+    versions = quorum_reads.local_versions(bucket, question.key)
     arrived = None if entry is None else version_status.replication_status(bucket.name, entry)
     report = {
         **asdict(question),
-        "verdict": verdict(
+        "verdict": describe_locations(
             members,
             [answer for answer in regions if answer.name in wanted or answer.served],
             known=[served_version_of(version) for version in versions],
@@ -363,15 +369,15 @@ def trace(question: TraceQuery) -> dict[str, Any]:
         "versions": [_version_json(version) for version in versions],
         "rules": [asdict(rule) for rule in explained],
         "members": [
-            _place_json(answer) | _body_counts(answer, reports, entry) for answer in members
+            _location_json(answer) | _body_counts(answer, reports, entry) for answer in members
         ],
-        "regions": [_place_json(answer) for answer in regions],
+        "regions": [_location_json(answer) for answer in regions],
         "events": sorted(events, key=lambda event: str(event.get("written_at"))),
     }
     return report | {"headline": summarise(report).headline}
 
 
-def _explain(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explained]:
+def _explain_rule_matches(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explained]:
     own = settings.RS3GW_REGION
     region = "another region" if version_status.is_replica(entry) else own
     event = entries.event_from_entry(entry, bucket, origin_region=region)
@@ -428,7 +434,7 @@ def _version_json(entry: Entry) -> dict[str, Any]:
     }
 
 
-def _place_json(answer: KeyReport) -> dict[str, Any]:
+def _location_json(answer: KeyReport) -> dict[str, Any]:
     served = None if answer.served is None else answer.served.to_json()
     return {"name": answer.name, "problem": answer.problem, "served": served}
 

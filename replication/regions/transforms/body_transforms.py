@@ -108,18 +108,18 @@ def transform_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent:
     return event_rewriting.rewrite_event(event, rule, own_region=settings.RS3GW_REGION)
 
 
-def tagged_object(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
+def object_for_tag_change(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the object to send along with a change of its tags, which may make it match."""
     if event.kind != EventKind.PUT_OBJECT_TAGGING or not rule.filter.depends_on_tags():
         return None
-    version = _tagged_version(event, rule)
+    version = _retagged_version_event(event, rule)
     return None if version is None else event_rewriting.restoration_event(version, event.hlc)
 
 
 def copy_removal_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event that removes the copy of an object that no longer matches, if it has one."""
     if event.kind == EventKind.PUT_OBJECT_TAGGING:
-        version = _tagged_version(event, rule)
+        version = _retagged_version_event(event, rule)
         return None if version is None else event_rewriting.withdrawal_event(version, event.hlc)
     if event.kind != EventKind.PUT_OBJECT or not event.context:
         return None
@@ -127,7 +127,7 @@ def copy_removal_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent 
     return event_rewriting.withdrawal_event(event, 0, hides_older=True)
 
 
-def _tagged_version(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
+def _retagged_version_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event of the version whose tags changed; None if it must not be sent."""
     version, _ = entries.attribute_from_event(event)
     row = database.fetch_one(_BY_DOT, (version.actor, version.seq))
@@ -158,7 +158,7 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     small = staged.inline
     if small is not None:
         commit.run(lambda: rows.upsert_inline(staged.sha256_hex, small))
-    headers = {**event.payload.get("headers", {}), "source": _source_description(entry, steps)}
+    headers = {**event.payload.get("headers", {}), "source": _source_headers(entry, steps)}
     payload: dict[str, Any] = {
         **event.payload,
         "etag": staged.md5_hex,
@@ -173,13 +173,13 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     )
 
 
-def _source_description(entry: Entry, steps: tuple[Step, ...]) -> dict[str, str]:
+def _source_headers(entry: Entry, steps: tuple[Step, ...]) -> dict[str, str]:
     """Return the description of its source that a transformed copy carries."""
     return {
         "etag": entry.etag,
         "size": str(entry.size_bytes),
         "sha256": entry.sha256,
-        "transforms": event_rewriting.digest_of(steps),
+        "transforms": event_rewriting.transforms_digest(steps),
     }
 
 

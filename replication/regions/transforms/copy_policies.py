@@ -30,16 +30,16 @@ def rewrite_for_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | 
 
     Other events are returned as they are. None means that it stays in this region.
     """
-    setting = setting_of(event)
+    setting = changed_setting_name(event)
     if setting not in ("policy", "acl"):
         return event
     rules = _with_sibling_rules(rule)
-    renaming = _renaming(rules)
+    renaming = _renaming_for_rules(rules)
     if setting == "acl" and not renaming.other_source:
         return event
     if _targets_original_bucket(rule) and not renaming.changes_only_name:
         return None
-    event = replace(event, hlc=_policy_hlc(event, [*rules, *rules_to_same_keys(rule)]))
+    event = replace(event, hlc=_policy_hlc(event, [*rules, *rules_with_overlapping_keys(rule)]))
     if event.kind not in _DELETE_KINDS:
         return event
     payload, field = dict(event.payload), SETTING_NAMES[event.kind][1]
@@ -51,7 +51,7 @@ def rewrite_for_copy(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | 
     return replace(event, payload={**payload, field: text})
 
 
-def rules_to_same_keys(rule: Rule) -> list[Rule]:
+def rules_with_overlapping_keys(rule: Rule) -> list[Rule]:
     """Return the rules of other buckets that may copy to the same keys of the same bucket."""
     rows = BucketReplicationConfig.objects.filter(
         Q(destination_bucket=rule.target_bucket)
@@ -75,9 +75,9 @@ def may_have_granted_access(rule: Rule) -> bool:
     return not {"policy", "acl"}.isdisjoint(bucket_writes.get_bucket_settings(bucket))
 
 
-def with_name_of_copy(event: ReplicationEvent) -> ReplicationEvent:
+def rename_bucket_in_policy(event: ReplicationEvent) -> ReplicationEvent:
     """Put the copy's name into an arriving policy; an earlier release sends the source's."""
-    if event.kind not in _DELETE_KINDS or setting_of(event) != "policy":
+    if event.kind not in _DELETE_KINDS or changed_setting_name(event) != "policy":
         return event
     field = SETTING_NAMES[event.kind][1]
     text = rewrite_legacy_policy(str(event.payload[field]), event.bucket)
@@ -92,22 +92,22 @@ def policy_warnings(rule: Rule) -> tuple[str, ...]:
         return ()
     if _targets_original_bucket(rule):
         return (f"The policy stays here: the bucket in {rule.region} is the original.",)
-    return rewrite_policy(text, _renaming(_with_sibling_rules(rule))).notes
+    return rewrite_policy(text, _renaming_for_rules(_with_sibling_rules(rule))).notes
 
 
-def setting_of(event: ReplicationEvent) -> str:
+def changed_setting_name(event: ReplicationEvent) -> str:
     """Return the bucket setting that an event changes; copy jobs send a policy by that name."""
     if event.kind not in SETTING_NAMES:
         return ""
     return SETTING_NAMES[event.kind][0] or str(event.payload.get("name", ""))
 
 
-def _renaming(rules: Sequence[Rule]) -> Renaming:
-    others = (_other_source(rule) for rule in rules)
+def _renaming_for_rules(rules: Sequence[Rule]) -> Renaming:
+    others = (_overlapping_source_bucket(rule) for rule in rules)
     return replace(Renaming.of(rules), other_source=next(filter(None, others), ""))
 
 
-def _other_source(rule: Rule) -> str:
+def _overlapping_source_bucket(rule: Rule) -> str:
     """Return a bucket whose copies a rule's policy must not open; "" if there is none.
 
     Whoever may set the policy of one bucket would otherwise decide about the objects of another.
@@ -117,7 +117,7 @@ def _other_source(rule: Rule) -> str:
     namesake = storage.find_bucket(rule.target_bucket)
     if namesake is not None and namesake.owner == rule.owner and not _new_prefix(rule):
         return rule.target_bucket
-    return next((other.bucket for other in rules_to_same_keys(rule)), "")
+    return next((other.bucket for other in rules_with_overlapping_keys(rule)), "")
 
 
 def _new_prefix(rule: Rule) -> str:
@@ -126,7 +126,7 @@ def _new_prefix(rule: Rule) -> str:
 
 def _with_sibling_rules(rule: Rule) -> list[Rule]:
     """Return a rule, and the other enabled rules from its bucket to its region."""
-    others = (one for one in selectors.rules_of(rule.bucket) if one.name != rule.name)
+    others = (one for one in selectors.bucket_rules(rule.bucket) if one.name != rule.name)
     return [rule, *(one for one in others if one.region == rule.region and one.is_enabled)]
 
 

@@ -5,7 +5,7 @@ from django.utils.safestring import SafeString
 
 from replication.jobs.admin import JobAdmin
 from replication.models import Comparison, JobState
-from rs3gw.common.web.admin import badge, long_text
+from rs3gw.common.web.admin import badge, truncated_cell
 
 
 @admin.register(Comparison)
@@ -55,4 +55,4 @@ class ComparisonAdmin(JobAdmin):
     def why(self, job: Comparison) -> SafeString | str:
         causes = [f"{cause} {count}" for cause, count in sorted(job.causes.items())]
         control = [] if job.is_control_equal else ["settings or buckets differ"]
-        return long_text(job.last_error or ", ".join([*control, *causes]))
+        return truncated_cell(job.last_error or ", ".join([*control, *causes]))

@@ -9,7 +9,7 @@ from replication.jobs.admin import apply_to_selected
 from replication.models import Eviction, QuarantinedVersion, QuarantineOutcome
 from replication.repair import eviction
 from rs3gw.common.units import format_bytes
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text, state_badge
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, truncated_cell
 
 QUARANTINE_TONES = {
     QuarantineOutcome.OPEN: "warn",
@@ -58,7 +58,7 @@ class QuarantinedVersionAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Key", ordering="key")
     def short_key(self, row: QuarantinedVersion) -> SafeString | str:
-        return long_text(row.key, 120)
+        return truncated_cell(row.key, 120)
 
     @admin.display(description="Size", ordering="size_bytes")
     def size(self, row: QuarantinedVersion) -> str:

@@ -10,7 +10,7 @@ from replication.jobs.admin import JobAdmin
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind, JobState
 from replication.repair.healing import body_health
 from rs3gw.common.units import format_bytes, format_rate
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, long_text
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, truncated_cell
 
 
 @admin.register(HealingJob)
@@ -85,7 +85,7 @@ class HealingJobAdmin(JobAdmin):
 
     @admin.display(description="Reason")
     def why(self, job: HealingJob) -> SafeString | str:
-        return long_text(job.reason)
+        return truncated_cell(job.reason)
 
 
 def _count_and_size(bodies: int, size_bytes: int) -> str:
@@ -111,7 +111,7 @@ class HealingItemAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Last problem")
     def problem(self, item: HealingItem) -> SafeString | str:
-        return long_text(item.last_error)
+        return truncated_cell(item.last_error)
 
 
 @admin.register(DamagedBody)
@@ -126,7 +126,7 @@ class DamagedBodyAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Body or index entry", ordering="sha256")
     def what(self, body: DamagedBody) -> SafeString | str:
-        return long_text(str(body))
+        return truncated_cell(str(body))
 
     @admin.display(description="State")
     def status(self, body: DamagedBody) -> SafeString:

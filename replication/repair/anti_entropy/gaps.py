@@ -138,7 +138,7 @@ def _is_writer_up(
 ) -> bool:
     """Return whether the writer's own node is up and can send its changes."""
     return any(
-        node.node_id in known and node.is_routable and ids.is_actor_of(actor, node.actor)
+        node.node_id in known and node.is_routable and ids.is_shard_of_actor(actor, node.actor)
         for node in peers
     )
 
@@ -188,7 +188,7 @@ _hand_over = _HandoverState()
 
 
 @process_state.on_reset
-def _reset() -> None:
+def _reset_handover_state() -> None:
     _hand_over.wanted = _hand_over.marked = _hand_over.done = None
     _hand_over.mark = {}
 
@@ -212,7 +212,7 @@ def _update_handover_state(known: Mapping[str, Frontiers]) -> None:
             return
         remote = _remote_writers()
         everyone = {**known, identity.load().node_id: frontiers()}
-        reported = {name: _except_writers(applied, remote) for name, applied in everyone.items()}
+        reported = {name: _without_writers(applied, remote) for name, applied in everyone.items()}
         if _hand_over.marked != wanted:
             before = wanted.settled or wanted.current
             needed = min(len(wanted.current), len(before) - majority(len(before)) + 1)
@@ -231,12 +231,14 @@ def wait_for_handover(progress: LeaveProgress) -> None:
         ControlError: They did not catch up in time; the node stays.
         LeaveCancelled: An operator cancelled the leave.
     """
-    mark = _except_writers(frontiers(), _remote_writers())
+    mark = _without_writers(frontiers(), _remote_writers())
     deadline = clock.monotonic() + LEAVE_SECONDS_MAX
     while True:
         peers = cluster_selectors.registered_peers()
         needed = majority(len(peers)) if peers else 0
-        done = len(members_caught_up(mark, {peer.node_id: _frontiers_of(peer) for peer in peers}))
+        done = len(
+            members_caught_up(mark, {peer.node_id: _member_frontiers(peer) for peer in peers})
+        )
         progress.report("waiting until the other nodes have all changes", min(done, needed), needed)
         if done >= needed:
             return
@@ -248,7 +250,7 @@ def wait_for_handover(progress: LeaveProgress) -> None:
         clock.sleep(POLL_SECONDS)
 
 
-def _frontiers_of(node: NodeInfo) -> Frontiers:
+def _member_frontiers(node: NodeInfo) -> Frontiers:
     """Return a member's frontiers; if it does not respond, the ones it last reported."""
     if node.is_routable:
         with contextlib.suppress(transport.PeerError):
@@ -262,5 +264,5 @@ def _remote_writers() -> set[int]:
     return set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
 
 
-def _except_writers(applied: Frontiers, writers: set[int]) -> Frontiers:
+def _without_writers(applied: Frontiers, writers: set[int]) -> Frontiers:
     return {actor: seq for actor, seq in applied.items() if actor not in writers}

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.db import connection
 
-from replication.core.digest import LEAVES, Digest, add_entries, hash_of, leaf_of
+from replication.core.digest import LEAVES, Digest, add_entries, hash_of, leaf_index
 from replication.log import registers
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range
@@ -18,7 +18,7 @@ from rs3gw.common.database import Row, fetch_all
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
-# In place of a bucket's name, this asks for `control_root`.
+# In place of a bucket's name, this asks for `control_state_checksum`.
 CONTROL = "registers and buckets"
 RANGES_MAX = 32
 KEYS_MAX = 500
@@ -86,18 +86,18 @@ def run_query(question: IndexQuery) -> dict[str, Any]:
     if question.sections:
         return {"sums": index_sums.span_sums(question.sections)}
     if question.bucket == CONTROL:
-        return {"control": control_root(through)}
+        return {"control": control_state_checksum(through)}
     buckets = compared_buckets(question.bucket)
     items: list[Row] = []
     if question.spans:
         for actor, span in question.spans:
             first = span * SPAN_ENTRIES
-            items += _items(through, _IN_SPAN, actor, first, first + SPAN_ENTRIES - 1)
+            items += _read_items(through, _IN_SPAN, actor, first, first + SPAN_ENTRIES - 1)
         return {"items": [(buckets[row[0]], *row[1:]) for row in items if row[0] in buckets]}
     if question.keys:
         where = _OF_KEYS.format(", ".join(["%s"] * len(question.keys)))
         for bucket_id in buckets:
-            items += _items(through, where, bucket_id, *question.keys)
+            items += _read_items(through, where, bucket_id, *question.keys)
         return {"items": [row[1:] for row in items]}
     return _run_leaf_query(question, buckets)
 
@@ -108,7 +108,7 @@ def compared_buckets(name: str = "") -> dict[int, str]:
     return dict((buckets.filter(name=name) if name else buckets).values_list("pk", "name"))
 
 
-def control_root(through: int) -> str:
+def control_state_checksum(through: int) -> str:
     """Return one sum of this node's registers, and of the buckets that exist."""
     total = 0
     shared = registers.replicated_registers().filter(hlc__lte=through)
@@ -120,7 +120,7 @@ def control_root(through: int) -> str:
     return f"{total:x}"
 
 
-def _items(through: int, where: str, *values: object) -> list[Row]:
+def _read_items(through: int, where: str, *values: object) -> list[Row]:
     """Return some items. One whose key is damaged beyond reading counts as missing."""
     items = fetch_all(_ITEMS.format(where=where), (*(through, *values) * 2, through))
     return [row for row in items if is_valid_text(row[1])]
@@ -129,14 +129,14 @@ def _items(through: int, where: str, *values: object) -> list[Row]:
 def _run_leaf_query(question: IndexQuery, buckets: Mapping[int, str]) -> dict[str, Any]:
     items = _scan(question, buckets)
     if leaves := set(question.items):
-        return {"items": [row[1:] for row in items if leaf_of(row[1]) in leaves]}
+        return {"items": [row[1:] for row in items if leaf_index(row[1]) in leaves]}
     digests = {name: Digest() for name in buckets.values()}
     add_entries({bucket_id: digests[name] for bucket_id, name in buckets.items()}, items)
     if question.wants_leaves:
         return {"leaves": digests.get(question.bucket, Digest()).to_json()}
     roots = {name: digest.root() for name, digest in digests.items()}
     return {
-        "control": "" if question.bucket else control_root(question.through),
+        "control": "" if question.bucket else control_state_checksum(question.through),
         "buckets": {name: [f"{total:x}", count] for name, (total, count) in roots.items()},
     }
 

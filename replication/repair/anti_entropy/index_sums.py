@@ -87,8 +87,8 @@ def update(*, recount_rows: int = 0) -> bool:
     if not apply_pending_changes():
         return False
     ends_at = clock.monotonic() + TURN_SECONDS
-    state = _state()
-    while (recount_rows > 0 or not state.is_complete) and _has_time(ends_at):
+    state = _state_row()
+    while (recount_rows > 0 or not state.is_complete) and _has_time_left(ends_at):
         position = {"next_actor": state.next_actor, "next_span": state.next_span}
         following, count = recount((state.next_actor, state.next_span))
         actor, span = following or START
@@ -96,15 +96,15 @@ def update(*, recount_rows: int = 0) -> bool:
             next_actor=actor, next_span=span, is_complete=state.is_complete or not following
         )
         recount_rows = recount_rows - count if following else 0
-        state = _state()
+        state = _state_row()
     return state.is_complete
 
 
 def apply_pending_changes() -> bool:
     """Add recorded changes to the sums, for a few seconds at most; return whether all are added."""
     ends_at = clock.monotonic() + TURN_SECONDS
-    while _has_time(ends_at):
-        state = _state()
+    while _has_time_left(ends_at):
+        state = _state_row()
         records = fetch_all(_CHANGES, (FOLD_ROWS,))
         changes = [row[1:] for row in records]
         buckets = _incarnations(changes)
@@ -136,14 +136,14 @@ def recount(start: Range) -> tuple[Range | None, int]:
 
 def _recount_spans(actor: int, first: int, last: int, *, warns: bool) -> int | None:
     """Correct sums; return the number of rows read, or None if another process interfered."""
-    state = _state()
+    state = _state_row()
     entries = fetch_all(_RECOUNT, (actor, first * SPAN_ENTRIES, (last + 1) * SPAN_ENTRIES - 1) * 3)
     errors = sum_by_span(entries, _incarnations(entries))
     for _, span, total in fetch_all(_SPANS, (actor, first // SECTION_SPANS, last // SECTION_SPANS)):
         if first <= span <= last:
             errors[actor, span] = errors.get((actor, span), 0) - total
     if not any(errors.values()):
-        return len(entries) if _state().revision == state.revision else None
+        return len(entries) if _state_row().revision == state.revision else None
     if not _add_to_sums(state, errors):
         return None
     if warns and state.is_complete:
@@ -180,9 +180,9 @@ def _incarnations(changes: Iterable[Row]) -> dict[int, str]:
     return {0: ""} | {pk: value.hex for pk, value in buckets.values_list("pk", "incarnation")}
 
 
-def _state() -> IndexSumState:
+def _state_row() -> IndexSumState:
     return IndexSumState.objects.get_or_create(pk=1)[0]
 
 
-def _has_time(ends_at: float) -> bool:
+def _has_time_left(ends_at: float) -> bool:
     return clock.monotonic() < ends_at and not stopping.is_stopping()

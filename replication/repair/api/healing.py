@@ -151,7 +151,9 @@ class HealingJobViewSet(JobViewSet):
         author = request.user.get_username()
         if data["kind"] == JobKind.SCRUB:
             return healing_jobs.start_scrub("asked for", author=author)
-        return healing_jobs.start_walk(JobKind.AUDIT, "asked for", current_plan(), author=author)
+        return healing_jobs.start_body_scan(
+            JobKind.AUDIT, "asked for", current_plan(), author=author
+        )
 
 
 class DamagedViewSet(ReadOnlyViewSet):
@@ -172,7 +174,7 @@ class HealingView(APIView):
     @operation("cluster_healing", answer=HealingSerializer)
     def get(self, request: Request) -> Response:
         """Return what is missing, damaged or cannot be placed as it should."""
-        counts = {name: asdict(load) for name, load in body_health.counts().items()}
+        counts = {name: asdict(load) for name, load in body_health.healing_counts().items()}
         return Response({**asdict(body_health.summary()), "counts": counts})
 
 
@@ -186,7 +188,7 @@ class PlacementView(APIView):
         """Return the placement of bodies now, and after `node` left or had another weight."""
         plan = None
         if data.get("node"):
-            plan = body_health.plan_with(
+            plan = body_health.plan_with_weight(
                 data["node"], weight=0.0 if data["leaving"] else data["weight"]
             )
         preview = body_health.preview(plan)

@@ -55,7 +55,7 @@ def missing_ranges(
     return found
 
 
-def still_missing(lack: MissingRanges, own: Applied) -> MissingRanges:
+def remaining_missing_ranges(lack: MissingRanges, own: Applied) -> MissingRanges:
     left = {
         actor: _subtract_applied(ranges, own.get(actor, AppliedRanges()))
         for actor, ranges in lack.items()
@@ -135,7 +135,7 @@ class CatchUp:
     def discard_arrived(self, own: Applied, now: float) -> None:
         if self.lack is None or self.is_over:
             return
-        left = still_missing(self.lack, own)
+        left = remaining_missing_ranges(self.lack, own)
         if count_changes(left) < count_changes(self.lack):
             self._moved_at = now
         self.lack = left

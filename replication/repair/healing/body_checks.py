@@ -31,7 +31,7 @@ _PAGE = (
 _END = 2**62
 
 
-def totals(kind: str) -> dict[str, int]:
+def estimate_totals(kind: str) -> dict[str, int]:
     """Return roughly how many bodies and bytes a walk of this kind checks."""
     live = ObjectVersion.objects.filter(state=ObjectState.LIVE)
     rounds = 2 if kind == JobKind.REBUILD else 1
@@ -59,7 +59,7 @@ def check_all(turn: Turn[HealingJob]) -> None:
             # The job waits for their next attempts, and shows why they failed.
             return
         if job.phase >= last_phase:
-            turn.finish(_lost_message())
+            turn.finish(_lost_objects_message())
             return
         job.phase, job.cursor = job.phase + 1, ""
         turn.save()
@@ -72,10 +72,10 @@ def fetch_known_missing(turn: Turn[HealingJob]) -> None:
     left = transfers.pending_fetches().count()
     turn.job.done_bodies += max(0, before - left)
     if turn.should_continue() and not left:
-        turn.finish(_lost_message())
+        turn.finish(_lost_objects_message())
 
 
-def _lost_message() -> str:
+def _lost_objects_message() -> str:
     count = transfers.lost_body_count()
     return f"Objects without a copy on any reachable node: {count}." if count else ""
 

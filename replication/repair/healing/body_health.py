@@ -80,7 +80,7 @@ def summary() -> Summary:
     )
 
 
-def counts() -> dict[str, Load]:
+def healing_counts() -> dict[str, Load]:
     """Return the healing counters, by each name of `COUNTS`."""
     stored = {row.name: Load(row.bodies, row.size_bytes) for row in HealingCount.objects.all()}
     return {name: stored.get(name, Load()) for name in COUNTS}
@@ -123,7 +123,7 @@ def preview(plan: Plan | None = None) -> Preview:
     )
 
 
-def plan_with(node_id: str, *, weight: float) -> Plan:
+def plan_with_weight(node_id: str, *, weight: float) -> Plan:
     """Return the current plan with another weight for one member; 0 is a member that leaves."""
     plan = current_plan()
     known = [member.node_id for member in plan.members]

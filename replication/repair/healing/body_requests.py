@@ -87,7 +87,7 @@ def fetch(
         blob_path(sha256, size_bytes), timeout_seconds=READ_TIMEOUT_SECONDS
     ) as chunks:
         recent_failures.record_response(node.node_id, clock.monotonic() - asked_at)
-        staged = blobs.stage_stored(pace.paced(chunks, is_halted))
+        staged = blobs.stage_raw(pace.paced(chunks, is_halted))
     if staged.sha256_hex == sha256:
         return staged
     staged.discard()

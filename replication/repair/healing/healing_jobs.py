@@ -27,7 +27,7 @@ _last_plan = [""]
 
 
 @process_state.on_reset
-def _reset() -> None:
+def _reset_last_plan() -> None:
     _last_plan[0] = ""
 
 
@@ -35,15 +35,19 @@ def _open_jobs(*kinds: str) -> Any:
     return HealingJob.objects.filter(kind__in=kinds, state__in=OPEN_STATES).order_by("id")
 
 
-def start_walk(kind: JobKind, reason: str, plan: Plan, *, author: str = "") -> HealingJob:
+def start_body_scan(kind: JobKind, reason: str, plan: Plan, *, author: str = "") -> HealingJob:
     """Start to check all bodies; raise `ControlError` if a job of that kind is open."""
-    fields = {"plan_key": plan.key(), "given_up": list(plan.given_up), **body_checks.totals(kind)}
+    fields = {
+        "plan_key": plan.key(),
+        "given_up": list(plan.given_up),
+        **body_checks.estimate_totals(kind),
+    }
     return start_local(kind, reason, author=author, fields=fields)
 
 
 def start_scrub(reason: str, *, author: str = "") -> HealingJob:
     """Start to read all bodies; raise `ControlError` if a scrub is open."""
-    return start_local(JobKind.SCRUB, reason, author=author, fields=scrub.totals())
+    return start_local(JobKind.SCRUB, reason, author=author, fields=scrub.count_totals())
 
 
 def request_round() -> None:
@@ -60,11 +64,11 @@ def request_round() -> None:
 
 def heal_round() -> bool:
     """Check suspect bodies, start due jobs, run open ones; return whether to repeat at once."""
-    lifecycle = cluster_selectors.read().own.lifecycle
+    lifecycle = cluster_selectors.read_fresh_snapshot().own.lifecycle
     if lifecycle not in {Lifecycle.ACTIVE, Lifecycle.LEAVING}:
         return False
     *_, should_repeat = run_steps(
-        lambda: scrub.check_suspects(clock.monotonic() + CHECK_SECONDS_MAX),
+        lambda: scrub.check_suspect_bodies(clock.monotonic() + CHECK_SECONDS_MAX),
         lambda: index_repair.repair_rows(*index_repair.unrepaired_row_ids()),
         lambda: _run_jobs(lifecycle),
     )
@@ -76,14 +80,14 @@ def _run_jobs(lifecycle: Lifecycle) -> bool:
     is_steady = _last_plan[0] == plan.key()
     _last_plan[0] = plan.key()
     if lifecycle == Lifecycle.ACTIVE and is_steady:
-        _start_due_walk(plan)
+        _start_scan_if_due(plan)
         _start_repair()
     return run_jobs(_open_jobs(JobKind.DRAIN, JobKind.REPAIR, *WALK_KINDS)) or not is_steady
 
 
-def _start_due_walk(plan: Plan) -> None:
+def _start_scan_if_due(plan: Plan) -> None:
     due = next_scan(
-        _history(), plan, now=clock.now(), interval_seconds=settings.RS3GW_AUDIT_INTERVAL_SECONDS
+        _last_scan(), plan, now=clock.now(), interval_seconds=settings.RS3GW_AUDIT_INTERVAL_SECONDS
     )
     if due is None:
         return
@@ -93,10 +97,10 @@ def _start_due_walk(plan: Plan) -> None:
         finished_at=clock.utcnow(),
         last_error="Replaced by a new job, because nodes have joined or left.",
     )
-    start_walk(JobKind(kind), reason, plan)
+    start_body_scan(JobKind(kind), reason, plan)
 
 
-def _history() -> LastScan:
+def _last_scan() -> LastScan:
     last = HealingJob.objects.filter(kind__in=WALK_KINDS).order_by("-id").first()
     if last is None:
         return LastScan()

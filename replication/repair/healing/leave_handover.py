@@ -41,11 +41,11 @@ def drain_and_wait(progress: LeaveProgress) -> None:
         return
     job = HealingJob.objects.filter(kind=JobKind.DRAIN, state__in=OPEN_STATES).first()
     job = job or start_local(
-        JobKind.DRAIN, "this node is leaving", fields=body_checks.totals(JobKind.DRAIN)
+        JobKind.DRAIN, "this node is leaving", fields=body_checks.estimate_totals(JobKind.DRAIN)
     )
     deadline, seen = clock.monotonic() + STALL_SECONDS_MAX, -1
     while job.state == JobState.RUNNING:
-        turns.run_turn(job, TURN_SECONDS)
+        turns.run_time_slice(job, TURN_SECONDS)
         progress.report("copying objects to other nodes", job.done_bodies, job.total_bodies)
         if job.done_bodies + job.moved_bodies > seen:
             seen = job.done_bodies + job.moved_bodies
@@ -70,7 +70,7 @@ def _remaining_nodes() -> list[str]:
 
 
 def run_drain_job(turn: Turn[HealingJob]) -> None:
-    if cluster_selectors.read().own.lifecycle != Lifecycle.LEAVING:
+    if cluster_selectors.read_fresh_snapshot().own.lifecycle != Lifecycle.LEAVING:
         turn.finish("The node is no longer leaving.")
         return
     while turn.should_continue():

@@ -38,7 +38,7 @@ QUARANTINE_RETENTION_SECONDS = 30 * 86_400
 check_moved: Slot[[Turn[HealingJob]], bool] = Slot()
 
 
-def totals() -> dict[str, int]:
+def count_totals() -> dict[str, int]:
     bodies, size_bytes = body_upkeep.count_files()
     small = InlineBody.objects.aggregate(count=Count("pk"), size=Sum(Length("data")))
     return {
@@ -75,7 +75,7 @@ def _run_local_phases(turn: Turn[HealingJob], tranquility: float) -> bool:
 
 def _scrub_files(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Read the files after the cursor; return whether all were read."""
-    for sha256 in body_upkeep.files_after(turn.job.cursor.removeprefix(FILES)):
+    for sha256 in body_upkeep.file_names_after(turn.job.cursor.removeprefix(FILES)):
         if not turn.should_continue():
             return False
         _scrub_body(turn, sha256, body_upkeep.verify_file, tranquility)
@@ -86,7 +86,9 @@ def _scrub_files(turn: Turn[HealingJob], tranquility: float) -> bool:
 
 def _scrub_inline_bodies(turn: Turn[HealingJob], tranquility: float) -> bool:
     while turn.should_continue():
-        names = body_upkeep.inline_after(turn.job.cursor.removeprefix(SMALL), BODIES_PER_BATCH)
+        names = body_upkeep.inline_names_after(
+            turn.job.cursor.removeprefix(SMALL), BODIES_PER_BATCH
+        )
         if not names:
             turn.job.cursor = ENTRIES
             return True
@@ -211,7 +213,7 @@ def indexed_size(sha256: str) -> int | None:
     return None
 
 
-def check_suspects(turn_ends_at: float) -> int:
+def check_suspect_bodies(turn_ends_at: float) -> int:
     """Read the bodies that had a wrong size; return how many were damaged.
 
     No further read starts after `turn_ends_at`, in monotonic seconds.

@@ -19,7 +19,7 @@ from cluster.transport import PeerError
 from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies
 from replication.log.body_holders import holder_ids
-from replication.log.core.body_placement import may_drop, retry_seconds
+from replication.log.core.body_placement import may_drop_replica, retry_seconds
 from replication.log.sending.throttling import TransferInterrupted
 from replication.models import (
     DamagedBody,
@@ -130,7 +130,7 @@ def _is_needed(item: HealingItem) -> bool:
     if not is_here and bodies.is_inline(item.size_bytes):
         is_here = rows.read_inline(item.sha256) is not None
     if is_here or not unused_bodies.is_referenced(item.sha256):
-        _delete([item], is_repaired=is_here)
+        _delete_queue_items([item], is_repaired=is_here)
         return False
     return True
 
@@ -162,7 +162,7 @@ def _fetch_from_storage_class(turn: Turn[HealingJob], item: HealingItem) -> Fetc
     """Fetch a body that no node has from a storage class."""
     chunks = moved_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
     try:
-        staged = blobs.stage_stored(body_requests.pace.paced(chunks, turn.is_halted))
+        staged = blobs.stage_raw(body_requests.pace.paced(chunks, turn.is_halted))
         if staged.sha256_hex != item.sha256:
             staged.discard()
             return FetchOutcome(item, problem=NO_SOURCE)
@@ -183,7 +183,7 @@ def _record_outcomes(turn: Turn[HealingJob], outcomes: Sequence[FetchOutcome]) -
             elif outcome.staged.inline is not None:
                 rows.upsert_inline(outcome.item.sha256, outcome.staged.inline)
         if fetched:
-            _delete(fetched, is_repaired=True)
+            _delete_queue_items(fetched, is_repaired=True)
             add_to_counter("fetched", len(fetched), size_bytes)
 
     commit.run(write)
@@ -204,7 +204,7 @@ def _schedule_retry(outcome: FetchOutcome) -> None:
     )
 
 
-def _delete(items: Sequence[HealingItem], *, is_repaired: bool) -> None:
+def _delete_queue_items(items: Sequence[HealingItem], *, is_repaired: bool) -> None:
     HealingItem.objects.filter(pk__in=[item.pk for item in items]).delete()
     if is_repaired:
         names = [item.sha256 for item in items]
@@ -220,7 +220,7 @@ def move_misplaced(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     """
     nodes = {node.node_id: node for node in body_requests.reachable_peers()}
     if send_to_targets(turn, misplaced, nodes, holder_ids):
-        _drop_confirmed(turn, misplaced)
+        _drop_surplus_replicas(turn, misplaced)
 
 
 def send_to_targets(
@@ -275,7 +275,7 @@ def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
     return True
 
 
-def _drop_confirmed(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
+def _drop_surplus_replicas(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     """Delete the bodies that enough other nodes have.
 
     Two nodes must not delete the last two copies because each has counted on the other. So this
@@ -292,7 +292,7 @@ def _drop_confirmed(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
             return
         for sha256, size_bytes in misplaced:
             confirmed = [n for n, answer in answers.items() if sha256 in answer.held]
-            if _drop(sha256, confirmed):
+            if _drop_replica(sha256, confirmed):
                 add_to_counter("dropped", 1, size_bytes)
                 turn.job.dropped_bodies += 1
                 turn.job.dropped_bytes += size_bytes
@@ -300,8 +300,8 @@ def _drop_confirmed(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
         DropMark.objects.filter(sha256__in=names).delete()
 
 
-def _drop(sha256: str, confirmed: Sequence[str]) -> bool:
-    is_allowed = may_drop(
+def _drop_replica(sha256: str, confirmed: Sequence[str]) -> bool:
+    is_allowed = may_drop_replica(
         own=identity.load().node_id,
         holder_ids=holder_ids(sha256),
         confirmed=confirmed,

@@ -10,7 +10,7 @@ from rs3gw.alerts.core.alert_rules import Rule, Severity, make_rule
 from rs3gw.alerts.core.measures import MEASURES, Unit
 from rs3gw.alerts.errors import AlertError
 from rs3gw.common import typed_values
-from rs3gw.common.units import exact_duration
+from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.form_fields import CountField, DurationField, NumberField
 
 MUTE_DURATIONS = (
@@ -72,8 +72,8 @@ class RuleForm(forms.Form):
         if rule is not None:
             initial = asdict(rule)
             if rule.measure_spec.unit is Unit.SECONDS:
-                initial["threshold"] = exact_duration(rule.threshold)
-                initial["clears_at"] = exact_duration(rule.clears_at)
+                initial["threshold"] = format_exact_duration(rule.threshold)
+                initial["clears_at"] = format_exact_duration(rule.clears_at)
         super().__init__(data, initial=initial)
         self.rule = rule
         names = [channel.name for channel in selectors.channels()]

@@ -109,7 +109,7 @@ def _preview_context(form: RuleForm) -> dict[str, Any]:
         rule = form.to_rule()
     if rule is None or rule.clears_at > rule.threshold:
         return {"planned": None}
-    periods = selectors.would_have_fired(rule)
+    periods = selectors.simulate_firing_periods(rule)
     return {
         "planned": rule,
         "clears_at": format_value(rule.measure_spec.unit, rule.clears_at),

@@ -48,7 +48,7 @@ class PreviewView(APIView):
         """Return when a rule would have fired on this node in the last seven days."""
         rule = make_rule("preview", data)
         validate_rule(rule)
-        periods = selectors.would_have_fired(rule)
+        periods = selectors.simulate_firing_periods(rule)
         return {"times": len(periods), "episodes": periods}
 
 

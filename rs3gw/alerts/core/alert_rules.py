@@ -9,7 +9,7 @@ from typing import Any
 
 from rs3gw.alerts.core.measures import MEASURES, Measure, Unit, format_value
 from rs3gw.alerts.errors import AlertError
-from rs3gw.common.units import exact_duration
+from rs3gw.common.units import format_exact_duration
 
 NAME_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 NAME_ERROR = (
@@ -69,9 +69,13 @@ class Rule:
         """Return the firing condition as text."""
         unit = self.measure_spec.unit
         if unit is Unit.STATE:
-            return f"after {exact_duration(self.for_seconds)}" if self.for_seconds else "at once"
-        wait = f" for {exact_duration(self.for_seconds)}" if self.for_seconds else ""
-        limit = exact_duration if unit is Unit.SECONDS else partial(format_value, unit)
+            return (
+                f"after {format_exact_duration(self.for_seconds)}"
+                if self.for_seconds
+                else "at once"
+            )
+        wait = f" for {format_exact_duration(self.for_seconds)}" if self.for_seconds else ""
+        limit = format_exact_duration if unit is Unit.SECONDS else partial(format_value, unit)
         return f"above {limit(self.threshold)}{wait}"
 
 

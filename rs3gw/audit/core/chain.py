@@ -27,7 +27,7 @@ def entry_hmac(key: bytes, previous: str, number: int, content: Mapping[str, Any
     return hmac.new(key, text.encode(), hashlib.sha256).hexdigest()
 
 
-def ends_hmac(key: bytes, trimmed: tuple[int, str], newest: tuple[int, str]) -> str:
+def chain_ends_hmac(key: bytes, trimmed: tuple[int, str], newest: tuple[int, str]) -> str:
     """Return the HMAC of both ends of the chain, which reveals truncation."""
     return hmac.new(key, json.dumps(["ends", trimmed, newest]).encode(), hashlib.sha256).hexdigest()
 

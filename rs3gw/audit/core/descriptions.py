@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from rs3gw.common.units import exact_duration, exact_rate, exact_size
+from rs3gw.common.units import format_exact_duration, format_exact_rate, format_exact_size
 
 Change = Mapping[str, Any]
 SHOWN_MAX = 3
@@ -44,7 +44,11 @@ _BOOKKEEPING = (
     "saved_in",
     "changed_by",
 )
-_UNITS = {"bytes_per_second": exact_rate, "_bytes": exact_size, "_seconds": exact_duration}
+_UNITS = {
+    "bytes_per_second": format_exact_rate,
+    "_bytes": format_exact_size,
+    "_seconds": format_exact_duration,
+}
 
 
 def summary(action: str, changes: Sequence[Change]) -> str:

@@ -24,7 +24,7 @@ _hanging: set[Future[Any]] = process_state.resettable(set())
 
 def run(task: Declaration, work: Callable[[], T]) -> T | None:
     """Return the result of `work`, or None as soon as it hangs; it then keeps running."""
-    future = _threads.submit(copy_context().run, _run_and_release, work)
+    future = _threads.submit(copy_context().run, _run_and_release_connections, work)
     if wait([future], task.hangs_after_seconds).done:
         return future.result()
     logger.warning("%s hangs; the worker goes on with other messages", task.name)
@@ -39,7 +39,7 @@ def has_hanging_runs() -> bool:
     return bool(_hanging)
 
 
-def _run_and_release(work: Callable[[], T]) -> T:
+def _run_and_release_connections(work: Callable[[], T]) -> T:
     try:
         return work()
     finally:

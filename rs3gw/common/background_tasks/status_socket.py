@@ -83,7 +83,7 @@ class StatusSocket:
         self._listener.settimeout(REOPEN_SECONDS)
         # Renamed once it listens, so that no other process removes it as stale.
         new = self._path.with_suffix(".new")
-        with _address(new) as address:
+        with _short_socket_path(new) as address:
             self._listener.bind(address)
         self._listener.listen()
         new.rename(self._path)
@@ -169,13 +169,13 @@ def _remove_stale_sockets(directory: Path) -> None:
 def _connect(path: Path) -> Iterator[socket.socket]:
     with socket.socket(socket.AF_UNIX) as client:
         client.settimeout(TIMEOUT_SECONDS)
-        with _address(path) as address:
+        with _short_socket_path(path) as address:
             client.connect(address)
         yield client
 
 
 @contextmanager
-def _address(path: Path) -> Iterator[str]:
+def _short_socket_path(path: Path) -> Iterator[str]:
     """Yield a short name of a path: the address of a socket has at most 107 bytes."""
     directory = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
     try:

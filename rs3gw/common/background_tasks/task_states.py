@@ -66,7 +66,7 @@ def is_scheduler_stopped(tasks: Sequence[TaskStatus]) -> bool:
 def status_of(
     task: Declaration, processes: Sequence[ProcessReport], now: datetime, *, is_confirmed: bool
 ) -> TaskStatus:
-    runs = _merge(
+    runs = _merge_run_reports(
         task, [process.tasks[task.name] for process in processes if task.name in process.tasks]
     )
     is_enabled = is_confirmed or task.runs_unconfirmed
@@ -77,7 +77,7 @@ def status_of(
     return TaskStatus(
         name=task.name,
         description=task.description,
-        state=_state(task, runs, processes) if is_enabled else TaskState.DISABLED,
+        state=_derive_task_state(task, runs, processes) if is_enabled else TaskState.DISABLED,
         queue=task.queue or "",
         interval_seconds=task.interval_seconds,
         hangs_after_seconds=task.hangs_after_seconds,
@@ -92,7 +92,7 @@ def status_of(
     )
 
 
-def _merge(task: Declaration, reports: Sequence[RunReport]) -> RunReport:
+def _merge_run_reports(task: Declaration, reports: Sequence[RunReport]) -> RunReport:
     """Combine the runs of a task in several processes."""
     ended = [report for report in reports if report.ended_seconds is not None]
     last = min(ended, key=lambda report: report.ended_seconds or 0.0, default=RunReport())
@@ -113,7 +113,9 @@ def _merge(task: Declaration, reports: Sequence[RunReport]) -> RunReport:
     )
 
 
-def _state(task: Declaration, runs: RunReport, processes: Sequence[ProcessReport]) -> TaskState:
+def _derive_task_state(
+    task: Declaration, runs: RunReport, processes: Sequence[ProcessReport]
+) -> TaskState:
     role = Role.SCHEDULER if task.schedule else Role.CONSUMER
     uptimes = [process.uptime_seconds for process in processes if role in process.roles]
     if (runs.running_seconds or 0.0) > task.hangs_after_seconds:

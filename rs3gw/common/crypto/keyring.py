@@ -48,7 +48,7 @@ def unwrap(name: str, wrapped: str) -> bytes:
     Raises:
         SealError: This node has no key of that name, or another one.
     """
-    keys = _keys_named(name)
+    keys = _candidate_keys(name)
     if not keys:
         raise SealError(
             f"The object was encrypted with the key {name!r}, which this node does not have. Add "
@@ -71,7 +71,7 @@ def rewrap(name: str, wrapped: str) -> tuple[str, str]:
         return name, wrapped
     data_key = unwrap(name, wrapped)
     former = [secretbox.derive_key(old, "keyring") for old in settings.SECRET_KEY_FALLBACKS]
-    lasting = [key for key in _keys_named(name) if key not in former]
+    lasting = [key for key in _candidate_keys(name) if key not in former]
     return (name, wrapped) if _try_unwrap(lasting, name, wrapped) else wrap(data_key)
 
 
@@ -112,7 +112,7 @@ def _derived_keys() -> list[bytes]:
     return [secretbox.derive_key(master, "keyring") for master in masters]
 
 
-def _keys_named(name: str) -> list[bytes]:
+def _candidate_keys(name: str) -> list[bytes]:
     """Return the keys that may be meant by a name, best first."""
     keys = [key for given, key in _configured_keys().items() if given == name]
     return [*keys, *_derived_keys()] if name == CLUSTER_KEY else keys

@@ -64,7 +64,7 @@ def reseal(token: str, *, purpose: str) -> str:
 
 def seal_for_cluster(plaintext: bytes, *, purpose: str) -> str:
     """Seal a secret that travels to the other nodes, under RS3GW_CLUSTER_SECRET."""
-    return seal_with(_cluster_master(), plaintext, purpose=purpose)
+    return seal_with(_cluster_master_secret(), plaintext, purpose=purpose)
 
 
 def unseal_from_cluster(token: str, *, purpose: str) -> bytes:
@@ -89,7 +89,7 @@ def unseal_with_any(masters: Sequence[str], token: str, *, purpose: str) -> byte
     raise SealError
 
 
-def _cluster_master() -> str:
+def _cluster_master_secret() -> str:
     # A node without a cluster still logs its changes; they can only be read by itself.
     return settings.RS3GW_CLUSTER_SECRET or settings.SECRET_KEY
 

@@ -48,7 +48,7 @@ _readings: dict[str, Reading] = {}
 _region_values: dict[str, str] = {}
 
 
-def use_region_values(values: Mapping[str, str]) -> None:
+def set_region_defaults(values: Mapping[str, str]) -> None:
     """Use the region's values for variables that are not set on this node."""
     _region_values.clear()
     _region_values.update(values)
@@ -59,7 +59,7 @@ def is_set(name: str) -> bool:
     return bool(os.environ.get(name) or os.environ.get(f"{name}_FILE"))
 
 
-def readings() -> tuple[Reading, ...]:
+def recorded_reads() -> tuple[Reading, ...]:
     """Return all variables that were read, in that order."""
     return tuple(_readings.values())
 
@@ -82,7 +82,7 @@ def _is_kubernetes_variable(name: str, value: str) -> bool:
     return bool(_KUBERNETES_SERVICE.search(name)) or value.startswith(("tcp://", "udp://"))
 
 
-def _recorded(
+def _record_reads(
     read: Callable[Concatenate[str, Params], Result],
 ) -> Callable[Concatenate[str, Params], Result]:
     """Make a helper record the value that it reads."""
@@ -113,7 +113,7 @@ def secrets_with_bom(*names: str) -> list[str]:
     return [BOM + decode_text(file.read_bytes()).strip() for file in marked]
 
 
-def raw(name: str) -> str | None:
+def raw_value(name: str) -> str | None:
     """Return the variable's text, that of the file named by `NAME_FILE`, or the region's.
 
     Raises:
@@ -131,10 +131,10 @@ def raw(name: str) -> str | None:
         raise SettingError(f"{name}_FILE", file_name, f"the file cannot be read: {error}") from None
 
 
-@_recorded
+@_record_reads
 def envstr(name: str, default: str = "", *, pattern: str = "", allowed: str = "") -> str:
     """Return text that matches the whole of `pattern`, when one is given."""
-    value = raw(name)
+    value = raw_value(name)
     if value is None:
         return default
     if pattern and not re.fullmatch(pattern, value):
@@ -142,19 +142,19 @@ def envstr(name: str, default: str = "", *, pattern: str = "", allowed: str = ""
     return value
 
 
-@_recorded
+@_record_reads
 def envsecret(name: str, *, bytes_min: int = 16) -> str:
     """Return a secret of at least `bytes_min` bytes, or "" when it is not set."""
-    value = raw(name)
+    value = raw_value(name)
     if value is not None and len(value.encode()) < bytes_min:
         raise SettingError(name, "(hidden)", f"it must be at least {bytes_min} bytes long")
     return value or ""
 
 
-@_recorded
+@_record_reads
 def envbool(name: str, *, default: bool = False) -> bool:
     """Return a truth value: true/false, yes/no, on/off, 1/0."""
-    value = raw(name)
+    value = raw_value(name)
     if value is None:
         return default
     try:
@@ -168,7 +168,7 @@ def _read_number(
     name: str, default: Number, read: Callable[[str], Number], span: tuple[float, float], what: str
 ) -> Number:
     """Return a variable as `read` reads it; `what` describes the values within `span`."""
-    value = raw(name)
+    value = raw_value(name)
     if value is None:
         return default
     try:
@@ -180,7 +180,7 @@ def _read_number(
     return number
 
 
-@_recorded
+@_record_reads
 def envint(name: str, default: int, *, minimum: int, maximum: int) -> int:
     """Return a whole number in [minimum, maximum], in the unit that its name may end in."""
     unit = typed_fields.unit_of(name) or typed_fields.COUNT
@@ -188,14 +188,14 @@ def envint(name: str, default: int, *, minimum: int, maximum: int) -> int:
     return _read_number(name, default, unit.whole_number, (minimum, maximum), what)
 
 
-@_recorded
+@_record_reads
 def envfloat(name: str, default: float, *, minimum: float, maximum: float) -> float:
     """Return a number in [minimum, maximum], such as 0.5."""
     what = f"a number from {minimum:g} to {maximum:g}"
     return _read_number(name, default, typed_fields.NUMBER.number, (minimum, maximum), what)
 
 
-@_recorded
+@_record_reads
 def envduration(name: str, default_seconds: float, *, minimum: float, maximum: float) -> float:
     """Return seconds, from a number of seconds or a duration such as `5 min`."""
     read, what = (
@@ -205,7 +205,7 @@ def envduration(name: str, default_seconds: float, *, minimum: float, maximum: f
     return _read_number(name, default_seconds, read, (minimum, maximum), what)
 
 
-@_recorded
+@_record_reads
 def envsize(name: str, default_bytes: int, *, minimum: int, maximum: int) -> int:
     """Return bytes, from a size such as `5 GiB`; or a rate, if the name ends in that unit."""
     is_rate = typed_fields.unit_of(name) == typed_fields.RATE
@@ -214,20 +214,20 @@ def envsize(name: str, default_bytes: int, *, minimum: int, maximum: int) -> int
     return _read_number(name, default_bytes, unit.whole_number, (minimum, maximum), what)
 
 
-@_recorded
+@_record_reads
 def envlist(name: str, *, pattern: str = ".+", allowed: str = "") -> list[str]:
     """Return a comma-separated list without empty items; each matches `pattern`."""
-    items = [item.strip() for item in (raw(name) or "").split(",") if item.strip()]
+    items = [item.strip() for item in (raw_value(name) or "").split(",") if item.strip()]
     for item in items:
         if not re.fullmatch(pattern, item):
             raise SettingError(name, item, allowed or f"each item must match {pattern}")
     return items
 
 
-@_recorded
+@_record_reads
 def envchoice(name: str, default: str, choices: Collection[str]) -> str:
     """Return one of `choices`, compared in lower case."""
-    value = (raw(name) or default).strip().lower()
+    value = (raw_value(name) or default).strip().lower()
     if value not in choices:
         raise SettingError(name, value, f"it must be one of {', '.join(sorted(choices))}")
     return value

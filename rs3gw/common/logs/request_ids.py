@@ -103,13 +103,13 @@ def _uuid7() -> str:
     return bits.to_bytes(16).hex()
 
 
-def trace_of(event_id: str) -> str:
+def trace_id_of_event(event_id: str) -> str:
     """Return the trace of the request that wrote an event, "" if the id does not hold it."""
     digits = event_id.replace("-", "")
     return digits if _TRACE.fullmatch(digits) else ""
 
 
-def request_of(event_id: str) -> str:
+def request_id_of_event(event_id: str) -> str:
     """Return the id of the request that wrote an event."""
     return event_id.replace("-", "")[-REQUEST_DIGITS:].upper()
 

@@ -31,7 +31,7 @@ class _FailureRateLimiter:
 _failures = _FailureRateLimiter()
 
 
-def logs_changes() -> bool:
+def is_change_logging_enabled() -> bool:
     """Return whether all changes are logged, and not only failures."""
     return bool(settings.RS3GW_ACCESS_LOG != "errors")
 

@@ -98,7 +98,10 @@ def export_batch(
     if sink is None or ids is None:
         return
     is_received = "sender" in known
-    traces = {request_ids.request_of(one): request_ids.trace_of(one) for one in event_ids}
+    traces = {
+        request_ids.request_id_of_event(one): request_ids.trace_id_of_event(one)
+        for one in event_ids
+    }
     sink.export(
         SpanData(
             name=name,

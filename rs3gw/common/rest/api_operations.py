@@ -58,7 +58,7 @@ def operation(
             else:
                 # The parsers have read the values of a body.
                 given = (
-                    _body_of(request)
+                    _request_body(request)
                     if body
                     else parse_text_values(request.query_params, request_serializer())
                 )
@@ -74,7 +74,7 @@ def operation(
     return decorate
 
 
-def _body_of(request: Request) -> Any:
+def _request_body(request: Request) -> Any:
     """Return the body. An empty form reaches no parser, and must not look like unticked boxes."""
     return {} if isinstance(request.data, QueryDict) and not request.data else request.data
 
@@ -86,7 +86,9 @@ def serializer_of(kind: type, name: str = "", /, **help_texts: str) -> type[Seri
     """
     hints = get_type_hints(kind)
     fields = {
-        field.name: _field(hints[field.name], help_text=help_texts.pop(field.name, None))
+        field.name: _field_from_type_hint(
+            hints[field.name], help_text=help_texts.pop(field.name, None)
+        )
         for field in dataclasses.fields(kind)
     }
     assert not help_texts, f"{kind.__name__} has no fields {list(help_texts)}"
@@ -97,15 +99,15 @@ def serializer_of(kind: type, name: str = "", /, **help_texts: str) -> type[Seri
     return serializer
 
 
-def _field(hint: Any, **options: Any) -> Any:
+def _field_from_type_hint(hint: Any, **options: Any) -> Any:
     origin, inner = get_origin(hint), get_args(hint)
     if origin is UnionType:
         (hint,) = set(inner) - {NoneType}
-        return _field(hint, allow_null=True, **options)
+        return _field_from_type_hint(hint, allow_null=True, **options)
     if origin and issubclass(origin, Mapping):
-        return serializers.DictField(child=_field(inner[1]), **options)
+        return serializers.DictField(child=_field_from_type_hint(inner[1]), **options)
     if origin:
-        return serializers.ListField(child=_field(inner[0]), **options)
+        return serializers.ListField(child=_field_from_type_hint(inner[0]), **options)
     if hint in (Any, object):
         return serializers.JSONField(**options | {"allow_null": True})
     if issubclass(hint, Enum):

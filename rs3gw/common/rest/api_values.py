@@ -60,8 +60,8 @@ def form_values(form: QueryDict, serializer: serializers.Serializer[Any]) -> dic
 def _parse_value(name: str, field: Any, given: Any, *, is_form: bool) -> Any:
     if isinstance(field, serializers.JSONField):
         if is_form and isinstance(given, str) and given:
-            return json.dumps(typed_fields.with_numbers(name, read_json(given)))
-        return typed_fields.with_numbers(name, given)
+            return json.dumps(typed_fields.parse_nested_numbers(name, read_json(given)))
+        return typed_fields.parse_nested_numbers(name, given)
     if isinstance(field, serializers.Serializer) and isinstance(given, Mapping):
         return parse_text_values(given, field)
     kind = next((kind for base, kind in _KINDS.items() if isinstance(field, base)), None)

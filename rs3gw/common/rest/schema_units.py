@@ -17,7 +17,9 @@ def allow_text(result: Schema, **_: Any) -> Schema:
     """
     components = result["components"]["schemas"]
     operations = [one for methods in result["paths"].values() for one in methods.values()]
-    in_responses = set(_references([[one["responses"] for one in operations], components]))
+    in_responses = set(
+        _referenced_components([[one["responses"] for one in operations], components])
+    )
     for operation in operations:
         for parameter in operation.get("parameters", []):
             parameter["schema"] = _widen_to_string(parameter["name"], parameter["schema"])
@@ -42,11 +44,11 @@ def _widen_to_string(name: str, field: Schema) -> Schema:
     return {**rest, "anyOf": [number, text]}
 
 
-def _references(part: Any) -> Iterator[str]:
+def _referenced_components(part: Any) -> Iterator[str]:
     if isinstance(part, dict):
         if "$ref" in part:
             yield part["$ref"].removeprefix(_PREFIX)
         part = list(part.values())
     if isinstance(part, list):
         for inner in part:
-            yield from _references(inner)
+            yield from _referenced_components(inner)

@@ -67,7 +67,7 @@ class WalSync:
         try:
             if (wal := self._open_wal()) is not None:
                 if numbers[HAS_FAILED]:
-                    _rewrite(wal)
+                    _rewrite_file_in_place(wal)
                 os.fdatasync(wal)
         except OSError as error:
             numbers[HAS_FAILED] = True
@@ -89,7 +89,7 @@ class WalSync:
         return self._wal
 
 
-def _rewrite(file: int) -> None:
+def _rewrite_file_in_place(file: int) -> None:
     """Write a file again, because Linux does not retry pages after a failed sync.
 
     A hole in the log would make SQLite drop all later commits after a loss of power.

@@ -52,7 +52,7 @@ def state_badge(row: Model, field: str, tones: Mapping[Any, str]) -> SafeString:
     return badge(label, tones.get(getattr(row, field), "off"))
 
 
-def long_text(text: str, chars_max: int = 160) -> SafeString | str:
+def truncated_cell(text: str, chars_max: int = 160) -> SafeString | str:
     """Return text for a list's cell, which may break into lines; a dash when there is none."""
     if not text:
         return "–"
@@ -99,13 +99,13 @@ def trace_url(bucket: str, key: str, version_id: str = "") -> str:
     return reverse("admin:trace", query={name: value for name, value in query.items() if value})
 
 
-def key_links(sample: Iterable[Mapping[str, str]]) -> SafeString | str:
+def key_trace_links(sample: Iterable[Mapping[str, str]]) -> SafeString | str:
     """Return some keys that differ, each with its `cause`, and a link that traces it."""
     rows = [(trace_url(s["bucket"], s["key"]), s["bucket"], s["key"], s["cause"]) for s in sample]
     return format_html_join("", '<div><a href="{}">{}/{}</a>: {}</div>', rows) or "–"
 
 
-def titled(field: str, title: str) -> tuple[str, Any]:
+def titled_filter(field: str, title: str) -> tuple[str, Any]:
     """Return an entry of `list_filter` with another title than the field's name."""
 
     # Django's system checks demand a subclass, although any callable works.
@@ -276,7 +276,7 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
         """Return the form class; after a service has refused, one that shows its error."""
         form = super().get_form(request, obj, change=change, **kwargs)
         reason = getattr(request, "service_error", "")
-        return _with_error(form, reason) if reason else form
+        return _form_class_with_error(form, reason) if reason else form
 
     def delete_view(
         self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None
@@ -317,7 +317,7 @@ class ServiceModelAdmin(Rs3gwModelAdmin):
         form_row._state.adding = False
 
 
-def _with_error(form: Any, reason: str) -> Any:
+def _form_class_with_error(form: Any, reason: str) -> Any:
     def clean(self: Any) -> Any:
         cleaned = form.clean(self)
         self.add_error(None, reason)

@@ -29,12 +29,12 @@ class Button:
 OPEN_NODES = Button("Open nodes", "admin:nodes")
 
 
-def open_list(label: str, model: str, query: str = "") -> Button:
+def changelist_button(label: str, model: str, query: str = "") -> Button:
     """Return a link to the list of a model, such as `replication_lane`."""
     return Button(label, f"admin:{model}_changelist", query=query)
 
 
-def change_link(label: str, action: str, kind: str, destination: str) -> Button:
+def link_action_button(label: str, action: str, kind: str, destination: str) -> Button:
     """Return the button that pauses, resumes or retries a link."""
     link, needs = f"{kind}:{destination}", "replication.change_lane"
     return Button(label, "admin:link", args=(action,), field="link", value=link, permission=needs)

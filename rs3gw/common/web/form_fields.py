@@ -14,7 +14,12 @@ from django.utils.safestring import SafeString
 from rs3gw.common import clock, typed_values
 from rs3gw.common.json_text import NotJson, read_json
 from rs3gw.common.typed_fields import TEXT_CHARS_MAX
-from rs3gw.common.units import exact_duration, exact_number, exact_rate, exact_size
+from rs3gw.common.units import (
+    format_exact_duration,
+    format_exact_number,
+    format_exact_rate,
+    format_exact_size,
+)
 
 
 class TypedField(forms.Field):
@@ -61,28 +66,28 @@ class NumberField(TypedField):
 
     widget = forms.TextInput(attrs={"inputmode": "decimal"})
     read = staticmethod(lambda text: float(typed_values.number(text)))
-    write = staticmethod(exact_number)
+    write = staticmethod(format_exact_number)
 
 
 class SizeField(TypedField):
     """Bytes."""
 
     read = staticmethod(typed_values.size)
-    write = staticmethod(exact_size)
+    write = staticmethod(format_exact_size)
 
 
 class RateField(TypedField):
     """Bytes per second; 0 for no limit."""
 
     read = staticmethod(typed_values.rate)
-    write = staticmethod(exact_rate)
+    write = staticmethod(format_exact_rate)
 
 
 class DurationField(TypedField):
     """Seconds, as a float."""
 
     read = staticmethod(typed_values.duration)
-    write = staticmethod(exact_duration)
+    write = staticmethod(format_exact_duration)
     largest = 100 * 365 * 86_400
 
 

@@ -34,7 +34,7 @@ class Client:
     host: str
 
 
-def networks(name: str, texts: Iterable[str]) -> tuple[Network, ...]:
+def parse_networks(name: str, texts: Iterable[str]) -> tuple[Network, ...]:
     """Return the networks that a setting lists as addresses or as `10.0.0.0/8`.
 
     Raises:
@@ -50,7 +50,7 @@ def networks(name: str, texts: Iterable[str]) -> tuple[Network, ...]:
     return tuple(found)
 
 
-def client_of(environ: Mapping[str, Any], trusted: Sequence[Network]) -> Client:
+def resolve_client(environ: Mapping[str, Any], trusted: Sequence[Network]) -> Client:
     """Return the client of a request; `trusted` are the networks of trusted proxies."""
     peer, direct = _direct_client(
         environ.get("REMOTE_ADDR", ""),
@@ -81,10 +81,11 @@ def _hops(environ: Mapping[str, Any]) -> list[dict[str, str]]:
     counts only without the others.
     """
     found = {name: environ.get(f"HTTP_X_FORWARDED_{name.upper()}") for name in _NAMES}
-    given = {name: _items(text) for name, text in found.items() if text is not None}
+    given = {name: _split_commas(text) for name, text in found.items() if text is not None}
     if not given:
         return [
-            _parse_forwarded_element(text) for text in _items(environ.get("HTTP_FORWARDED", ""))
+            _parse_forwarded_element(text)
+            for text in _split_commas(environ.get("HTTP_FORWARDED", ""))
         ]
     # Scheme and host always come from the nearest proxy.
     last = {name: items[-1] for name, items in given.items() if name != "for"}
@@ -101,7 +102,7 @@ def _first_hop(hops: list[dict[str, str]], trusted: Sequence[Network]) -> dict[s
     return hop
 
 
-def _items(text: str) -> list[str]:
+def _split_commas(text: str) -> list[str]:
     return [item.strip() for item in text.split(",")]
 
 

@@ -30,7 +30,7 @@ def client_address(get_response: Respond) -> Respond:
 
     def respond(request: HttpRequest) -> HttpResponse:
         if settings.RS3GW_NAMED_PROXIES:
-            address = forwarded.client_of(request.META, settings.RS3GW_NAMED_PROXIES).address
+            address = forwarded.resolve_client(request.META, settings.RS3GW_NAMED_PROXIES).address
             request.META["REMOTE_ADDR"] = address or request.META["REMOTE_ADDR"]
         return get_response(request)
 

@@ -44,7 +44,7 @@ class Finder:
 _finders: dict[str, Finder] = {}
 
 
-def finder(title: str, *, icon: str, right: str = "", rank: int) -> Callable[[Find], Find]:
+def register_finder(title: str, *, icon: str, right: str = "", rank: int) -> Callable[[Find], Find]:
     """Register a search function under a title, for users with the Django permission `right`."""
 
     def register(find: Find) -> Find:

@@ -197,7 +197,7 @@ def coerce_fields(given: Fields, defaults: Fields, *path: str) -> dict[str, Any]
 def _coerce_value(name: str, value: Any, kind: type) -> Any:
     if (kind is int and type(value) is str) or (kind is bool and type(value) in (str, int)):
         return typed_fields.read(name, str(value), kind)
-    return typed_fields.with_numbers(name, value)
+    return typed_fields.parse_nested_numbers(name, value)
 
 
 def write_document(

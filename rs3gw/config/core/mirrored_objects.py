@@ -8,7 +8,7 @@ from rs3gw.config.core.document import Document
 Mirrored = Mapping[str, Mapping[str, Collection[str]]]
 
 
-def keep_fields(
+def keep_mirrored_fields(
     current: Document, wanted: Document, mirrored: Mirrored
 ) -> tuple[Document, list[str]]:
     """Return `wanted` with the present values of those fields, and a warning for each object."""
@@ -26,7 +26,7 @@ def keep_fields(
     return kept, warnings
 
 
-def without_unnamed(current: Document, wanted: Document, mirrored: Mirrored) -> Document:
+def without_omitted_mirrored(current: Document, wanted: Document, mirrored: Mirrored) -> Document:
     """Return `current` without the mirrored objects that `wanted` omits, so none is pruned."""
     return {
         section: {

@@ -103,10 +103,12 @@ def make_plan(
         compared = (
             _diff_object(kind, name, known.get(name), named[name]) for name in sorted(named)
         )
-        saves += _referenced_first(change for change in compared if change)
+        saves += _sort_referenced_first(change for change in compared if change)
         left_out = sorted(known.keys() - named.keys() - kind.permanent)
         if is_pruning:
-            deletes += _referenced_first(_deletion(kind, name, known[name]) for name in left_out)
+            deletes += _sort_referenced_first(
+                _deletion(kind, name, known[name]) for name in left_out
+            )
         else:
             unnamed += [f"{kind.noun} {name}" for name in left_out]
     changes = _order_by_dependency(saves, deletes, kinds)
@@ -137,7 +139,7 @@ def _deletion(kind: SectionSchema, name: str, known: Fields) -> Change:
     return Change(action=Action.DELETE, kind=kind, name=name, before=known, after={})
 
 
-def _referenced_first(changes: Iterable[Change]) -> list[Change]:
+def _sort_referenced_first(changes: Iterable[Change]) -> list[Change]:
     """Sort the changes of a section: objects that refer to the same section come last."""
 
     def belongs_to_another(change: Change) -> bool:

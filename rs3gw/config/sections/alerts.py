@@ -35,23 +35,25 @@ def _fields_of(rule: Rule) -> Fields:
     }
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     rule = _rule_from_fields(name, fields)
     validate_rule(rule)
     return _fields_of(rule)
 
 
 def _save(change: Change, author: str) -> None:
-    muted = {rule.name: rule.muted_until for rule in selectors.changed_rules()}
+    muted = {rule.name: rule.muted_until for rule in selectors.stored_rules()}
     services.save_rule(
         _rule_from_fields(change.name, change.after, muted.get(change.name, 0.0)), author=author
     )
 
 
 ALERT_RULES = Section(
-    kind=SectionSchema(section="alert_rules", noun="alert rule", defaults=_DEFAULTS, check=_check),
+    kind=SectionSchema(
+        section="alert_rules", noun="alert rule", defaults=_DEFAULTS, check=_validate_fields
+    ),
     permission="alerts.change_alertrule",
-    read=lambda: {rule.name: _fields_of(rule) for rule in selectors.changed_rules()},
+    read=lambda: {rule.name: _fields_of(rule) for rule in selectors.stored_rules()},
     save=_save,
     remove=lambda name, author: services.delete_rule(name, author=author),
 )

@@ -7,7 +7,7 @@ from django.forms import model_to_dict
 
 from replication.core.schedule import check_rate, parse_schedule
 from replication.log.api.bandwidth_views import NewLimitSerializer
-from replication.log.bucket_owners import is_limit_of_former_owner, owner_of_register
+from replication.log.bucket_owners import is_limit_for_former_owner, owner_of_register
 from replication.log.writes import bandwidth_limits
 from replication.models import BandwidthLimit, LimitScope
 from rs3gw.config.core.document import Fields, SectionSchema
@@ -19,7 +19,7 @@ _SCOPES = (LimitScope.NODE, LimitScope.REGION, LimitScope.BUCKET)
 _DEFAULTS = rest_defaults(NewLimitSerializer, without=("scope", "name")) | {"schedule": []}
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     scope, _, limited = name.partition("/")
     if scope not in _SCOPES or bool(limited) == (scope == LimitScope.NODE):
         raise ValueError("the name must be node, region/NAME or bucket/NAME")
@@ -38,11 +38,11 @@ def _read() -> dict[str, Fields]:
     }
 
 
-def _orphaned_names() -> set[str]:
+def _orphaned_limit_names() -> set[str]:
     return {
         f"{limit.scope}/{limit.name}"
         for limit in BandwidthLimit.objects.filter(scope=LimitScope.BUCKET)
-        if find_bucket(limit.name) is None or is_limit_of_former_owner(limit)
+        if find_bucket(limit.name) is None or is_limit_for_former_owner(limit)
     }
 
 
@@ -66,12 +66,12 @@ def _remove(name: str, author: str) -> None:
 
 BANDWIDTH = Section(
     kind=SectionSchema(
-        section="bandwidth", noun="bandwidth limit", defaults=_DEFAULTS, check=_check
+        section="bandwidth", noun="bandwidth limit", defaults=_DEFAULTS, check=_validate_fields
     ),
     permission="replication.change_bandwidthlimit",
     read=_read,
     save=_save,
     remove=_remove,
-    orphaned=_orphaned_names,
+    orphaned=_orphaned_limit_names,
     bound_to=_bound_bucket_and_owner,
 )

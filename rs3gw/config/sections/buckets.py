@@ -152,7 +152,7 @@ _FORMATS = [_field_format(handler) for handler in handlers.EDITABLE.values()]
 _HANDLER_OF_FIELD = {name: one.handler for one in _FORMATS for name in one.defaults()}
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     if problem := check_bucket_name(name):
         raise ValueError(problem)
     checked = dict(fields)
@@ -183,13 +183,13 @@ def _save(change: Change, author: str) -> None:
             setting.save(selectors.get_bucket(change.name), change.after, author)
 
 
-def _mirrored() -> dict[str, tuple[()]]:
+def _mirrored_buckets() -> dict[str, tuple[()]]:
     """Return the copies that a mirror has brought here."""
-    if not mirror_terms.active():
+    if not mirror_terms.active_mirrors():
         return {}
     served = Bucket.objects.filter(state__in=selectors.SERVED_STATES)
     copies = served.exclude(region=settings.RS3GW_REGION)
-    return {bucket.name: () for bucket in copies if mirror_terms.mirrors_of(bucket)}
+    return {bucket.name: () for bucket in copies if mirror_terms.mirrors_with_bucket(bucket)}
 
 
 BUCKETS = Section(
@@ -201,11 +201,11 @@ BUCKETS = Section(
         not_exported=frozenset(k for k, one in _HANDLER_OF_FIELD.items() if not one.is_exported),
         fixed=frozenset({"owner"}),
         refers={"owner": "users"},
-        check=_check,
+        check=_validate_fields,
     ),
     permission="storage.change_bucket",
     read=_read,
-    mirrored=_mirrored,
+    mirrored=_mirrored_buckets,
     save=_save,
     remove=lambda name, _: bucket_writes.delete_bucket(bucket=selectors.get_bucket(name)),
 )

@@ -9,7 +9,7 @@ from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     drills.check_schedule(DrillSchedule(**fields))
     if not any(fields.values()):
         raise ValueError("give interval_seconds or a target, or leave it out")
@@ -22,7 +22,10 @@ def _save(change: Change, author: str) -> None:
 
 DRILLS = Section(
     kind=SectionSchema(
-        section="drills", noun="drill schedule", defaults=asdict(DrillSchedule()), check=_check
+        section="drills",
+        noun="drill schedule",
+        defaults=asdict(DrillSchedule()),
+        check=_validate_fields,
     ),
     permission="replication.change_copyjob",
     read=lambda: {region: asdict(one) for region, one in drills.schedules().items()},

@@ -8,7 +8,7 @@ from rs3gw.config.sections.section import Section, sorted_names
 from rs3gw.s3.accounts.core.checks import user_id_problem
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     region, _, account = name.partition("/")
     if not region or user_id_problem(account):
         raise ValueError("the name must be REGION/ACCOUNT")
@@ -27,7 +27,9 @@ def _remove(name: str, author: str) -> None:
 
 
 GRANTS = Section(
-    kind=SectionSchema(section="grants", noun="grant", defaults={"buckets": []}, check=_check),
+    kind=SectionSchema(
+        section="grants", noun="grant", defaults={"buckets": []}, check=_validate_fields
+    ),
     permission="replication.change_replicationgrant",
     read=lambda: {str(grant): {"buckets": grant.buckets} for grant in grant_rows.grants()},
     save=_save,

@@ -11,7 +11,7 @@ from rs3gw.s3.accounts.core import checks
 from rs3gw.s3.models import AccessKey
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     if problem := checks.access_key_id_problem(name):
         raise ValueError(problem)
     check_fields(AccessKey(name=fields["name"]), {"name"})
@@ -91,7 +91,7 @@ ACCESS_KEYS = Section(
         create_only=frozenset({SECRET}),
         fixed=frozenset({"owner", "name"}),
         refers={"owner": "users"},
-        check=_check,
+        check=_validate_fields,
     ),
     permission="s3.change_accesskey",
     read=_read,

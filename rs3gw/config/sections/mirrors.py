@@ -10,16 +10,16 @@ from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, sorted_names
 
 
-def _terms(fields: Fields) -> Terms:
+def _terms_from_fields(fields: Fields) -> Terms:
     return core.make_terms(fields["include"], fields["exclude"], fields["writes"])
 
 
-def _check(region: str, fields: Fields) -> Fields:
+def _validate_fields(region: str, fields: Fields) -> Fields:
     own = settings.RS3GW_REGION
     if fields["origin"] not in ("", own, region):
         raise BadField(f"origin is {region} to keep its copy here; else leave it out", "origin")
     checked = {**fields, **sorted_names(fields, "include", "exclude")}
-    _terms(checked)
+    _terms_from_fields(checked)
     return {**checked, "origin": region if fields["origin"] == region else ""}
 
 
@@ -41,8 +41,10 @@ def _fields_of(terms: Terms, *, origin: str) -> Fields:
 
 
 def _save(change: Change, author: str) -> None:
-    region, terms = change.name, _terms(change.after)
-    is_narrower = change.before and not core.gives_more(_terms(change.before), terms)
+    region, terms = change.name, _terms_from_fields(change.after)
+    is_narrower = change.before and not core.may_widen_terms(
+        _terms_from_fields(change.before), terms
+    )
     if change.after["origin"] != region or is_narrower:
         mirror_steps.offer(region, terms, author=author)
         return
@@ -61,7 +63,7 @@ MIRRORS = Section(
         noun="mirror",
         defaults={"origin": "", "include": [], "exclude": [], "writes": WRITES_MAIN},
         fixed=frozenset({"origin"}),
-        check=_check,
+        check=_validate_fields,
     ),
     permission="replication.change_replicationregion",
     read=_read,

@@ -9,7 +9,7 @@ from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.selectors import find_bucket, get_bucket
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     region, _, bucket = name.partition("/")
     if not region or check_bucket_name(bucket):
         raise BadField("the name must be REGION/BUCKET, such as eu-west-1/photos")
@@ -29,10 +29,12 @@ def _read() -> dict[str, Fields]:
     return {name: {"accounts": sorted(names)} for name, names in accounts.items()}
 
 
-def _orphaned_names() -> set[str]:
+def _orphaned_opening_names() -> set[str]:
     rows = BucketOpening.objects.all()
     applying = [
-        row for row in rows if find_bucket(row.bucket) and not services.is_of_former_owner(row)
+        row
+        for row in rows
+        if find_bucket(row.bucket) and not services.has_bucket_owner_changed(row)
     ]
     return _read().keys() - {f"{row.region}/{row.bucket}" for row in applying}
 
@@ -41,7 +43,7 @@ def _bound_bucket_and_owner(change: Change | None, name: str) -> tuple[str, str]
     region, _, bucket = name.partition("/")
     rows = BucketOpening.objects.filter(region=region, bucket=bucket).order_by("opened_at")
     oldest = (rows.filter(account__in=change.after["accounts"]) if change else rows).first()
-    return None if oldest is None else (bucket, services.owner_of(oldest))
+    return None if oldest is None else (bucket, services.opened_bucket_owner(oldest))
 
 
 def _save(change: Change, author: str) -> None:
@@ -61,12 +63,12 @@ def _remove(name: str, author: str) -> None:
 
 OPENINGS = Section(
     kind=SectionSchema(
-        section="openings", noun="opened bucket", defaults={"accounts": []}, check=_check
+        section="openings", noun="opened bucket", defaults={"accounts": []}, check=_validate_fields
     ),
     permission="replication.change_replicationregion",
     read=_read,
     save=_save,
     remove=_remove,
-    orphaned=_orphaned_names,
+    orphaned=_orphaned_opening_names,
     bound_to=_bound_bucket_and_owner,
 )

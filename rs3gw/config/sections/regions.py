@@ -27,7 +27,7 @@ _FILE_FIELDS = ("kind", "endpoints", *_STORED_FIELDS, _ACCESS_KEY)
 _DEFAULTS = {name: _REST_DEFAULTS[name] for name in _FILE_FIELDS} | {SECRET: ""}
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     row = ReplicationRegion(name=name, **{field: fields[field] for field in _STORED_FIELDS})
     check_fields(row, {"name", *_STORED_FIELDS})
     endpoints = [str(endpoint) for endpoint in fields["endpoints"]]
@@ -78,7 +78,7 @@ REGIONS = Section(
         create_only=frozenset({_ACCESS_KEY, SECRET}),
         kept=frozenset({_SAME_ACCOUNTS}),
         fixed=frozenset({"kind"}),
-        check=_check,
+        check=_validate_fields,
     ),
     permission="replication.change_replicationregion",
     read=_read,

@@ -44,7 +44,7 @@ def _rule_options(fields: Fields) -> dict[str, Any]:
     }
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     values = {"bucket": fields["bucket"], **{option: fields[option] for option in _OPTIONS}}
     check_fields(BucketReplicationConfig(name=name, **values), {"name", *values})
     rule = Rule(
@@ -61,7 +61,7 @@ def _read() -> dict[str, Fields]:
     return {rule.name: _fields_of(rule) for rule in rules if not is_made_by_mirror(rule)}
 
 
-def _mirrored() -> dict[str, tuple[str, ...]]:
+def _mirror_managed_fields() -> dict[str, tuple[str, ...]]:
     rules = (row.to_rule() for row in _ROWS.filter(is_mirror=True))
     taken_in = (rule for rule in rules if not is_made_by_mirror(rule))
     return {rule.name: _SET_BY_MIRROR for rule in taken_in if mirror_guard.is_protected(rule)}
@@ -95,7 +95,7 @@ RULES = Section(
         noun="rule",
         defaults=_fields_of(Rule(name="", bucket="", region="")),
         refers={"bucket": "buckets", "region": "regions"},
-        check=_check,
+        check=_validate_fields,
     ),
     permission="replication.change_bucketreplicationconfig",
     read=_read,
@@ -103,6 +103,6 @@ RULES = Section(
     remove=lambda name, author: rule_writes.delete_rule(rule=_ROWS.get(name=name), author=author),
     orphaned=lambda: {row.name for row in _ROWS.all() if rule_writes.bucket_status(row).is_lost},
     bound_to=_bound_bucket_and_owner,
-    mirrored=_mirrored,
+    mirrored=_mirror_managed_fields,
     homes=lambda: dict(_ROWS.exclude(home="").values_list("name", "home")),
 )

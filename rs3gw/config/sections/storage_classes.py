@@ -9,7 +9,7 @@ from rs3gw.s3.tiers.api import StorageClassSerializer
 from rs3gw.s3.tiers.core import endpoint_classes
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     check_fields(StorageClass(name=name, **fields), set(classes.FIELDS))
     if why := endpoint_classes.why_unreadable(fields["endpoint_class"]):
         raise BadField(why, "endpoint_class")
@@ -39,7 +39,7 @@ STORAGE_CLASSES = Section(
         noun="storage class",
         defaults=rest_defaults(StorageClassSerializer, without=["name"]),
         fixed=frozenset({"endpoint", "bucket", "prefix"}),
-        check=_check,
+        check=_validate_fields,
     ),
     permission="replication.change_storageclass",
     read=_read,

@@ -23,7 +23,7 @@ _DEFAULTS: Fields = {
 }
 
 
-def _check(name: str, fields: Fields) -> Fields:
+def _validate_fields(name: str, fields: Fields) -> Fields:
     email = fields["email"].lower()
     problem = (
         checks.user_id_problem(name)
@@ -104,7 +104,7 @@ USERS: Section = Section(
         fixed=frozenset({"account_id"}),
         refers={"account_id": "users", "attached_policies": "policies", "groups": "groups"},
         permanent=frozenset({checks.ROOT}),
-        check=_check,
+        check=_validate_fields,
     ),
     permission="s3.change_s3user",
     read=_read,

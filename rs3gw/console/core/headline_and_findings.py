@@ -9,7 +9,13 @@ from datetime import datetime, timedelta
 from urllib.parse import quote
 
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.common.web.buttons import OPEN_NODES, Button, change_link, open_list, retry_parked
+from rs3gw.common.web.buttons import (
+    OPEN_NODES,
+    Button,
+    changelist_button,
+    link_action_button,
+    retry_parked,
+)
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
 
 TONES_WORST_FIRST = ("bad", "warn", "info", "ok")
@@ -124,7 +130,7 @@ def _node_findings(
             [OPEN_NODES],
         )
     if signals.idle_since is not None:
-        since = since_text(signals.idle_since, now)
+        since = format_past_time(signals.idle_since, now)
         headline = f"Replication stopped: the worker has been down since {since}"
         yield Finding("bad", headline, "Start rs3gw worker on this node. Waiting changes are kept.")
     if evicted := sorted(node.node_id for node in nodes if node.is_evicted):
@@ -133,7 +139,7 @@ def _node_findings(
             f"{', '.join(evicted)} was down for too long and must join again",
             "Other nodes no longer keep changes for it. It joins again by itself when it is "
             "started. If it is lost, remove it.",
-            [open_list("Open evictions", "replication_eviction")],
+            [changelist_button("Open evictions", "replication_eviction")],
         )
     if down:
         yield _nodes_down_finding(down, links, now)
@@ -154,7 +160,9 @@ def _nodes_down_finding(
     names = {node.node_id for node in down}
     waiting = max((link.waiting for link in links if link.destination in names), default=0)
     if len(down) == 1:
-        headline = f"{first.node_id} has not answered since {since_text(first.last_seen_at, now)}"
+        headline = (
+            f"{first.node_id} has not answered since {format_past_time(first.last_seen_at, now)}"
+        )
         tail = f": {format_waiting_count(waiting, 'change')} for it" if waiting else ""
         button = Button("Open node", "admin:nodes", query=f"#{quote(first.node_id)}")
     else:
@@ -171,7 +179,7 @@ def _replication_findings(links: Sequence[LinkFacts], signals: ProblemSignals) -
             "bad",
             f"{signals.held_deletes:,} deletes from another region wait for your decision",
             "They exceed the safety limit for deletes. Release them or reject them.",
-            [open_list("Decide", "replication_deletehold", "?state__exact=held")],
+            [changelist_button("Decide", "replication_deletehold", "?state__exact=held")],
         )
     yield from (_blocked_link_finding(link) for link in links if link.blocked)
     for link in links:
@@ -205,7 +213,7 @@ def _settings_findings(signals: ProblemSignals) -> Iterator[Finding]:
             "setting are on fewer disks. Give all nodes the same value and restart them.",
         )
     if signals.late_rule:
-        rules = open_list("Open rules", "replication_bucketreplicationconfig")
+        rules = changelist_button("Open rules", "replication_bucketreplicationconfig")
         yield Finding("bad", "A rule misses its RPO target", signals.late_rule, [rules])
 
 
@@ -217,7 +225,7 @@ def _attention_findings(signals: ProblemSignals, now: datetime) -> Iterator[Find
             "for your decision",
             "This node still had them after it was down for a long time, and no other node has a "
             "record of them.",
-            [open_list("Decide", "replication_quarantinedversion")],
+            [changelist_button("Decide", "replication_quarantinedversion")],
         )
     if signals.conflicts:
         age_seconds = (now - (signals.conflicts_since or now)).total_seconds()
@@ -227,14 +235,14 @@ def _attention_findings(signals: ProblemSignals, now: datetime) -> Iterator[Find
             f"{format_waiting_count(signals.conflicts, 'conflict')} for your decision",
             "Meanwhile every node serves the same version. The oldest is "
             f"{format_duration(max(0.0, age_seconds))} old.",
-            [open_list("Decide", "storage_conflictrecord", query)],
+            [changelist_button("Decide", "storage_conflictrecord", query)],
         )
     if signals.differs_from:
         yield Finding(
             "warn",
             f"This node and {signals.differs_from} have different data",
             "The last comparison lists the keys with the reasons, and can repair them.",
-            [open_list("Open comparisons", "replication_comparison")],
+            [changelist_button("Open comparisons", "replication_comparison")],
         )
     if signals.pressure:
         yield Finding("warn", "Other nodes are behind", signals.pressure)
@@ -246,9 +254,9 @@ def _attention_findings(signals: ProblemSignals, now: datetime) -> Iterator[Find
 
 def _blocked_link_finding(link: LinkFacts) -> Finding:
     query = f"?q={quote(link.destination)}"
-    button = open_list("Open link", "replication_peerlink", query)
+    button = changelist_button("Open link", "replication_peerlink", query)
     if link.kind == "region":
-        button = open_list("Update region", "replication_replicationregion", query)
+        button = changelist_button("Update region", "replication_replicationregion", query)
     headline = f"Nothing is sent to {link.destination} until you act"
     return Finding("bad", headline, link.blocked, [button])
 
@@ -287,7 +295,7 @@ def _link_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> It
 def _slow_link_finding(link: LinkFacts) -> Finding:
     name, waiting = link.destination, format_change_count(link.waiting)
     size = f" ({format_bytes(link.waiting_bytes)})" if link.waiting_bytes else ""
-    show = open_list("Show link", "replication_lane", f"?q={quote(name)}")
+    show = changelist_button("Show link", "replication_lane", f"?q={quote(name)}")
     if link.state in (LinkState.PAUSED, LinkState.PARTLY_PAUSED):
         backlog = f"{waiting}{size} waiting" if link.waiting else "no changes are waiting yet"
         headline = f"The link to {name} is {str(link.state).lower()}: {backlog}"
@@ -300,7 +308,7 @@ def _slow_link_finding(link: LinkFacts) -> Finding:
         return Finding("warn", headline, link.error, [link.resume_button, show])
     headline = f"{name} is {format_duration(link.lag_seconds)} behind: {waiting}{size} waiting"
     if link.state is LinkState.FAILING:
-        retry = change_link("Try now", "retry", *link.key)
+        retry = link_action_button("Try now", "retry", *link.key)
         return Finding("bad", headline, f"Last attempt: {link.error}", [retry, show])
     lift = Button(
         "Lift limit for 1 hour",
@@ -346,7 +354,7 @@ def abbreviated_list(names: Sequence[str]) -> str:
     return ", ".join(names[:NAMES_SHOWN]) + (f" and {more:,} more" if more > 0 else "")
 
 
-def since_text(moment: datetime | None, now: datetime) -> str:
+def format_past_time(moment: datetime | None, now: datetime) -> str:
     """Return a past moment as `14:02 UTC`, with its date if it is 20 hours ago or more."""
     if moment is None:
         return "it was first configured"

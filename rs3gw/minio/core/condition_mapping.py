@@ -82,7 +82,9 @@ class Conditions:
         if not is_known or OTHER_VARIABLE.search(str(values)):
             self.unknown.append(key)
             return
-        values = [bind_user(one, self.caller) if isinstance(one, str) else one for one in values]
+        values = [
+            substitute_username(one, self.caller) if isinstance(one, str) else one for one in values
+        ]
         operator = _equivalent_operator(qualifier, name)
         if key.lower() in _EMPTY_IF_ABSENT and name == "Null":
             fixed = ""
@@ -92,7 +94,7 @@ class Conditions:
             # MinIO cannot read a number as a date.
             self.never_holds = True
         elif key.lower() in _EMPTY_IF_ABSENT:
-            self._keep(_with_absent_as_empty(operator, values), key, values)
+            self._keep(_operator_for_missing_key(operator, values), key, values)
         else:
             self._keep(operator, key, values)
 
@@ -119,7 +121,7 @@ class Conditions:
             self.notes.append(caveat.format(key=key))
 
 
-def bind_user(text: str, caller: str | None) -> str:
+def substitute_username(text: str, caller: str | None) -> str:
     """Replace the variables for the user's name, if `caller` is known; see `Conditions`."""
     if caller is None:
         return text
@@ -135,7 +137,7 @@ def _equivalent_operator(qualifier: str, name: str) -> str:
     return f"{qualifier}:{name}" if qualifier and name.startswith("String") else name
 
 
-def _with_absent_as_empty(operator: str, values: list[Any]) -> str:
+def _operator_for_missing_key(operator: str, values: list[Any]) -> str:
     """Return the operator that treats a missing key as `operator` treats an empty value."""
     wanted = condition_holds(operator, values, ("",))
     if wanted == condition_holds(operator, values, ()):

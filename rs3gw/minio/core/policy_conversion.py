@@ -14,8 +14,8 @@ from rs3gw.minio.core.action_mapping import collapse_to_wildcards, is_object_act
 from rs3gw.minio.core.condition_mapping import (
     OTHER_VARIABLE,
     Conditions,
-    bind_user,
     condition_holds,
+    substitute_username,
 )
 from rs3gw.minio.core.exports import SHAPE_ERRORS
 from rs3gw.minio.core.resource_mapping import Resources, map_resources
@@ -93,7 +93,7 @@ def _convert_bucket_statements(given: list[Statement], notes: list[str]) -> list
     if len(public) < len(given):
         notes.append("Statements for named principals are left out: MinIO ignores them.")
     public = [statement | {"Principal": {"AWS": ["*"]}} for statement in public]
-    if public and all(map(_is_canned, public)):
+    if public and all(map(_is_canned_statement, public)):
         # Unchanged, so that `mc anonymous` can still read and remove them.
         notes.append(
             "What is public is open to signed requests of all users here. Anonymous requests for "
@@ -101,11 +101,11 @@ def _convert_bucket_statements(given: list[Statement], notes: list[str]) -> list
         )
         return public
     statements = [new for old in public for new in _convert_statement(old, notes, "")]
-    fitted = filter(None, map(_fit_to_bucket, statements))
+    fitted = filter(None, map(_restrict_to_bucket_policy, statements))
     return [_with_condition(one, "aws:PrincipalType", ["Anonymous"]) for one in fitted]
 
 
-def _fit_to_bucket(statement: Statement) -> Statement | None:
+def _restrict_to_bucket_policy(statement: Statement) -> Statement | None:
     """Remove the actions and conditions that a bucket policy may not have, and that do nothing."""
     actions = set(statement["Action"]) - {"s3:CreateBucket", "s3:ListAllMyBuckets"}
     kept: dict[str, dict[str, Any]] = {}
@@ -124,7 +124,7 @@ def _is_wildcard_principal(principal: Any) -> bool:
     return any(set(name) == {"*"} for name in names)
 
 
-def _is_canned(statement: Statement) -> bool:
+def _is_canned_statement(statement: Statement) -> bool:
     conditions = statement.get("Condition", {})
     return (
         statement["Effect"] == "Allow"
@@ -212,7 +212,7 @@ def _convert_resources(
     unknown = [one for one in given if OTHER_VARIABLE.search(one)]
     # These count for a Deny only, which gets wider by a wider Resource or a shorter NotResource.
     kept = [one for one in given if element == "Resource" or one not in unknown]
-    patterns = [bind_user(OTHER_VARIABLE.sub("*", one), caller) for one in kept]
+    patterns = [substitute_username(OTHER_VARIABLE.sub("*", one), caller) for one in kept]
     if not given and old["Effect"] != "Allow":
         patterns = ["*"]
     return map_resources(patterns, is_bucket_policy="Principal" in old), unknown

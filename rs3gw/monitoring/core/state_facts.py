@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from replication.core.pause import Pause
 from rs3gw.common.units import format_duration
-from rs3gw.common.web.buttons import Button, change_link, resume_regions
+from rs3gw.common.web.buttons import Button, link_action_button, resume_regions
 
 LAG_TARGET_SECONDS = 15.0
 # A link that uses this share of its bandwidth limit counts as slowed down by it.
@@ -122,14 +122,14 @@ class LinkFacts:
             return [Button(f"Open {self.node}", url=self.node_url)] if self.node_url else []
         if self.lanes_paused or self.is_region_paused:
             return [self.resume_button]
-        pause = change_link("Pause", "pause", *self.key)
-        return [change_link("Try now", "retry", *self.key), pause] if self.error else [pause]
+        pause = link_action_button("Pause", "pause", *self.key)
+        return [link_action_button("Try now", "retry", *self.key), pause] if self.error else [pause]
 
     @property
     def resume_button(self) -> Button:
         if self.is_region_paused:
             return resume_regions(self.destination)
-        return change_link("Resume", "resume", *self.key)
+        return link_action_button("Resume", "resume", *self.key)
 
     @property
     def lag_text(self) -> str:

@@ -77,16 +77,18 @@ class BadTarget(Rs3gwError):
         self.field = field
 
 
-def kind_of(url: str) -> str:
+def kind_from_url(url: str) -> str:
     return SCHEMES[urlsplit(url).scheme].kind
 
 
-def path_of(url: SplitResult) -> str:
+def path_with_query(url: SplitResult) -> str:
     return url.path + (f"?{url.query}" if url.query else "")
 
 
 def needs_secret(fields: Mapping[str, Any]) -> bool:
-    return kind_of(fields["endpoint"]) == "webhook" or bool(urlsplit(fields["endpoint"]).username)
+    return kind_from_url(fields["endpoint"]) == "webhook" or bool(
+        urlsplit(fields["endpoint"]).username
+    )
 
 
 def validate_settings(name: str, fields: Mapping[str, Any]) -> dict[str, Any]:
@@ -138,7 +140,7 @@ def _check_url(text: str) -> str:
     if not is_valid or not re.fullmatch(r"[!-~]{1,2000}", text):
         schemes = ", ".join(f"{scheme}://" for scheme in SCHEMES)
         raise BadTarget(f"Enter an address with one host that begins with {schemes}.", "endpoint")
-    kind = kind_of(text)
+    kind = kind_from_url(text)
     if url.password is not None:
         raise BadTarget(
             "Take the password out of the address, and give it as the secret.", "endpoint"
@@ -147,7 +149,7 @@ def _check_url(text: str) -> str:
         raise BadTarget("A webhook has no user. Its messages are signed instead.", "endpoint")
     if kind == "amqp" and not url.username:
         raise BadTarget("Name the user in the address: amqp://user@host.", "endpoint")
-    if kind in _PATHS and not re.fullmatch(_PATHS[kind][0], path_of(url)):
+    if kind in _PATHS and not re.fullmatch(_PATHS[kind][0], path_with_query(url)):
         raise BadTarget(
             f"In this address, {_PATHS[kind][1]} may follow the host and port.", "endpoint"
         )

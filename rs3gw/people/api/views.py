@@ -156,10 +156,10 @@ class PersonSerializer(serializers.ModelSerializer[User]):
         return services.role_of(user) or ""
 
     def get_needs_second_factor(self, user: User) -> bool:
-        return services.person_of(user).needs_second_factor
+        return services.person_for_user(user).needs_second_factor
 
     def get_is_shared(self, user: User) -> bool:
-        return bool(services.person_of(user).shared_name)
+        return bool(services.person_for_user(user).shared_name)
 
     def get_has_second_factor(self, user: User) -> bool:
         return services.has_second_factor(user)

@@ -5,7 +5,7 @@ import hmac
 from collections.abc import Iterable
 
 
-def step_of(code: str, secret: str, steps: Iterable[int]) -> int | None:
+def matching_time_step(code: str, secret: str, steps: Iterable[int]) -> int | None:
     """Return the step whose code this is, or None; `secret` is in Base32."""
     digits = "".join(filter(str.isdigit, code))
     key = base64.b32decode(secret, casefold=True)

@@ -107,7 +107,7 @@ def _owner_fields(owner: str, policy: str, stored: str) -> dict[str, str]:
     if not policy:
         return {"owner": owner}
     checks.check_user_policy(policy, stored=stored)
-    users.require_upgraded("access keys with a policy")
+    users.require_nodes_upgraded("access keys with a policy")
     return {"owner": users.LIMITED, "limited_owner": owner, "policy": policy}
 
 
@@ -116,7 +116,7 @@ def usable_keys() -> QuerySet[AccessKey]:
     return AccessKey.objects.filter(Q(ends_at=None) | Q(ends_at__gt=now), is_enabled=True)
 
 
-def secret_of(key: AccessKey) -> str:
+def decrypt_secret(key: AccessKey) -> str:
     """Return a key's secret, to compare it. It is never shown again."""
     return secretbox.unseal(key.sealed_secret, purpose=PURPOSE).decode()
 

@@ -124,7 +124,7 @@ def find_key(access_key_id: str) -> CachedKey | None:
     if account_id and (limit or account_id != user_id):
         own = {} if account_id == user_id else json.loads(inline)
         named = policies_of(json.loads(attached or "[]"), json.loads(groups or "[]"))
-        rights = rights_of(account_id, user_id, own, named, limit)
+        rights = build_rights(account_id, user_id, own, named, limit)
     return CachedKey(
         access_key_id=access_key_id,
         sealed_secret=sealed,
@@ -137,7 +137,7 @@ def find_key(access_key_id: str) -> CachedKey | None:
     )
 
 
-def rights_of(
+def build_rights(
     account_id: str,
     user_id: str,
     inline: Mapping[str, str],

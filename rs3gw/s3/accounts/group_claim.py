@@ -37,7 +37,7 @@ def without_unneeded_groups(claims: Claims, limits: Limits) -> Claims:
 
 def is_outdated(claims: Claims, limits: Limits) -> bool:
     """Return whether a policy may now restrict a group that `without_unneeded_groups` left out."""
-    return _DIGEST in claims and claims[_DIGEST][0] != _digest_function("")(
+    return _DIGEST in claims and claims[_DIGEST][0] != _group_conditions_hasher("")(
         _policy_documents(limits)
     )
 
@@ -47,7 +47,7 @@ def _policy_documents(limits: Limits) -> tuple[str, ...]:
 
 
 @cached
-def _digest_function(_: str) -> Callable[[tuple[str, ...]], str]:
+def _group_conditions_hasher(_: str) -> Callable[[tuple[str, ...]], str]:
     """Return a function from session policies to the digest, for the stored policies of now."""
     stored = _stored_policies()
 

@@ -26,7 +26,7 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
     users.raise_if_problem(checks.policy_name_problem(name))
     stored = S3Policy.objects.filter(name=name).values_list("document", flat=True).first()
     checks.check_user_policy(document, stored=stored or "")
-    users.require_upgraded("named policies")
+    users.require_nodes_upgraded("named policies")
     value = {"document": document}
     register_writes.put_register(scope=POLICY_SCOPE, name=name, value=value, author=author)
     return S3Policy.objects.get(name=name)
@@ -35,7 +35,7 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
 def delete_policy(name: str, *, author: str = "") -> None:
     """Delete a policy that is attached to no user or group."""
     with users.change_lock():
-        if holders := attachments_of(name):
+        if holders := policy_attachments(name):
             first = users.abbreviate_names(holders)
             raise users.UserConflict(f"Detach the policy {name} from {first} first.")
         register_writes.delete_register(scope=POLICY_SCOPE, name=name, author=author)
@@ -56,23 +56,23 @@ def put_group(
             older release.
     """
     users.raise_if_problem(checks.group_name_problem(name))
-    users.require_upgraded("groups")
+    users.require_nodes_upgraded("groups")
     wanted = set(members or ())
     changed = set() if members is None else wanted ^ set(members_by_group().get(name, ()))
     joining_or_leaving = [users.get_user(user_id) for user_id in sorted(changed)]
     for user in joining_or_leaving:
-        users.require_non_account(user)
+        users.reject_account_user(user)
     with users.change_lock():
         former = registers.read(GROUP_SCOPE, name)
         value = dict(former or {"attached_policies": [], "is_enabled": True})
         if attached_policies is not None:
-            value["attached_policies"] = users.checked_names(S3Policy, attached_policies)
+            value["attached_policies"] = users.require_existing_names(S3Policy, attached_policies)
         if is_enabled is not None and is_enabled != value["is_enabled"]:
             value = {**value, "is_enabled": True} if is_enabled else users.as_revoked(value)
         if value != former:
             register_writes.put_register(scope=GROUP_SCOPE, name=name, value=value, author=author)
     for user in joining_or_leaving:
-        set_member(name, user, is_member=user.user_id in wanted, author=author)
+        set_group_membership(name, user, is_member=user.user_id in wanted, author=author)
     return S3Group.objects.get(name=name)
 
 
@@ -85,12 +85,12 @@ def delete_group(name: str, *, author: str = "") -> None:
         register_writes.delete_register(scope=GROUP_SCOPE, name=name, author=author)
 
 
-def set_member(group: str, user: S3User, *, is_member: bool, author: str = "") -> None:
+def set_group_membership(group: str, user: S3User, *, is_member: bool, author: str = "") -> None:
     """Add a user to a group, or remove it."""
     _update_name_list(user, S3Group, group, is_listed=is_member, author=author)
 
 
-def set_attached(
+def set_policy_attachment(
     policy: str, holder: S3User | S3Group, *, is_attached: bool, author: str = ""
 ) -> None:
     """Attach a policy to a user or group, or detach it."""
@@ -108,14 +108,14 @@ def _update_name_list(
     """Add or remove one name in a list, without losing concurrent changes."""
     scope, field = GROUP_SCOPE, "groups" if model is S3Group else "attached_policies"
     if isinstance(holder, S3User):
-        users.require_non_account(holder)
+        users.reject_account_user(holder)
         scope = users.USER_SCOPE
     with users.change_lock():
         value = registers.read(scope, str(holder))
         if value is None:
             raise users.UserConflict(f"{holder} was deleted meanwhile.")
         others = sorted(set(users.list_field(value, field)) - {name})
-        names = users.checked_names(model, [*others, name]) if is_listed else others
+        names = users.require_existing_names(model, [*others, name]) if is_listed else others
         value = {**value, field: names}
         if isinstance(holder, S3User):
             users.write_user_register(holder.user_id, value, author)
@@ -131,7 +131,7 @@ def members_by_group() -> dict[str, list[str]]:
     return members
 
 
-def attachments_of(policy: str) -> list[str]:
+def policy_attachments(policy: str) -> list[str]:
     """Return the groups and users that have a policy attached, such as `group editors`."""
     rows = {
         "group": S3Group.objects.values_list("name", "attached_policies"),

@@ -95,7 +95,7 @@ def issue_session(draft: Session, *, duration_seconds: int) -> tuple[Session, st
     if session.source_key_id:
         token = secretbox.seal_for_cluster(packed, purpose=purpose)
     else:
-        token = secretbox.seal_with(_web_secrets()[0], packed, purpose=purpose)
+        token = secretbox.seal_with(_web_identity_secrets()[0], packed, purpose=purpose)
     return (
         session,
         _derive_secret(token, session.seed, source.sealed_secret if source else "")[0],
@@ -103,7 +103,7 @@ def issue_session(draft: Session, *, duration_seconds: int) -> tuple[Session, st
     )
 
 
-def _web_secrets() -> tuple[str, ...]:
+def _web_identity_secrets() -> tuple[str, ...]:
     """Return the secrets for tokens of web identities, the one for new tokens first.
 
     They follow a rotation of the cluster secret, so that a stolen machine cannot issue any.
@@ -115,7 +115,7 @@ def _web_secrets() -> tuple[str, ...]:
 
 
 def read_token(access_key_id: str, token: str) -> Session:
-    session = _decrypt(token, settings.RS3GW_REGION, _web_secrets())
+    session = _decrypt(token, settings.RS3GW_REGION, _web_identity_secrets())
     if session.access_key_id != access_key_id:
         raise S3Error("InvalidToken", "The session token belongs to another access key.")
     return session
@@ -198,7 +198,7 @@ def validate_session(session: Session) -> cached_users.CachedKey | None:
         is_valid = source.is_enabled and source.is_user_enabled
         is_valid &= (source.user_id, source.account_id) == (session.user_id, session.account_id)
         is_valid &= source.ends_at is None or source.ends_at > clock.utcnow()
-    elif registers.hlc_of(users.KEY_SCOPE, session.source_key_id):
+    elif registers.last_write_hlc(users.KEY_SCOPE, session.source_key_id):
         is_valid = False
     else:
         raise S3Error("ServiceUnavailable", "This node does not have the session's key yet. Retry.")

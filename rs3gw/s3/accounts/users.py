@@ -211,11 +211,11 @@ def update_user(  # noqa: PLR0913  (one for each field)
                 )
             value["quota"] = quota.to_text()
         if attached_policies or groups:
-            require_non_account(user)
+            reject_account_user(user)
         if attached_policies is not None:
-            value["attached_policies"] = checked_names(S3Policy, attached_policies)
+            value["attached_policies"] = require_existing_names(S3Policy, attached_policies)
         if groups is not None:
-            value["groups"] = checked_names(S3Group, groups)
+            value["groups"] = require_existing_names(S3Group, groups)
         write_user_register(user.user_id, value, author)
     return S3User.objects.get(user_id=user.user_id)
 
@@ -337,7 +337,7 @@ def _check_account(user_id: str, account_id: str) -> None:
 
 
 def _check_no_inherited_access(account: str) -> None:
-    deleted_hlc = registers.hlc_of(USER_SCOPE, account)
+    deleted_hlc = registers.last_write_hlc(USER_SCOPE, account)
     if deleted_hlc and (
         found := former_access.settings_granting_access(account, deleted_hlc=deleted_hlc)
     ):
@@ -367,7 +367,7 @@ def raise_if_problem(problem: str) -> None:
         raise UserError(problem)
 
 
-def require_non_account(user: S3User) -> None:
+def reject_account_user(user: S3User) -> None:
     if user.is_account():
         raise UserError(
             f"{user.user_id} is an account and has full access to its buckets. Policies and groups "
@@ -375,12 +375,12 @@ def require_non_account(user: S3User) -> None:
         )
 
 
-def require_upgraded(feature: str) -> None:
+def require_nodes_upgraded(feature: str) -> None:
     if older := cluster.nodes_without("sts"):
         raise UserConflict(f"Upgrade {', '.join(older)} first: its release has no {feature}.")
 
 
-def checked_names(model: type[S3Policy | S3Group], wanted: Iterable[str]) -> list[str]:
+def require_existing_names(model: type[S3Policy | S3Group], wanted: Iterable[str]) -> list[str]:
     """Return names of policies or groups, sorted; refuse unknown ones."""
     unique = set(wanted)
     if len(unique) > checks.ATTACHED_MAX:

@@ -53,9 +53,7 @@ def check_access(request: HttpRequest) -> HttpResponse:
         values = dict(form.cleaned_data)
         is_secure = not values.pop("without_tls")
         try:
-            found = access_check.explain_attempt(
-                access_check.Attempt(**values, is_secure=is_secure)
-            )
+            found = access_check.explain_access(access_check.Attempt(**values, is_secure=is_secure))
         except Rs3gwError as error:
             form.add_error(None, error.message)
         else:

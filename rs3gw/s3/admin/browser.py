@@ -16,7 +16,7 @@ from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
-from rs3gw.s3.admin.copy_pages import copy_context
+from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import DELIMITER, breadcrumbs, encode_key, folder_row, object_row
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.bulk_jobs import KINDS
@@ -34,7 +34,7 @@ BUCKETS_SHOWN = 500
 def show_buckets(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
     regions = replication.regions_by_bucket()
-    every = [(bucket, selectors.usage_of(bucket)) for bucket in selectors.list_measured_buckets()]
+    every = [(bucket, selectors.usage_of(bucket)) for bucket in selectors.list_buckets_with_usage()]
     counted = [usage for _, usage in every if usage is not None]
     find = request.GET.get("find", "")
     rows = [(one, usage, regions.get(one.name)) for one, usage in every if find in one.name]
@@ -70,7 +70,7 @@ def browse(request: HttpRequest) -> HttpResponse:
     context = {
         "title": crumbs[-1].name or "Folder without a name",
         "bucket": bucket,
-        **copy_context(request, bucket),
+        **replica_page_context(request, bucket),
         "prefix_code": encode_key(prefix),
         "keeps_versions": bucket.versioning == "Enabled",
         "can_sign": can_sign(bucket),

@@ -59,7 +59,7 @@ def redirect_to_job(request: HttpRequest, job: CopyJob) -> HttpResponse:
 
 def regions_replicating_deletes(bucket: Bucket, *, of_versions: bool) -> list[str]:
     """Return the regions to which rules copy deletes of objects, or of single versions."""
-    rules = [rule for rule in replication.rules_of(bucket.name) if rule.is_enabled]
+    rules = [rule for rule in replication.bucket_rules(bucket.name) if rule.is_enabled]
     copying = [r for r in rules if (r.version_deletes if of_versions else r.delete_markers)]
     return sorted({rule.region for rule in copying})
 

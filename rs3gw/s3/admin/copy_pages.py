@@ -18,10 +18,10 @@ from rs3gw.storage.models import Bucket
 KEYS_PER_PAGE = 100
 
 
-def copy_context(request: HttpRequest, bucket: Bucket) -> dict[str, Any]:
+def replica_page_context(request: HttpRequest, bucket: Bucket) -> dict[str, Any]:
     """Return the values for `s3/_copy.html`, and whether to show buttons that write objects."""
     has_right = request.user.has_perm("storage.change_objectversion")
-    copy = bucket_copies.status_of(bucket)
+    copy = bucket_copies.copy_status(bucket)
     return {
         "copy": copy,
         "is_original_deleted": copy is not None and held_changes.is_original_deleted(bucket),
@@ -44,7 +44,7 @@ def show_unreturned_writes(request: HttpRequest) -> HttpResponse:
         "title": "Writes that exist only here",
         "bucket": bucket,
         "crumbs": breadcrumbs(bucket, ""),
-        **copy_context(request, bucket),
+        **replica_page_context(request, bucket),
     }
     if context["copy"] and context["copy"].unreturned_writes:
         found = local_writes.list_local_keys(bucket, start=start, limit=KEYS_PER_PAGE)

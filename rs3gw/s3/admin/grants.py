@@ -13,7 +13,7 @@ from replication.regions import grant_rows
 from replication.regions.grants import services
 from replication.regions.grants.admin import buckets_text, origin_text
 from replication.regions.grants.core import ROOT
-from rs3gw.common.web.admin import ServiceModelAdmin, long_text
+from rs3gw.common.web.admin import ServiceModelAdmin, truncated_cell
 from rs3gw.s3.models import S3User
 
 
@@ -71,7 +71,7 @@ class ReplicationGrantAdmin(ServiceModelAdmin):
 
     @admin.display(description="Buckets that it may name")
     def usable_buckets(self, grant: ReplicationGrant) -> str:
-        return long_text(buckets_text(grant), 400)
+        return truncated_cell(buckets_text(grant), 400)
 
     @admin.display(description="Granted", ordering="granted_at")
     def origin(self, grant: ReplicationGrant) -> str:
@@ -83,7 +83,9 @@ class ReplicationGrantAdmin(ServiceModelAdmin):
     def get_fields(self, request: HttpRequest, obj: Any = None) -> list[Any]:
         if obj is None:
             return ["account", "region", "buckets"]
-        is_editable = services.is_for_endpoint(obj) and self.has_change_permission(request, obj)
+        is_editable = services.is_s3_endpoint_grant(obj) and self.has_change_permission(
+            request, obj
+        )
         return [*self.get_readonly_fields(request, obj), *["buckets"] * is_editable]
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001

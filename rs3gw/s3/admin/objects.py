@@ -10,7 +10,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, requested_key, require_permission
-from rs3gw.s3.admin.copy_pages import copy_context
+from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import (
     ObjectRow,
     breadcrumbs,
@@ -103,7 +103,7 @@ def _render_object(
     context = {
         "title": key[len(folder) :],
         "bucket": bucket,
-        **copy_context(request, bucket),
+        **replica_page_context(request, bucket),
         "key": key,
         "version_id": version_id,
         "crumbs": breadcrumbs(bucket, folder),

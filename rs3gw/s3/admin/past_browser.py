@@ -16,7 +16,7 @@ from rs3gw.common.web.pages import page, respond
 from rs3gw.s3.admin.addresses import admin_url, require_permission
 from rs3gw.s3.admin.browser import ITEMS_PER_PAGE, requested_prefix
 from rs3gw.s3.admin.bucket_jobs import folder_context, redirect_to_job, requested_selection
-from rs3gw.s3.admin.copy_pages import copy_context, refuse_read_only
+from rs3gw.s3.admin.copy_pages import refuse_read_only, replica_page_context
 from rs3gw.s3.admin.rows import (
     DELIMITER,
     ancestor_prefixes,
@@ -48,14 +48,14 @@ def show_history(request: HttpRequest) -> Any:
     form = MomentForm(request.GET if "at" in request.GET else None)
     context = {
         **folder_context(bucket, prefix),
-        **copy_context(request, bucket),
+        **replica_page_context(request, bucket),
         "title": f"History of {bucket.name}",
         "form": form,
         "prefix_code": encode_key(prefix),
         "lines": {
             name: handlers.get_handler(name).summary(bucket) for name in ("history", "object_lock")
         },
-        "guard": delete_counts.limits_of(bucket),
+        "guard": delete_counts.bucket_limits(bucket),
         "holds": DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD),
     }
     if form.is_valid():
@@ -81,7 +81,7 @@ def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> 
         as_of=moment,
     )
     now = selectors.newest_entries(bucket, [entry.key for entry in keys.entries])
-    since = past_versions.complete_since(bucket)
+    since = past_versions.history_complete_since(bucket)
 
     def url(prefix: str, after: str = "") -> str:
         at = f"{moment:%F %T}"

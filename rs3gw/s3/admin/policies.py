@@ -9,7 +9,7 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, truncated_cell
 from rs3gw.s3.accounts import groups_and_policies
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.forms import PolicyField, names_field
@@ -72,7 +72,9 @@ class S3PolicyAdmin(_NamedAdmin):
 
     @admin.display(description="Permissions")
     def allows(self, policy: S3Policy) -> str:
-        summary = describe_template_policy(policy.document) or long_text(summarize(policy.document))
+        summary = describe_template_policy(policy.document) or truncated_cell(
+            summarize(policy.document)
+        )
         return format_html(
             "{} {}", policy_warnings.warning_badge([review(policy.document)]), summary
         )
@@ -82,7 +84,7 @@ class S3PolicyAdmin(_NamedAdmin):
         return format_html('<pre class="json">{}</pre>', policy.document)
 
     def attached_to(self, policy: S3Policy) -> str:
-        return ", ".join(groups_and_policies.attachments_of(policy.name)) or "no user or group"
+        return ", ".join(groups_and_policies.policy_attachments(policy.name)) or "no user or group"
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         author = request.user.get_username()
@@ -105,7 +107,7 @@ class S3GroupAdmin(_NamedAdmin):
 
     @admin.display(description="Policies")
     def policy_names(self, group: S3Group) -> str:
-        return long_text(", ".join(group.attached_policies), 2000)
+        return truncated_cell(", ".join(group.attached_policies), 2000)
 
     @admin.display(description="Members")
     def member_names(self, group: S3Group) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from replication.regions import bucket_copies
 from rs3gw.common.web.admin import trace_url
-from rs3gw.common.web.search import HITS_MAX, Hit, finder
+from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
 from rs3gw.s3.accounts.access_keys import find_key
 from rs3gw.s3.accounts.users import list_users
 from rs3gw.s3.admin.addresses import admin_url
@@ -14,7 +14,7 @@ from rs3gw.storage import listing, selectors
 SCHEME = "s3://"
 
 
-@finder("Buckets", icon="bucket", right="storage.view_bucket", rank=10)
+@register_finder("Buckets", icon="bucket", right="storage.view_bucket", rank=10)
 def search_buckets(text: str) -> Iterator[Hit]:
     buckets = selectors.search_buckets(text.removeprefix(SCHEME).rstrip("/"), limit=HITS_MAX)
     copies = bucket_copies.statuses_by_name(buckets)
@@ -23,7 +23,7 @@ def search_buckets(text: str) -> Iterator[Hit]:
         yield Hit(title=bucket.name, url=admin_url("browse", bucket=bucket.name), note=note)
 
 
-@finder("Objects", icon="object", right="storage.view_objectversion", rank=20)
+@register_finder("Objects", icon="object", right="storage.view_objectversion", rank=20)
 def search_objects(text: str) -> Iterator[Hit]:
     """Find objects by `bucket/prefix`; offer to trace a key that does not exist."""
     name, slash, prefix = text.removeprefix(SCHEME).partition("/")
@@ -32,7 +32,7 @@ def search_objects(text: str) -> Iterator[Hit]:
         return
     page = listing.list_keys(bucket=bucket, prefix=prefix, max_keys=HITS_MAX - 1)
     keys = [entry.key for entry in page.entries]
-    copy = bucket_copies.status_of(bucket)
+    copy = bucket_copies.copy_status(bucket)
     for key in keys:
         yield Hit(
             title=f"{name}/{key}",
@@ -47,7 +47,7 @@ def search_objects(text: str) -> Iterator[Hit]:
         )
 
 
-@finder("Users and access keys", icon="key", right="s3.view_s3user", rank=60)
+@register_finder("Users and access keys", icon="key", right="s3.view_s3user", rank=60)
 def search_users(text: str) -> Iterator[Hit]:
     """Find users by name, id, e-mail address or access key."""
     summaries, _ = list_users(find=text, limit=HITS_MAX)

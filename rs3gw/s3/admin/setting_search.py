@@ -6,7 +6,7 @@ from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 
 from rs3gw.common.web.page_matching import match
 from rs3gw.common.web.pages import page, respond
-from rs3gw.common.web.search import Hit, finder
+from rs3gw.common.web.search import Hit, register_finder
 from rs3gw.s3.admin.addresses import admin_url, require_permission
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import selectors
@@ -33,7 +33,7 @@ KEYWORDS = {
 }
 
 
-@finder("Bucket settings", icon="settings", right="storage.view_bucket", rank=12)
+@register_finder("Bucket settings", icon="settings", right="storage.view_bucket", rank=12)
 def search_settings(text: str) -> Iterator[Hit]:
     for name, handler in handlers.EDITABLE.items():
         if match(text, handler.title, f"bucket {KEYWORDS.get(name, '')}", ""):

@@ -18,12 +18,12 @@ from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
-from rs3gw.s3.admin.copy_pages import copy_context
+from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import breadcrumbs
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.lifecycle.run import run_now
-from rs3gw.s3.lifecycle.version_groups import rules_of
+from rs3gw.s3.lifecycle.version_groups import lifecycle_rules
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.consistency_setting import is_degraded
 from rs3gw.s3.setting_handlers.form_base import DocumentForm, RuleForm, SettingForm
@@ -60,14 +60,14 @@ def show_settings(request: HttpRequest) -> HttpResponse:
         "title": bucket.name,
         "bucket": bucket,
         "crumbs": breadcrumbs(bucket, ""),
-        **copy_context(request, bucket),
+        **replica_page_context(request, bucket),
         "rows": rows,
         "quotas": quota_checks.usage_of(bucket),
         "is_public": is_bucket_public(bucket),
         "is_degraded": is_degraded(bucket),
         # These two are slow, so they are computed on request only.
-        "due": preview(bucket, rules_of(bucket)) if "due" in request.GET else None,
-        "rollout": resolving.get_rollout(bucket) if "rollout" in request.GET else None,
+        "due": preview(bucket, lifecycle_rules(bucket)) if "due" in request.GET else None,
+        "rollout": resolving.fetch_strategy_rollout(bucket) if "rollout" in request.GET else None,
         "rules": BucketReplicationConfig.in_effect.filter(bucket=bucket.name),
         "incoming": incoming_context(bucket=bucket.name),
     }

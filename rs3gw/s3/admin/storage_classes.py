@@ -10,7 +10,7 @@ from django.utils.html import format_html
 
 from replication.models import StorageClass
 from rs3gw.common.units import format_bytes
-from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, truncated_cell
 from rs3gw.s3.tiers import classes, job
 
 NEW_FIELDS = (*classes.LOCATION_FIELDS, "endpoint_class")
@@ -73,7 +73,7 @@ class StorageClassAdmin(ServiceModelAdmin):
 
     def state(self, tier: StorageClass) -> str:
         if problems := " ".join(_cached_cost(tier).problems):
-            return format_html("{} {}", badge("Problem", "warn"), long_text(problems, 400))
+            return format_html("{} {}", badge("Problem", "warn"), truncated_cell(problems, 400))
         if classes.ENDPOINTS.filter(name=tier.endpoint, is_enabled=False).exists():
             return badge("Endpoint paused", "off")
         return badge("Bringing back", "info") if tier.brings_back else badge("Active", "ok")

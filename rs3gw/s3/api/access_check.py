@@ -56,4 +56,4 @@ class AccessCheckView(APIView):
         """Return whether an S3 request would be allowed, and why. It is not carried out."""
         # A query that leaves a boolean out is no form with an unticked box.
         data["is_secure"] |= "is_secure" not in request.query_params
-        return access_check.explain_attempt(access_check.Attempt(**data))
+        return access_check.explain_access(access_check.Attempt(**data))

@@ -27,7 +27,7 @@ from rs3gw.s3 import quota_checks
 from rs3gw.s3.api import serializers
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.ranges import parse_range
-from rs3gw.s3.core.storage_classes import listed_class
+from rs3gw.s3.core.storage_classes import class_for_listing
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects import admin_actions, emptying, moving, previews, restoring
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
@@ -60,7 +60,7 @@ class _StreamParser(BaseParser):  # type: ignore[misc, unused-ignore]
 
 def _requested_version(request: Request, name: str) -> tuple[Bucket, str, str | None]:
     """Return bucket, key and version id of a request."""
-    data = _validated(serializers.VersionAddressSerializer, request.query_params)
+    data = _validated_data(serializers.VersionAddressSerializer, request.query_params)
     return selectors.get_bucket(name), data["key"], data.get("version_id")
 
 
@@ -74,7 +74,7 @@ def _version_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
         "etag": entry.etag,
         "last_modified": entry.last_modified,
         "owner": entry.headers.owner or bucket.owner,
-        "storage_class": listed_class(entry.headers.tier or entry.headers.storage_class),
+        "storage_class": class_for_listing(entry.headers.tier or entry.headers.storage_class),
         "origin_node": entry.origin_node,
     }
 
@@ -231,7 +231,7 @@ def _read_chunks(request: Request, length: int) -> Iterator[bytes]:
         raise S3Error("IncompleteBody", "The body is shorter than its Content-Length.")
 
 
-def _validated(serializer: type[Any], data: Any) -> dict[str, Any]:
+def _validated_data(serializer: type[Any], data: Any) -> dict[str, Any]:
     form = serializer(data=data)
     form.is_valid(raise_exception=True)
     return dict(form.validated_data)
@@ -249,7 +249,7 @@ class ZipView(APIView):
     )
     def get(self, request: Request, name: str) -> HttpResponseBase:
         """Download a folder or several objects as a ZIP file."""
-        data = _validated(serializers.SelectionSerializer, request.query_params)
+        data = _validated_data(serializers.SelectionSerializer, request.query_params)
         return zip_response(Selection(selectors.get_bucket(name), **data))
 
 
@@ -370,7 +370,7 @@ class TagsView(APIView):
     def put(self, request: Request, name: str) -> Response:
         """Replace the tags of a version."""
         bucket, key, version_id = _requested_version(request, name)
-        data = _validated(serializers.TagsSerializer, request.data)
+        data = _validated_data(serializers.TagsSerializer, request.data)
         tags = admin_actions.set_tags(bucket=bucket, key=key, version_id=version_id, **data)
         return Response({"tags": tags})
 

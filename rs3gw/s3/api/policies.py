@@ -87,7 +87,7 @@ class S3PolicyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3
     def attach(self, request: Request, data: Data, name: str) -> Response:
         """Attach the policy to a user or group."""
         self.get_object()
-        groups_and_policies.set_attached(
+        groups_and_policies.set_policy_attachment(
             name, *data.values(), is_attached=True, author=author_of(request)
         )
         return Response(status=204)
@@ -97,7 +97,7 @@ class S3PolicyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3
     def detach(self, request: Request, data: Data, name: str) -> Response:
         """Detach the policy from a user or group."""
         self.get_object()
-        groups_and_policies.set_attached(
+        groups_and_policies.set_policy_attachment(
             name, *data.values(), is_attached=False, author=author_of(request)
         )
         return Response(status=204)
@@ -125,7 +125,9 @@ class S3GroupViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3G
     def add(self, request: Request, data: Data, name: str) -> Response:
         """Add a user to the group."""
         group, user = self.get_object(), users.get_user(data["user"])
-        groups_and_policies.set_member(name, user, is_member=True, author=author_of(request))
+        groups_and_policies.set_group_membership(
+            name, user, is_member=True, author=author_of(request)
+        )
         return Response(S3GroupSerializer(group).data)
 
     @operation(body=GroupMemberSerializer, answer=S3GroupSerializer)
@@ -133,5 +135,7 @@ class S3GroupViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[S3G
     def remove(self, request: Request, data: Data, name: str) -> Response:
         """Remove a user from the group."""
         group, user = self.get_object(), users.get_user(data["user"])
-        groups_and_policies.set_member(name, user, is_member=False, author=author_of(request))
+        groups_and_policies.set_group_membership(
+            name, user, is_member=False, author=author_of(request)
+        )
         return Response(S3GroupSerializer(group).data)

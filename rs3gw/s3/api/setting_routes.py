@@ -223,7 +223,9 @@ def _consistency_response(bucket: Bucket) -> Response:
 
 
 def _strategy_response(bucket: Bucket) -> Response:
-    fields = asdict(resolving.get_strategy(bucket)) | {"rollout": resolving.get_rollout(bucket)}
+    fields = asdict(resolving.get_strategy(bucket)) | {
+        "rollout": resolving.fetch_strategy_rollout(bucket)
+    }
     return Response(ResolutionSerializer(fields).data)
 
 
@@ -250,4 +252,4 @@ class BucketHistoryView(APIView):
 def _history_fields(name: str) -> Data:
     bucket = selectors.get_bucket(name)
     setting = History.from_text(bucket.history)
-    return asdict(setting) | {"complete_since": past_versions.complete_since(bucket)}
+    return asdict(setting) | {"complete_since": past_versions.history_complete_since(bucket)}

@@ -17,7 +17,7 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import from_json as acl_from_json
 from rs3gw.s3.core.policies.acl import to_json as acl_to_json
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
-from rs3gw.s3.core.policies.ownership import check_enforceable, parse_ownership
+from rs3gw.s3.core.policies.ownership import check_acl_can_be_disabled, parse_ownership
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors
@@ -106,7 +106,7 @@ def _requested_settings(request: S3Request) -> dict[str, str]:
         ownership = parse_ownership(headers["x-amz-object-ownership"])
         texts["ownership"] = ownership
         if acl is not None:
-            check_enforceable(acl, ownership)
+            check_acl_can_be_disabled(acl, ownership)
     if acl is not None:
         texts["acl"] = json.dumps(acl_to_json(acl))
     has_lock = headers.get("x-amz-bucket-object-lock-enabled", "false").lower()

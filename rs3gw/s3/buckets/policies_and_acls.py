@@ -17,7 +17,7 @@ from rs3gw.s3.core.policies.acl_documents import acl_from_headers, parse_acl
 from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.core.policies.ownership import (
     check_acl_accepted,
-    check_enforceable,
+    check_acl_can_be_disabled,
     ownership_controls_xml,
     parse_ownership_controls,
     parse_public_access_block,
@@ -99,7 +99,7 @@ def get_ownership(request: S3Request) -> HttpResponse:
 def put_ownership(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     ownership = parse_ownership_controls(read_document(request))
-    check_enforceable(bucket_settings.for_bucket(bucket).acl_of(bucket), ownership)
+    check_acl_can_be_disabled(bucket_settings.for_bucket(bucket).acl_of(bucket), ownership)
     return put_setting(request, "ownership", ownership)
 
 

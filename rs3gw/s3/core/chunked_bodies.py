@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.signature_v4 import EMPTY_SHA256, matches
+from rs3gw.s3.core.signature_v4 import EMPTY_SHA256, signatures_match
 
 STREAMING_PREFIX = "STREAMING-"
 SIGNED = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
@@ -39,7 +39,7 @@ class ChunkSigner:
         """Check the next signature; `kind` is PAYLOAD or TRAILER."""
         text = "\n".join([f"AWS4-HMAC-SHA256-{kind}", *self._prefix, self._previous, *digests])
         expected = hmac.new(self._key, text.encode(), hashlib.sha256).hexdigest()
-        if not matches(expected, given):
+        if not signatures_match(expected, given):
             raise S3Error(
                 "SignatureDoesNotMatch", "The signature of a chunk does not match its content."
             )

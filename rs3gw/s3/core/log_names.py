@@ -26,7 +26,7 @@ _OBJECT_RESOURCES = {
 _BETWEEN_WORDS = re.compile("[-,]|(?=[A-Z])")
 
 
-def _build_names() -> dict[str, str]:
+def _build_operation_names() -> dict[str, str]:
     names = {operation: f"REST.{method}.SERVICE" for method, operation in routes.SERVICE.items()}
     for table, irregular in (
         (routes.BUCKET, _BUCKET_RESOURCES),
@@ -41,6 +41,6 @@ def _build_names() -> dict[str, str]:
     return names | {"PostObject": "REST.POST.OBJECT"}
 
 
-NAMES = _build_names()
+NAMES = _build_operation_names()
 # What a copy is called in the log of the bucket that it reads from.
 SOURCE_NAMES = {operation: f"{NAMES[operation]}_GET" for operation in routes.COPIES.values()}

@@ -158,7 +158,7 @@ def parse_form_signature(fields: Mapping[str, str]) -> SignatureParams:
 
 def check_headers(claim: SignatureParams, headers: Mapping[str, str]) -> None:
     """Refuse a request with unsigned `x-amz-` headers, or without headers that were signed."""
-    signed, needed = _header_sets(claim.signed_headers)
+    signed, needed = _allowed_and_required_headers(claim.signed_headers)
     loose = []
     for name in headers:
         if name.startswith("x-amz-") and name not in signed:
@@ -180,7 +180,7 @@ def check_headers(claim: SignatureParams, headers: Mapping[str, str]) -> None:
 
 # A small cache, because anonymous clients can send long lists.
 @lru_cache(maxsize=64)
-def _header_sets(signed: tuple[str, ...]) -> tuple[frozenset[str], frozenset[str]]:
+def _allowed_and_required_headers(signed: tuple[str, ...]) -> tuple[frozenset[str], frozenset[str]]:
     """Return which `x-amz-` headers a request may have, and which headers it must have."""
     return frozenset(signed) | _NEED_NO_SIGNATURE, frozenset(signed) - _MAY_BE_EMPTY
 
@@ -351,6 +351,6 @@ def _cached_hmac(key: bytes) -> hmac.HMAC:
     return hmac.new(key, digestmod="sha256")
 
 
-def matches(expected: str, given: str) -> bool:
+def signatures_match(expected: str, given: str) -> bool:
     """Compare two signatures in constant time."""
     return hmac.compare_digest(expected.encode(), given.encode("utf-8", "replace"))

@@ -13,7 +13,7 @@ _ARCHIVED = frozenset({"GLACIER", "DEEP_ARCHIVE"})
 RESTORED = 'ongoing-request="false", expiry-date="Fri, 31 Dec 9999 23:59:59 GMT"'
 
 
-def listed_class(label: str) -> str:
+def class_for_listing(label: str) -> str:
     """Return the storage class for listings, where no header says that an object is readable."""
     return "GLACIER_IR" if label in _ARCHIVED else label
 

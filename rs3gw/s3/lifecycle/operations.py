@@ -9,7 +9,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import put_setting
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, parse_lifecycle, to_json
-from rs3gw.s3.lifecycle.version_groups import known_classes, rules_of
+from rs3gw.s3.lifecycle.version_groups import known_classes, lifecycle_rules
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import xml_response
 
@@ -23,7 +23,7 @@ def get_lifecycle(request: S3Request) -> HttpResponse:
     text = request.settings.texts.get(SETTING)
     if text is None:
         raise S3Error("NoSuchLifecycleConfiguration", "The lifecycle configuration does not exist")
-    response = xml_response(lifecycle_xml(rules_of(request.bucket)))
+    response = xml_response(lifecycle_xml(lifecycle_rules(request.bucket)))
     response[MINIMUM_HEADER] = json.loads(text)["minimum"]
     return response
 

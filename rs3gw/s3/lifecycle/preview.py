@@ -19,9 +19,9 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
 from rs3gw.s3.lifecycle.version_groups import (
     PAGE_ROWS,
     VersionGroup,
-    has_endpoint,
-    may_move,
-    rules_of,
+    can_transition,
+    is_remote_storage_class,
+    lifecycle_rules,
     scan_version_groups,
     transitioned_classes,
 )
@@ -59,7 +59,7 @@ class _DryRun:
     """Counts the decisions that `run.LifecycleScan` and the transition job would make."""
 
     def __init__(self, bucket: Bucket, rules: Sequence[LifecycleRule]) -> None:
-        self._bucket, self._rules, self._saved_rules = bucket, rules, rules_of(bucket)
+        self._bucket, self._rules, self._saved_rules = bucket, rules, lifecycle_rules(bucket)
         self._now, self._day_seconds = clock.utcnow(), settings.RS3GW_LIFECYCLE_DAY_SECONDS
         self._targets = {t.name: t for t in StorageClass.objects.filter(brings_back=False)}
         self._moving = rules_transitioning_to(rules, self._targets)
@@ -130,11 +130,13 @@ class _DryRun:
                 continue
             # A label needs no run: readers see those of the saved rules already.
             is_new_label = label not in ("", saved_label or entry.headers.storage_class)
-            if target and may_move(entry, self._targets[target]):
+            if target and can_transition(entry, self._targets[target]):
                 due.moved_versions += 1
                 due.moved_bytes += entry.size_bytes
                 is_changed = True
-            elif is_new_label and (is_inline(entry.size_bytes) or not has_endpoint(label)):
+            elif is_new_label and (
+                is_inline(entry.size_bytes) or not is_remote_storage_class(label)
+            ):
                 due.relabelled_versions += 1
                 is_changed = True
         return is_changed

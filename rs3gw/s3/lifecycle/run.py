@@ -38,8 +38,8 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
 )
 from rs3gw.s3.lifecycle.version_groups import (
     PAGE_ROWS,
-    history_rules,
-    rules_of,
+    history_expiry_rules,
+    lifecycle_rules,
     scan_version_groups,
 )
 from rs3gw.storage import selectors
@@ -182,7 +182,7 @@ class LifecycleScan:
     def run(self, *, is_acting: bool) -> None:
         """Abort this node's old uploads, and delete expired versions if it `is_acting`."""
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
-            rules = rules_of(bucket) + history_rules(bucket)
+            rules = lifecycle_rules(bucket) + history_expiry_rules(bucket)
             if bucket.name < self.position.bucket or not any(rule.is_enabled for rule in rules):
                 continue
             # Until all versions have arrived, an old one may look like the current one.
@@ -202,7 +202,7 @@ class LifecycleScan:
 
     def run_bucket(self, bucket: Bucket) -> RunResult:
         """Apply the saved rules of one bucket, also to the uploads of other nodes."""
-        rules, result = rules_of(bucket), self._result
+        rules, result = lifecycle_rules(bucket), self._result
         result.is_complete = self._walk_bucket(bucket, rules) and self._abort_uploads(
             bucket, rules, multipart_uploads.gather_uploads
         )

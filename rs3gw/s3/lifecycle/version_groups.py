@@ -34,7 +34,7 @@ from rs3gw.storage.models import Bucket
 PAGE_ROWS = 1000
 
 
-def rules_of(bucket: Bucket) -> tuple[LifecycleRule, ...]:
+def lifecycle_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
     config = bucket_settings.for_bucket(bucket)
     if "lifecycle" not in config.texts:
         return ()
@@ -45,7 +45,7 @@ def known_classes(bucket: Bucket) -> set[str]:
     """Return the classes at endpoints, and those that the bucket's rules name already."""
     return {
         *StorageClass.objects.values_list("name", flat=True),
-        *referenced_classes(rules_of(bucket)),
+        *referenced_classes(lifecycle_rules(bucket)),
     }
 
 
@@ -140,7 +140,7 @@ def _is_locked(entry: Entry, now: datetime) -> bool:
 
 def has_transitions(bucket: Bucket) -> bool:
     """Return whether rules of a bucket change storage classes."""
-    rules = rules_of(bucket)
+    rules = lifecycle_rules(bucket)
     return any(rule.transitions or rule.noncurrent_transitions for rule in rules)
 
 
@@ -154,19 +154,19 @@ def with_storage_classes(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[E
     """
     if not has_transitions(bucket):
         return entries
-    rules = rules_of(bucket)
+    rules = lifecycle_rules(bucket)
     now = clock.utcnow()
     labelled_entries = []
     for group in group_by_key(iter(entries), now=now):
         for entry, name in transitioned_classes(rules, group, now):
-            is_label = name and (is_inline(entry.size_bytes) or not has_endpoint(name))
+            is_label = name and (is_inline(entry.size_bytes) or not is_remote_storage_class(name))
             headers = replace(entry.headers, storage_class=name) if is_label else entry.headers
             labelled_entries.append(replace(entry, headers=headers))
     return labelled_entries
 
 
 @cache.cached
-def has_endpoint(name: str) -> bool:
+def is_remote_storage_class(name: str) -> bool:
     return StorageClass.objects.filter(name=name).exists()
 
 
@@ -188,7 +188,7 @@ def transitioned_classes(
         yield entry, name
 
 
-def may_move(entry: Entry, tier: StorageClass) -> bool:
+def can_transition(entry: Entry, tier: StorageClass) -> bool:
     """Return whether a version has yet to move to a class at an endpoint, and can."""
     current_class = entry.headers.tier
     # If the endpoint is this region itself, its copies must not move again.
@@ -199,7 +199,7 @@ def may_move(entry: Entry, tier: StorageClass) -> bool:
 
 def add_expiration_header(response: HeaderTarget, bucket: Bucket, entry: Entry) -> None:
     """Add `x-amz-expiration` to a response about an object that will expire."""
-    rules = rules_of(bucket)
+    rules = lifecycle_rules(bucket)
     if not rules or not entry.is_latest or entry.is_delete_marker:
         return
     value = expiration_header(
@@ -214,7 +214,7 @@ def add_expiration_header(response: HeaderTarget, bucket: Bucket, entry: Entry) 
         response["x-amz-expiration"] = value
 
 
-def history_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
+def history_expiry_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
     """Return the rule that deletes versions older than a bucket's history, if it wants that."""
     history = History.from_text(bucket.history)
     rule = LifecycleRule(

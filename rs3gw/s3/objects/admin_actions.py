@@ -56,13 +56,13 @@ def store_object(
     )
     bucket_consistency.preflight(bucket)
     body = blobs.stage(chunks, key=sealing.data_key)
-    with _audited(bucket, key, None, {"size_bytes": body.size_bytes}):
+    with _audit_object_change(bucket, key, None, {"size_bytes": body.size_bytes}):
         return object_writes.put_object(
             bucket=bucket,
             key=key,
             body=body,
             headers=headers,
-            condition=_refuse_existing if is_new else None,
+            condition=_refuse_existing_object if is_new else None,
         )
 
 
@@ -75,7 +75,7 @@ def apply_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
 
 
 @contextmanager
-def _audited(
+def _audit_object_change(
     bucket: Bucket, key: str, before: audit_trail.Value, after: audit_trail.Value
 ) -> Iterator[None]:
     """Add a change to the audit log once it is stored here, even if it is unconfirmed."""
@@ -93,7 +93,7 @@ def make_folder(*, bucket: Bucket, key: str) -> Entry:
     return store_object(bucket=bucket, key=key, chunks=[b""], content_type=FOLDER_TYPE, is_new=True)
 
 
-def _refuse_existing(current: Entry | None) -> None:
+def _refuse_existing_object(current: Entry | None) -> None:
     if current is not None:
         raise S3Error("PreconditionFailed", "An object with this key already exists.")
 
@@ -117,7 +117,7 @@ def remove_object(
             object_lock.check_delete(current.headers.lock, now, bypasses=False)
 
     bucket_consistency.preflight(bucket)
-    with _audited(bucket, key, {"version_id": version_id or "the newest"}, None):
+    with _audit_object_change(bucket, key, {"version_id": version_id or "the newest"}, None):
         return object_writes.delete_object(
             bucket=bucket, key=key, version_id=version_id, condition=check
         )
@@ -130,7 +130,7 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
         raise S3Error("MethodNotAllowed", "A delete marker cannot be restored.")
     bucket_consistency.preflight(bucket)
     headers = replace(entry.headers, lock=default_lock(bucket))
-    with _audited(bucket, key, None, {"brought_back": version_id}):
+    with _audit_object_change(bucket, key, None, {"brought_back": version_id}):
         return object_writes.copy_object(bucket=bucket, key=key, source=entry, headers=headers)
 
 
@@ -140,7 +140,7 @@ def set_tags(
     checked = xml.check_new_tags(tags.items(), tags_max=OBJECT_TAGS_MAX)
     bucket_consistency.preflight(bucket)
     before = {"tags": dict(get_version(bucket, key, version_id).headers.tags)}
-    with _audited(bucket, key, before, {"tags": checked}):
+    with _audit_object_change(bucket, key, before, {"tags": checked}):
         object_writes.set_attribute(
             bucket=bucket, key=key, version_id=version_id, name=TAGGING, value=lambda _: checked
         )

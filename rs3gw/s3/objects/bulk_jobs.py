@@ -24,7 +24,7 @@ BATCH = 100
 _CAUSES = {"AccessDenied": "locked", "QuotaExceeded": "over the quota"}
 
 
-def define_kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> JobHandler:
+def define_job_kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) -> JobHandler:
     """Return a kind of job that is started at this path of a bucket in the REST API."""
 
     def work_in_bucket(turn: Turn[CopyJob]) -> None:
@@ -62,7 +62,7 @@ def delete_all(
         oldest_first = (entry for versions in key_batch for entry in reversed(versions))
         due = (entry for entry in oldest_first if entry.last_modified <= job.started_at)
         while batch := list(islice(due, BATCH)):
-            errors = delete_unchanged(bucket, batch, permanently=permanently)
+            errors = delete_if_unchanged(bucket, batch, permanently=permanently)
             for entry, error in zip(batch, errors, strict=True):
                 record_result(job, entry, error)
         job.cursor_key = key_batch[-1][0].key
@@ -83,7 +83,7 @@ def record_result(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -
         job.note_difference(_CAUSES.get(error.code, error.message), job.bucket, entry.key)
 
 
-def delete_unchanged(
+def delete_if_unchanged(
     bucket: Bucket, entries: list[Entry], *, permanently: bool = False
 ) -> list[Rs3gwError | None]:
     """Delete objects or versions that are still as they were listed; return the error of each."""

@@ -16,7 +16,7 @@ from rs3gw.s3.objects import history_reads
 from rs3gw.s3.objects.core import part_checksums
 from rs3gw.s3.objects.headers import add_new_version_header, new_object_headers, request_tags
 from rs3gw.s3.objects.put import write_condition
-from rs3gw.s3.request import AccessLogEntry, S3Request, checked_version
+from rs3gw.s3.request import AccessLogEntry, S3Request, validate_version_id
 from rs3gw.s3.response import iso_date, xml_response
 from rs3gw.storage import blobs, past_versions, selectors
 from rs3gw.storage.core.bucket_name_rules import PAST_MARK
@@ -36,7 +36,7 @@ def _parse_copy_source(request: S3Request, *, plus: str) -> tuple[str, str, str 
     if not bucket_name or not key:
         raise S3Error("InvalidArgument", "Copy Source must mention the source bucket and key.")
     name_checks.check_key(key)
-    return bucket_name, key, checked_version(version or None)
+    return bucket_name, key, validate_version_id(version or None)
 
 
 def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
@@ -47,7 +47,7 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     bucket = snapshot[0] if snapshot else selectors.get_bucket(bucket_name)
     is_logged = access_log_lines.is_logged(bucket)
     if is_logged:
-        _log_source(request, bucket, key, version_id)
+        _log_source_access(request, bucket, key, version_id)
     if snapshot:
         version_id = history_reads.version_at(
             request, authorization.Target(bucket, key, version_id), snapshot[1]
@@ -58,7 +58,7 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
         _, key, version_id = _parse_copy_source(request, plus="+")
         current = request.find_version(bucket, key, version_id)
     if is_logged and current is not None and not current.is_delete_marker:
-        _log_source(request, bucket, key, version_id, current.size_bytes)
+        _log_source_access(request, bucket, key, version_id, current.size_bytes)
     authorization.require_source_access(
         request, authorization.Target(bucket, key, version_id), current
     )
@@ -82,7 +82,7 @@ def source_entry(request: S3Request) -> tuple[Bucket, Entry]:
     return bucket, entry
 
 
-def _log_source(
+def _log_source_access(
     request: S3Request,
     bucket: Bucket,
     key: str,
@@ -100,7 +100,7 @@ def add_source_version_header(response: HttpResponse, bucket: Bucket, source: En
         response["x-amz-copy-source-version-id"] = source.version_id
 
 
-def _is_replace(request: S3Request, name: str) -> bool:
+def _is_replace_directive(request: S3Request, name: str) -> bool:
     """Return whether a directive says REPLACE."""
     value = request.headers.get(name, "COPY").upper()
     if value not in ("COPY", "REPLACE"):
@@ -109,8 +109,8 @@ def _is_replace(request: S3Request, name: str) -> bool:
 
 
 def _copied_headers(request: S3Request, source: Entry, given: ObjectHeaders) -> ObjectHeaders:
-    base = given if _is_replace(request, "x-amz-metadata-directive") else source.headers
-    replaces_tags = _is_replace(request, "x-amz-tagging-directive")
+    base = given if _is_replace_directive(request, "x-amz-metadata-directive") else source.headers
+    replaces_tags = _is_replace_directive(request, "x-amz-tagging-directive")
     tags = request_tags(request) if replaces_tags else source.headers.tags
     return replace(
         base,
@@ -136,7 +136,8 @@ def _missing_checksum(request: S3Request, source: Entry) -> str:
 def _check_self_copy(request: S3Request, source: Entry, headers: ObjectHeaders) -> None:
     """Refuse to copy an object to itself without any change."""
     replaces = (
-        _is_replace(request, "x-amz-metadata-directive") or headers.tags != source.headers.tags
+        _is_replace_directive(request, "x-amz-metadata-directive")
+        or headers.tags != source.headers.tags
     )
     changes = headers.storage_class != (source.headers.tier or source.headers.storage_class) or any(
         name.startswith("x-amz-server-side-encryption") or name == "x-amz-website-redirect-location"

@@ -25,7 +25,7 @@ from rs3gw.s3.core.conditional_requests import (
 )
 from rs3gw.s3.core.errors import S3Error, status_of
 from rs3gw.s3.objects.tags_locks_and_acls import wants_bypass
-from rs3gw.s3.request import AccessLogEntry, S3Request, checked_version
+from rs3gw.s3.request import AccessLogEntry, S3Request, validate_version_id
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey, StorageBusy
@@ -140,7 +140,7 @@ def _prepare_delete(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
     delete = DeleteRequest(key, version_id, check if is_conditional or version_id else None)
     try:
         name_checks.check_key(key)
-        action = "s3:DeleteObjectVersion" if checked_version(version_id) else "s3:DeleteObject"
+        action = "s3:DeleteObjectVersion" if validate_version_id(version_id) else "s3:DeleteObject"
         target = authorization.Target(bucket, key, version_id, etag=item.conditions.etag)
         authorization.require_action(request, action, target)
         if version_id and wants_bypass(request):

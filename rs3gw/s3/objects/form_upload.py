@@ -60,7 +60,7 @@ def post_object(request: S3Request) -> HttpResponse:
     """Store the file of a form. The form is signed, not the request."""
     bucket = request.bucket
     boundary = boundary_of(request.headers.get("content-type", ""))
-    with unauthenticated_slot():
+    with limit_concurrent_forms():
         form = read_form(request.environ["wsgi.input"].read, boundary)
     fields = with_filename(form.fields, form.filename)
     if not fields.get("key"):
@@ -77,7 +77,7 @@ def post_object(request: S3Request) -> HttpResponse:
     if "policy" in fields:
         policy = parse_post_policy(fields["policy"])
         policy.check(fields, bucket=bucket.name, now=clock.utcnow())
-    write = _as_put(request, fields)
+    write = _form_to_put_request(request, fields)
     name_checks.check_key(write.target.key)
     sent = {**request.headers, **write.headers}
     ignored = known_headers.check_headers("PostObject", sent)
@@ -109,7 +109,7 @@ def _form_slots() -> threading.BoundedSemaphore:
 
 
 @contextmanager
-def unauthenticated_slot() -> Iterator[None]:
+def limit_concurrent_forms() -> Iterator[None]:
     """Limit how many forms are read at once.
 
     Other requests are authenticated before their body is read. The signature of a form is inside
@@ -123,7 +123,7 @@ def unauthenticated_slot() -> Iterator[None]:
         _form_slots().release()
 
 
-def _as_put(request: S3Request, fields: Mapping[str, str]) -> S3Request:
+def _form_to_put_request(request: S3Request, fields: Mapping[str, str]) -> S3Request:
     """Return the PutObject that is equivalent to a form: its fields become headers."""
     headers = {
         name: value.encode("utf-8", "replace").decode("latin-1")

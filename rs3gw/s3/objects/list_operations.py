@@ -18,7 +18,7 @@ from rs3gw.common.units import parse_count
 from rs3gw.s3 import authorization
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.storage_classes import listed_class
+from rs3gw.s3.core.storage_classes import class_for_listing
 from rs3gw.s3.lifecycle.version_groups import has_transitions, with_storage_classes
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import iso_date, owner_xml, xml_response
@@ -87,7 +87,7 @@ def parse_int_argument(name: str, text: str, *, least: int = 0, most: int = NUMB
     return number
 
 
-def encoding_of(request: S3Request) -> str:
+def requested_encoding(request: S3Request) -> str:
     encoding = request.query.get("encoding-type", "")
     if encoding not in ("", "url"):
         raise S3Error("InvalidArgument", "Invalid Encoding Method specified in Request")
@@ -113,7 +113,7 @@ def list_objects(request: S3Request) -> HttpResponse:
     if version not in ("1", "2"):
         raise S3Error("InvalidArgument", "list-type must be 2")
     is_v2 = version == "2"
-    encoding = encoding_of(request)
+    encoding = requested_encoding(request)
     limit = query_int(request, "max-keys", KEYS_MAX, KEYS_MAX)
     token = query.get("continuation-token") if is_v2 else None
     if token == "":
@@ -191,7 +191,7 @@ def list_versions(request: S3Request) -> HttpResponse:
     """List versions and delete markers, the newest of each key first."""
     bucket = request.bucket
     query = request.query
-    encoding = encoding_of(request)
+    encoding = requested_encoding(request)
     limit = query_int(request, "max-keys", KEYS_MAX, KEYS_MAX)
     key_marker, version_marker = query.get("key-marker", ""), query.get("version-id-marker", "")
     if version_marker and not key_marker:
@@ -243,7 +243,7 @@ def _version_xml(entry: Entry, encoding: str, owner: str) -> str:
     details = ""
     if not entry.is_delete_marker:
         checksum = checksum_xml(tuple(entry.checksums), entry.checksum_type)
-        shown = listed_class(entry.headers.tier or entry.headers.storage_class)
+        shown = class_for_listing(entry.headers.tier or entry.headers.storage_class)
         details = (
             f"<ETag>&quot;{entry.etag}&quot;</ETag>"
             f"{checksum}<Size>{entry.size_bytes}</Size>"
@@ -271,7 +271,7 @@ def contents_xml(lines: Sequence[ListingRow], encoding: str, bucket_owner: str) 
     @cache
     def rest(headers: str) -> str:
         found = json.loads(headers)
-        shown = listed_class(found.get("tier") or found.get("storage_class", "STANDARD"))
+        shown = class_for_listing(found.get("tier") or found.get("storage_class", "STANDARD"))
         owner = owner_xml(found.get("owner") or bucket_owner) if bucket_owner else ""
         return f"{owner}{xml.tag('StorageClass', shown)}"
 
@@ -280,7 +280,7 @@ def contents_xml(lines: Sequence[ListingRow], encoding: str, bucket_owner: str) 
     return "".join(
         [
             f"<Contents><Key>{key}</Key><LastModified>"
-            f"{iso_ms(_source_ms(headers, stamp) if _DATE_KEY in headers else stamp >> shift)}"
+            f"{iso_ms(_source_modified_ms(headers, stamp) if _DATE_KEY in headers else stamp >> shift)}"
             f"</LastModified><ETag>&quot;{etag}&quot;</ETag>"
             f"{'' if checksums == NO_CHECKSUMS else _stored_checksum_xml(checksums, kind)}"
             f"<Size>{size_bytes}</Size>{rest(headers)}</Contents>"
@@ -291,7 +291,7 @@ def contents_xml(lines: Sequence[ListingRow], encoding: str, bucket_owner: str) 
     )
 
 
-def _source_ms(headers: str, stamp: int) -> int:
+def _source_modified_ms(headers: str, stamp: int) -> int:
     """Return the date that an imported object had at its source, in milliseconds."""
     return int(json.loads(headers).get("imported", {}).get(MODIFIED_MS, hlc.physical_ms(stamp)))
 
@@ -300,11 +300,11 @@ def iso_ms(milliseconds: int) -> str:
     """Do `response.iso_date` for milliseconds since 1970, faster."""
     hour, rest = divmod(milliseconds, HOUR_MS)
     minute, rest = divmod(rest, MINUTE_MS)
-    return f"{_hour_prefix(hour)}{_TWO_DIGITS[minute]}:{_TWO_DIGITS[rest // 1000]}.000Z"
+    return f"{_iso_hour_prefix(hour)}{_TWO_DIGITS[minute]}:{_TWO_DIGITS[rest // 1000]}.000Z"
 
 
 @lru_cache(maxsize=HOURS_MAX)
-def _hour_prefix(number: int) -> str:
+def _iso_hour_prefix(number: int) -> str:
     return f"{datetime.fromtimestamp(number * 3600, UTC):%Y-%m-%dT%H:}"
 
 

@@ -114,5 +114,5 @@ def move_object(
     audit_trail.record_change(
         "object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"}
     )
-    if error := bulk_jobs.delete_unchanged(bucket, [entry])[0]:
+    if error := bulk_jobs.delete_if_unchanged(bucket, [entry])[0]:
         raise error

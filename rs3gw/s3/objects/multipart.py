@@ -22,9 +22,9 @@ from rs3gw.s3.objects.headers import add_new_version_header, new_object_headers
 from rs3gw.s3.objects.list_operations import (
     NUMBER_MAX,
     common_prefixes_xml,
-    encoding_of,
     page_xml,
     query_int,
+    requested_encoding,
 )
 from rs3gw.s3.objects.put import WRITE_CONDITIONS, precheck_condition, write_condition
 from rs3gw.s3.request import S3Request
@@ -105,7 +105,7 @@ def put_part(request: S3Request) -> HttpResponse:
         request.bucket, upload, part_number, quota_checks.declared_bytes(request)
     )
     algorithm = upload.checksum_algorithm
-    part_checksums.check_declared(request.headers, algorithm)
+    part_checksums.check_part_algorithm(request.headers, algorithm)
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
     body = receive_body(request, key=key, algorithm=algorithm)
@@ -277,7 +277,7 @@ def _part_xml(part: PartInfo, uploaded_at: str) -> str:
 def list_uploads(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     query = request.query
-    encoding = encoding_of(request)
+    encoding = requested_encoding(request)
     limit = query_int(request, "max-uploads", PAGE_MAX, PAGE_MAX)
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     key_marker = query.get("key-marker", "")

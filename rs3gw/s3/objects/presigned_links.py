@@ -8,7 +8,7 @@ from django.conf import settings
 
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
-from rs3gw.s3.accounts.access_keys import secret_of, usable_keys
+from rs3gw.s3.accounts.access_keys import decrypt_secret, usable_keys
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.presigned_urls import Signer, presigned_url
 from rs3gw.s3.models import AccessKey
@@ -46,7 +46,7 @@ def make_link(bucket: Bucket, spec: LinkRequest, *, endpoint: str) -> Link:
     key = _signing_key(bucket, spec.access_key_id)
     now = clock.utcnow()
     url = presigned_url(
-        signer=Signer(key.access_key_id, secret_of(key), settings.RS3GW_REGION, endpoint),
+        signer=Signer(key.access_key_id, decrypt_secret(key), settings.RS3GW_REGION, endpoint),
         method=spec.method,
         path=f"/{bucket.name}/{spec.key}",
         amz_date=now.strftime("%Y%m%dT%H%M%SZ"),

@@ -53,7 +53,7 @@ def count_restorable(selection: Selection, since: datetime | None = None) -> dic
     """Count objects that would come back, and those that did not exist at that time."""
     versions, restored, newer = selection.versions(), 0, 0
     for _, group in groupby(islice(versions, COUNTED_MAX), lambda one: one.key):
-        now, then = _current_and_past(selection, list(group), since)
+        now, then = _current_and_target_version(selection, list(group), since)
         restored += then is not None and not has_same_content(then, now)
         newer += then is None and not now.is_delete_marker
     return {"count": restored, "newer_count": newer, "is_complete": next(versions, None) is None}
@@ -71,12 +71,12 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     deletes = options.get("delete_newer") and bucket.versioning == "Enabled"
     for key, group in groupby(selection.versions(job.cursor_key), lambda one: one.key):
         entries = list(group)
-        now, then = _current_and_past(selection, entries, since)
+        now, then = _current_and_target_version(selection, entries, since)
         if entries[0].last_modified <= job.started_at:
             if then is not None and not has_same_content(then, now):
                 _restore_version(job, bucket, then)
             is_newer = deletes and then is None and not now.is_delete_marker
-            if is_newer and (error := bulk_jobs.delete_unchanged(bucket, [now])[0]):
+            if is_newer and (error := bulk_jobs.delete_if_unchanged(bucket, [now])[0]):
                 bulk_jobs.record_result(job, now, error)
         job.done_objects += len(entries)
         job.cursor_key = key
@@ -85,7 +85,7 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     turn.finish(f"{job.left} objects could not be restored." if job.left else "")
 
 
-def _current_and_past(
+def _current_and_target_version(
     selection: Selection, entries: Sequence[Entry], since: datetime | None
 ) -> tuple[Entry, Entry | None]:
     """Return the current one of a key's versions, and the object that it should be, if any."""

@@ -14,8 +14,13 @@ from replication.regions.grants import endpoint_buckets, services
 from replication.regions.grants.core import ROOT
 from rs3gw.s3 import authorization
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies.key_ranges import KeyRange, allows_all, denies_any, with_bucket_denials
-from rs3gw.s3.replication_rules.core.rights import READS, needed_actions, written_keys
+from rs3gw.s3.core.policies.key_ranges import (
+    KeyRange,
+    allows_all_keys,
+    denies_any_key,
+    with_bucket_denials,
+)
+from rs3gw.s3.replication_rules.core.rights import READS, destination_key_range, needed_actions
 from rs3gw.s3.replication_rules.core.rule_changes import Destinations
 from rs3gw.s3.request import S3Request
 
@@ -56,12 +61,15 @@ def check_caller(request: S3Request, rules: Sequence[Rule]) -> None:
     context = authorization.condition_context(request)
     at_source = with_bucket_denials(rights, request.settings.policy)
     for rule in rules:
-        read, written = KeyRange(rule.bucket, rule.filter.fixed_prefix()), written_keys(rule)
-        if denies_any(at_source, READS, read, context):
+        read, written = (
+            KeyRange(rule.bucket, rule.filter.fixed_prefix()),
+            destination_key_range(rule),
+        )
+        if denies_any_key(at_source, READS, read, context):
             message = f"A policy denies this key to read objects in {read}, so it cannot copy them."
             raise S3Error("AccessDenied", message)
         for actions in needed_actions(rule):
-            if not allows_all(rights, actions, written, context):
+            if not allows_all_keys(rights, actions, written, context):
                 raise S3Error(
                     "AccessDenied",
                     f"This key needs {' or '.join(actions)} on {written}, the destination of the "

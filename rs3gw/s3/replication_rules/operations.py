@@ -23,7 +23,7 @@ from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.replication_rules import destination_rights
 from rs3gw.s3.replication_rules.core.command_line import options_missing_in_s3, put_command
-from rs3gw.s3.replication_rules.core.conversion import documents_of
+from rs3gw.s3.replication_rules.core.conversion import rules_to_documents
 from rs3gw.s3.replication_rules.core.replication_xml import (
     DocumentRule,
     from_json,
@@ -56,7 +56,7 @@ def _stored_documents(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
 
 def _visible_rules(bucket_name: str) -> list[Rule]:
     """Return a bucket's rules without those that a mirror made, which S3 cannot change."""
-    return [rule for rule in selectors.rules_of(bucket_name) if not is_made_by_mirror(rule)]
+    return [rule for rule in selectors.bucket_rules(bucket_name) if not is_made_by_mirror(rule)]
 
 
 def aws_command_of(rule: Rule) -> S3Call:
@@ -67,7 +67,7 @@ def aws_command_of(rule: Rule) -> S3Call:
     text = put_command(
         rule.bucket,
         role,
-        documents_of(sort_by_priority([*others, rule]), stored),
+        rules_to_documents(sort_by_priority([*others, rule]), stored),
         node=LOCAL_NODE_VARIABLE,
     )
     return S3Call(text=text, unsaid=options_missing_in_s3(rule))
@@ -82,7 +82,7 @@ def get_replication(request: S3Request) -> HttpResponse:
             "ReplicationConfigurationNotFoundError", "The replication configuration was not found"
         )
     role, stored = _stored_documents(bucket)
-    return xml_response(replication_xml(role, documents_of(rules, stored)))
+    return xml_response(replication_xml(role, rules_to_documents(rules, stored)))
 
 
 def put_replication(request: S3Request) -> HttpResponse:
@@ -177,7 +177,9 @@ def _apply_plan(plan: Plan, regions: Mapping[str, ReplicationRegion], *, author:
 def delete_replication(request: S3Request) -> HttpResponse:
     """Delete every rule of the bucket, also those from the admin, but not a mirror's."""
     bucket, author = request.bucket, request.caller.access_key_id
-    claiming = endpoint_buckets.rules_without_claim(bucket.owner, selectors.rules_of(bucket.name))
+    claiming = endpoint_buckets.rules_without_claim(
+        bucket.owner, selectors.bucket_rules(bucket.name)
+    )
     endpoint_buckets.claim_buckets(bucket.owner, claiming, author=author)
     for row in BucketReplicationConfig.in_effect.filter(bucket=bucket.name, is_mirror=False):
         rule_writes.delete_rule(rule=row, author=author)

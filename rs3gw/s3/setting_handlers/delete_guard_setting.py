@@ -43,7 +43,7 @@ class Handler(JsonSettingHandler):
             held_deletes.put_delete_guard(bucket, values, author=author)
 
     def summary(self, bucket: Bucket) -> list[str]:
-        limits = delete_counts.limits_of(bucket)
+        limits = delete_counts.bucket_limits(bucket)
         if not limits.count:
             return ["Off: deletes from other regions never wait for approval."]
         return [

@@ -82,7 +82,7 @@ class SettingHandler:
 
     def warnings(self, bucket: Bucket) -> list[str]:
         """Return a sentence for each part of the stored setting that has no effect."""
-        return setting_notes.notes(bucket, self.name)
+        return setting_notes.notes_for_setting(bucket, self.name)
 
     def preview(self, bucket: Bucket, document: str) -> Values:
         """Return the context of `s3/_effects.html`: what saving a document would do."""
@@ -220,7 +220,7 @@ class JsonSettingHandler(SettingHandler):
         given = read_json(document) if document.strip() else {}
         if not isinstance(given, dict):
             raise ValueError("write a JSON object")
-        fields = typed_fields.with_numbers(self.name, given)
+        fields = typed_fields.parse_nested_numbers(self.name, given)
         return {name: self._checked(name, value) for name, value in fields.items()}
 
     def _checked(self, name: str, value: Any) -> Any:

@@ -15,7 +15,7 @@ from rs3gw.s3.setting_handlers.form_base import (
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
-from rs3gw.storage.past_versions import complete_since
+from rs3gw.storage.past_versions import history_complete_since
 
 
 class HistoryForm(JsonForm):
@@ -54,7 +54,7 @@ def _summary_lines(bucket: Bucket) -> list[str]:
     return [
         f"Kept for {format_count(history.days, 'day')}: no access key or lifecycle rule can "
         "delete it.",
-        f"Complete since {complete_since(bucket):%F %T} UTC. Older versions "
+        f"Complete since {history_complete_since(bucket):%F %T} UTC. Older versions "
         + (
             "are deleted."
             if history.delete_older

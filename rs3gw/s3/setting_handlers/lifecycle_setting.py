@@ -16,7 +16,11 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import LifecycleRule
 from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, parse_lifecycle, referenced_classes
 from rs3gw.s3.lifecycle.operations import MINIMUM_HEADER, get_lifecycle, put_lifecycle
 from rs3gw.s3.lifecycle.preview import preview
-from rs3gw.s3.lifecycle.version_groups import has_endpoint, known_classes, rules_of
+from rs3gw.s3.lifecycle.version_groups import (
+    is_remote_storage_class,
+    known_classes,
+    lifecycle_rules,
+)
 from rs3gw.s3.setting_handlers.form_base import (
     RuleForm,
     Values,
@@ -49,7 +53,8 @@ class LifecycleForm(RuleForm):
     def current_values(self) -> Values:
         # A document cannot mix rules with a filter and rules with the older prefix.
         rules = [
-            replace(r, prefix=None, filter=r.effective_filter()) for r in rules_of(self.bucket)
+            replace(r, prefix=None, filter=r.effective_filter())
+            for r in lifecycle_rules(self.bucket)
         ]
         names = (f"rule-{number + 1}" for number in range(len(rules) + 1))
         free = next(name for name in names if all(rule.rule_id != name for rule in rules))
@@ -135,15 +140,19 @@ class Handler(S3SettingHandler):
         return {MINIMUM_HEADER: json.loads(former)["minimum"]} if former else {}
 
     def summary(self, bucket: Bucket) -> list[str]:
-        return [describe_rule(rule) for rule in rules_of(bucket)]
+        return [describe_rule(rule) for rule in lifecycle_rules(bucket)]
 
     def warnings(self, bucket: Bucket) -> list[str]:
         # A mirror brings rules that were written for the classes of its other region.
-        named = referenced_classes(rules_of(bucket)) if mirror_terms.mirrors_of(bucket) else set()
+        named = (
+            referenced_classes(lifecycle_rules(bucket))
+            if mirror_terms.mirrors_with_bucket(bucket)
+            else set()
+        )
         return super().warnings(bucket) + [
             f"No data moves to {name}: this region has no endpoint for that storage class."
             for name in sorted(named)
-            if not has_endpoint(name)
+            if not is_remote_storage_class(name)
         ]
 
     def preview(self, bucket: Bucket, document: str) -> Values:
@@ -165,7 +174,11 @@ def describe_actions(rule: LifecycleRule) -> list[str]:
     actions = []
     for what, steps in (("", rule.transitions), (" older versions", rule.noncurrent_transitions)):
         for step in steps:
-            verb = f"move{what} to" if has_endpoint(step.storage_class) else f"label{what} as"
+            verb = (
+                f"move{what} to"
+                if is_remote_storage_class(step.storage_class)
+                else f"label{what} as"
+            )
             actions.append(f"{verb} {step.storage_class} {_describe_timing(step)}")
     if (current := rule.expiration) and current.expired_delete_marker is None:
         actions.append(f"delete objects {_describe_timing(current)}")

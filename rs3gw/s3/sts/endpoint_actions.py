@@ -16,7 +16,7 @@ from rs3gw.s3.body import read_document
 from rs3gw.s3.core import known_headers, signature_v4, xml
 from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.models import S3Group, S3Policy
-from rs3gw.s3.objects.form_upload import unauthenticated_slot
+from rs3gw.s3.objects.form_upload import limit_concurrent_forms
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import S3Response
 from rs3gw.s3.sts import issued_sessions
@@ -51,7 +51,7 @@ def handle_request(request: S3Request) -> tuple[str, S3Response]:
     action = request.operation = "Unknown"
     headers = {**_HEADERS, "x-amzn-RequestId": request.request_id}
     try:
-        with unauthenticated_slot():
+        with limit_concurrent_forms():
             body = read_document(request, bytes_max=BODY_BYTES_MAX)
         request.declared_sha256 = hashlib.sha256(body).hexdigest()
         form_pairs = signature_v4.parse_query(body.decode(errors="replace"))

@@ -104,7 +104,7 @@ class _Provider:
             raise ValueError(f"{url} is not an https address")
         # The node's operator chose the issuer's host; the provider chose any other.
         if target.hostname != issuer.hostname:
-            addresses.resolve_allowed(target.hostname or "", 0, called=url)
+            addresses.resolve_and_check_host(target.hostname or "", 0, called=url)
         headers = {"Authorization": f"Bearer {bearer}"} if bearer else {}
         deadline, body = clock.monotonic() + TIMEOUT_SECONDS, b""
         with (

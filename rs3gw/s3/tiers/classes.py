@@ -34,7 +34,7 @@ def apply_register(name: str, value: registers.Value) -> None:
     uid = name.rpartition("/")[2]
     if value is None:
         StorageClass.objects.filter(uid=uid).delete()
-        moved_versions.delete_orphaned_marks(uid)
+        moved_versions.delete_orphaned_tier_marks(uid)
     else:
         # Older members write registers without this field.
         value = {"endpoint_class": "", **value}
@@ -137,7 +137,7 @@ def confirm_restore(tier: StorageClass) -> None:
 def remove(tier: StorageClass, *, author: str) -> None:
     """Remove a class that holds nothing, after every node has stopped moving objects there."""
     try:
-        is_used = moved_versions.has_objects(tier) or any(open_store(tier).page())
+        is_used = moved_versions.is_storage_class_in_use(tier) or any(open_store(tier).page())
     except EndpointFailed as error:
         raise ControlError(f"{tier} may still hold objects: {error.reason}") from None
     if is_used:

@@ -27,8 +27,8 @@ from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.expiry_decisions import rules_transitioning_to
 from rs3gw.s3.lifecycle.run import is_lifecycle_leader
 from rs3gw.s3.lifecycle.version_groups import (
-    may_move,
-    rules_of,
+    can_transition,
+    lifecycle_rules,
     scan_version_groups,
     transitioned_classes,
 )
@@ -56,7 +56,7 @@ def start() -> HealingJob | None:
     # These jobs are frequent, and would push all others out of the history.
     prune_finished_jobs(jobs, 2)
     return jobs.filter(state__in=OPEN_STATES).first() or start_local(
-        JobKind.TIERS, "lifecycle rules", fields=body_checks.totals(JobKind.TIERS)
+        JobKind.TIERS, "lifecycle rules", fields=body_checks.estimate_totals(JobKind.TIERS)
     )
 
 
@@ -120,7 +120,7 @@ class _JobRun:
         at_bucket, at_key = self.position or ("", "")
         now = clock.utcnow()
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
-            rules = rules_transitioning_to(rules_of(bucket), targets)
+            rules = rules_transitioning_to(lifecycle_rules(bucket), targets)
             if not self.is_acting or not rules or bucket.name < at_bucket:
                 continue
             if is_exact_import_open(bucket.name) or not mirror_terms.is_main_for(bucket):
@@ -128,7 +128,11 @@ class _JobRun:
             after = at_key if bucket.name == at_bucket else ""
             for group in scan_version_groups(bucket, rules, now, after):
                 for entry, name in transitioned_classes(rules, group, now):
-                    if name and targets[name].uid in self.tiers and may_move(entry, targets[name]):
+                    if (
+                        name
+                        and targets[name].uid in self.tiers
+                        and can_transition(entry, targets[name])
+                    ):
                         with self._report_errors(targets[name], f"{bucket}/{entry.key}"):
                             self._move(entry, targets[name])
                     self.job.done_bodies += len(entry.bodies())
@@ -143,10 +147,10 @@ class _JobRun:
         former = moved_bodies.tier_mark(entry.actor, entry.seq)
         # Another node may have moved it since its page was read.
         current = moved_versions.find_live_version(entry.actor, entry.seq)
-        if tier.uid in self.failed or current is None or not may_move(current, tier):
+        if tier.uid in self.failed or current is None or not can_transition(current, tier):
             return
         store, mark = open_store(tier), TierMark(former.move + 1, tier.uid, tier.name)
-        for copy, size in moved_versions.copies_of(entry, mark.move).items():
+        for copy, size in moved_versions.copies_made_by_move(entry, mark.move).items():
             # An interrupted move has left some parts there.
             if not (entry.parts and store.is_intact(copy, size, self.paced)):
                 store.put(
@@ -160,7 +164,7 @@ class _JobRun:
     def free_all(self) -> bool:
         """Delete the files of moved versions, and fetch those of versions that come back."""
         self.failed.clear()
-        for position, entry, mark, moved_at in moved_versions.iter_marked_versions(
+        for position, entry, mark, moved_at in moved_versions.iter_moved_versions(
             self.position or 0
         ):
             tier = self.tiers.get(mark.uid)
@@ -185,7 +189,7 @@ class _JobRun:
 
     def _free_local_files(self, entry: Entry, mark: TierMark, moved_at: float) -> None:
         tier, cutoff = self.tiers[mark.uid], clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
-        for copy, size in moved_versions.copies_of(entry, mark.move).items():
+        for copy, size in moved_versions.copies_made_by_move(entry, mark.move).items():
             sha256, arrived_at = copy.sha256, 0.0
             if tier.uid in self.failed or bodies.is_inline(size) or not blobs.is_installed(sha256):
                 continue
@@ -237,7 +241,7 @@ class _JobRun:
 
         Reads use any copy of a body, so `old` may be the last good one unnoticed.
         """
-        dot = moved_bodies.moved_version(old.sha256)
+        dot = moved_bodies.find_tiered_version(old.sha256)
         if dot is None:
             return True
         entry, mark = moved_versions.find_live_version(*dot), moved_bodies.tier_mark(*dot)
@@ -270,7 +274,7 @@ class _JobRun:
         """
         names = [
             str(copy)
-            for copy, use in members.copy_usages(tier, page).items()
+            for copy, use in members.local_copy_states(tier, page).items()
             if use != CopyUsage.NEEDED
         ]
         if names:

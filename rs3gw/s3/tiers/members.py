@@ -6,7 +6,7 @@ from http import HTTPStatus
 from typing import Any
 
 from cluster import selectors as cluster
-from cluster.peer.serving import Caller, parsing_request, serve
+from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
 from replication.log import bodies, moved_bodies
 from replication.log.body_holders import holder_ids
@@ -54,7 +54,7 @@ def query_nodes(uid: str, *, seconds: float = TIMEOUT_SECONDS, **more: object) -
 
 @serve(STORAGE_CLASS)
 def serve_report(_: Caller, question: dict[str, Any]) -> dict[str, Any]:
-    with parsing_request():
+    with reject_parse_errors():
         return _local_report(question)
 
 
@@ -68,12 +68,16 @@ def _local_report(question: Mapping[str, Any]) -> dict[str, Any]:
         **{name: getattr(tier, name) for name in (*COUNTERS, "stored_bytes", "counted_ms")},
         "problem": tier.problem,
         "is_original": tier.actor == identity.load().actor,
-        "is_empty": is_leaving and tier.brings_back and not moved_versions.has_objects(tier),
-        "uses": {str(copy): use for copy, use in copy_usages(tier, asked).items()} if asked else {},
+        "is_empty": is_leaving
+        and tier.brings_back
+        and not moved_versions.is_storage_class_in_use(tier),
+        "uses": {str(copy): use for copy, use in local_copy_states(tier, asked).items()}
+        if asked
+        else {},
     }
 
 
-def copy_usages(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, CopyUsage]:
+def local_copy_states(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, CopyUsage]:
     """Return this node's use of copies. Those of versions that it never saw count as needed."""
     seen = selectors.highest_applied()
     # The numbers of another region have gaps here.
@@ -81,14 +85,14 @@ def copy_usages(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, CopyUsa
     by_copy = {}
     for copy in asked:
         is_seen = copy.actor in remote or copy.seq <= seen.get(copy.actor, 0)
-        by_copy[copy] = _copy_usage(tier, copy) if is_seen else CopyUsage.NEEDED
+        by_copy[copy] = _local_copy_state(tier, copy) if is_seen else CopyUsage.NEEDED
     # A loss of power must not bring back an object whose copy has since been deleted.
     database.wait_for_sync()
     return by_copy
 
 
-def _copy_usage(tier: StorageClass, copy: Copy) -> CopyUsage:
-    if moved_versions.is_live(copy.actor, copy.seq):
+def _local_copy_state(tier: StorageClass, copy: Copy) -> CopyUsage:
+    if moved_versions.is_version_live(copy.actor, copy.seq):
         mark = moved_bodies.tier_mark(copy.actor, copy.seq)
         if mark.move < copy.move:
             return CopyUsage.UNFINISHED

@@ -28,7 +28,7 @@ _ITS_VERSION = _LIVE.filter(actor=OuterRef("actor"), seq=OuterRef("seq"))
 _MARKS = VersionAttribute.objects.filter(Exists(_ITS_VERSION), name=TIER)
 
 
-def is_live(actor: int, seq: int) -> bool:
+def is_version_live(actor: int, seq: int) -> bool:
     return _LIVE.filter(actor=actor, seq=seq).exists()
 
 
@@ -37,21 +37,21 @@ def find_live_version(actor: int, seq: int) -> Entry | None:
     return next(iter(rows.intact_entries(rows.read_rows(list(pks)))), None)
 
 
-def has_objects(tier: StorageClass) -> bool:
+def is_storage_class_in_use(tier: StorageClass) -> bool:
     return _MARKS.filter(value__uid=tier.uid).exists()
 
 
-def delete_orphaned_marks(uid: str) -> None:
+def delete_orphaned_tier_marks(uid: str) -> None:
     """Delete the marks of replicas that a rule has removed, because those may be sent again."""
     VersionAttribute.objects.filter(~Exists(_ITS_VERSION), name=TIER, value__uid=uid).delete()
 
 
-def copies_of(entry: Entry, move: int) -> dict[Copy, int]:
+def copies_made_by_move(entry: Entry, move: int) -> dict[Copy, int]:
     """Return the copies that a move of a version makes, with the sizes of their bodies."""
     return {Copy(name, entry.actor, entry.seq, move): size for name, size in entry.bodies() if size}
 
 
-def iter_marked_versions(after: int = 0) -> Iterator[tuple[int, Entry, TierMark, float]]:
+def iter_moved_versions(after: int = 0) -> Iterator[tuple[int, Entry, TierMark, float]]:
     """Yield every version that was ever moved: its position, entry, mark, and time of the move."""
     query = _MARKS.annotate(row=_ITS_VERSION.values("pk")).order_by("pk")
     while page := list(query.filter(pk__gt=after)[:PAGE_ROWS]):
@@ -79,7 +79,11 @@ def write_mark(entry: Entry, mark: TierMark) -> bool:
     def change() -> bool:
         rows.observe_clock(shard, 0)
         is_next = tier_mark(entry.actor, entry.seq).move == mark.move - 1
-        if not is_next or not is_live(entry.actor, entry.seq) or (mark.uid and not target.exists()):
+        if (
+            not is_next
+            or not is_version_live(entry.actor, entry.seq)
+            or (mark.uid and not target.exists())
+        ):
             return False
         stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         attribute = Attribute(TIER, mark.to_json(), stamp)

@@ -31,7 +31,7 @@ def read_moved_body(sha256: str, size_bytes: int, start: int, length: int) -> It
         EndpointFailed: An endpoint that may have the body is unreachable.
         BodyLost: All copies are missing or damaged.
     """
-    dot = moved_bodies.moved_version(sha256) or (0, 0)
+    dot = moved_bodies.find_tiered_version(sha256) or (0, 0)
     mark, failure, damage = moved_bodies.tier_mark(*dot), None, ""
     for tier in sorted(StorageClass.objects.all(), key=lambda tier: tier.uid != mark.uid):
         known = [Copy(sha256, *dot, mark.move)] if tier.uid == mark.uid else []
@@ -66,13 +66,13 @@ def _candidate_copies(store: "EndpointStore", sha256: str, known: list[Copy]) ->
 def scrub(turn: Turn[HealingJob]) -> bool:
     """Check that this node's share of the copies exists; return whether all were checked."""
     tiers, this_node = StorageClass.objects.in_bulk(), identity.load().node_id
-    for position, entry, mark, _ in moved_versions.iter_marked_versions(
+    for position, entry, mark, _ in moved_versions.iter_moved_versions(
         int(turn.job.cursor.removeprefix(MOVED))
     ):
         if not turn.should_continue():
             return False
         try:
-            for copy, size_bytes in moved_versions.copies_of(entry, mark.move).items():
+            for copy, size_bytes in moved_versions.copies_made_by_move(entry, mark.move).items():
                 if mark.uid not in tiers:
                     break
                 is_ours = holder_ids(copy.sha256)[:1] == [this_node]
@@ -94,7 +94,7 @@ def scrub(turn: Turn[HealingJob]) -> bool:
 def bodies_for_backup() -> Iterator[tuple[str, Iterator[bytes]]]:
     """Yield the moved bodies that this node would have on its disk, with their bytes."""
     node_id, seen = identity.load().node_id, set()
-    for _, entry, _, _ in moved_versions.iter_marked_versions():
+    for _, entry, _, _ in moved_versions.iter_moved_versions():
         for sha256, size_bytes in entry.bodies():
             if sha256 not in seen and node_id in holder_ids(sha256) and not bodies.has_body(sha256):
                 seen.add(sha256)

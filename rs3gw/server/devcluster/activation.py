@@ -52,7 +52,9 @@ def has_aws(directory: Path) -> bool:
 def _write_programs(programs: Path) -> None:
     """Provide `rs3gw`, which a checkout does not install, and `aws` if it is installed with us."""
     rs3gw, aws = programs / "rs3gw", programs / "aws"
-    write_durably(rs3gw, f'#!/bin/sh\nexec {shlex.join(installation.command())} "$@"\n')
+    write_durably(
+        rs3gw, f'#!/bin/sh\nexec {shlex.join(installation.management_command_line())} "$@"\n'
+    )
     rs3gw.chmod(0o700)
     aws.unlink(missing_ok=True)
     if (installed := Path(sys.executable).with_name("aws")).exists():

@@ -104,7 +104,7 @@ def prepare_databases(state: State, directory: Path) -> None:
 
 def _migrate(env: Mapping[str, str]) -> None:
     done = subprocess.run(  # noqa: S603  (no user input)
-        installation.command("migrate", "--verbosity", "0"),
+        installation.management_command_line("migrate", "--verbosity", "0"),
         env=_clean_environment() | dict(env),
         capture_output=True,
         text=True,
@@ -133,8 +133,12 @@ def start_nodes(state: State, directory: Path, nodes: Sequence[Node]) -> None:
     }
     for node in nodes:
         env = _clean_environment() | processes | node["env"] | first_start
-        node["pids"]["web"] = _spawn(node, "web", installation.command("serve", "--init"), env)
-        node["pids"]["worker"] = _spawn(node, "worker", installation.command("worker"), env)
+        node["pids"]["web"] = _spawn(
+            node, "web", installation.management_command_line("serve", "--init"), env
+        )
+        node["pids"]["worker"] = _spawn(
+            node, "worker", installation.management_command_line("worker"), env
+        )
         save(directory, state)
 
 

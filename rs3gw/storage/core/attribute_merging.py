@@ -65,10 +65,10 @@ def retention_value(mode: str, until: str, current: Mapping[str, Any]) -> dict[s
 
 def supersedes(incoming: Attribute, current: Attribute) -> bool:
     """Return whether `incoming` wins against `current`; the order is total."""
-    return _rank(incoming) > _rank(current)
+    return _precedence_key(incoming) > _precedence_key(current)
 
 
-def _rank(attribute: Attribute) -> tuple[str, int, tuple[int, int, int]]:
+def _precedence_key(attribute: Attribute) -> tuple[str, int, tuple[int, int, int]]:
     floor = str(attribute.value.get("floor", "")) if attribute.name == RETENTION else ""
     move = TierMark.from_json(attribute.value).move if attribute.name == TIER else 0
     return floor, move, attribute.stamp.order_key()

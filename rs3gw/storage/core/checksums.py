@@ -103,7 +103,7 @@ def is_well_formed(algorithm: str, text: str) -> bool:
 CRC_ALGORITHMS = frozenset(_POLYNOMIALS)
 
 
-def _apply(matrix: Matrix, vector: int) -> int:
+def _matrix_times_vector(matrix: Matrix, vector: int) -> int:
     result = 0
     for row in matrix:
         if not vector:
@@ -115,7 +115,7 @@ def _apply(matrix: Matrix, vector: int) -> int:
 
 
 def _multiply(left: Matrix, right: Matrix) -> Matrix:
-    return tuple(_apply(left, row) for row in right)
+    return tuple(_matrix_times_vector(left, row) for row in right)
 
 
 @lru_cache(maxsize=64)
@@ -135,7 +135,7 @@ def _zero_padding_matrix(algorithm: str, size_bytes: int) -> Matrix:
 
 def combine(algorithm: str, first: int, second: int, second_bytes: int) -> int:
     """Return the CRC of two joined texts, from their CRCs and the length of the second."""
-    return _apply(_zero_padding_matrix(algorithm, second_bytes), first) ^ second
+    return _matrix_times_vector(_zero_padding_matrix(algorithm, second_bytes), first) ^ second
 
 
 def combine_all(algorithm: str, parts: Iterable[tuple[str, int]]) -> str:

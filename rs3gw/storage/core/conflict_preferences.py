@@ -96,18 +96,20 @@ def _parse_preference(part: str) -> Rank:
         return _PLAIN[part]
     choices = [choice.strip() for choice in rest.split(",") if choice.strip()]
     if word in {"region", "type"} and 0 < len(choices) <= CHOICES_MAX:
-        return _rank_by_choices(choices, _is_region if word == "region" else _is_type)
+        return _rank_by_choices(
+            choices, _matches_region if word == "region" else _matches_content_type
+        )
     match = _METADATA.fullmatch(part)
     if match is None:
         raise BadRule(f"{part[:80]!r} is not a preference. Use {SYNTAX}.")
     return _rank_by_metadata(match[2].lower(), is_greatest=match[1] == "greatest")
 
 
-def _is_region(value: Candidate, name: str) -> bool:
+def _matches_region(value: Candidate, name: str) -> bool:
     return value.region == name
 
 
-def _is_type(value: Candidate, pattern: str) -> bool:
+def _matches_content_type(value: Candidate, pattern: str) -> bool:
     if pattern.endswith("/*"):
         return value.content_type.startswith(pattern[:-1])
     return value.content_type.partition(";")[0].strip() == pattern

@@ -107,7 +107,7 @@ class ConcurrentWinner:
     seen: VectorClock = EMPTY_CLOCK
 
 
-def key_context(siblings: Iterable[Sibling]) -> VectorClock:
+def causal_context(siblings: Iterable[Sibling]) -> VectorClock:
     """Return the causal context of a set, which a new local write would follow."""
     seen: dict[int, int] = {}
     for sibling in siblings:
@@ -127,7 +127,7 @@ def join(current: Sequence[Sibling], incoming: Sibling) -> JoinResult:
     same = [s for s in current if (s.stamp.actor, s.stamp.seq) == (stamp.actor, stamp.seq)]
     if any(_placing_rank(s) >= _placing_rank(incoming) for s in same):
         return JoinResult(tuple(current), (), "duplicate")
-    if not same and key_context(current).covers(stamp.actor, stamp.seq):
+    if not same and causal_context(current).covers(stamp.actor, stamp.seq):
         return JoinResult(tuple(current), (), "superseded")
     seen = incoming.context
     dropped = tuple(s for s in current if s in same or seen.covers(s.stamp.actor, s.stamp.seq))
@@ -246,7 +246,7 @@ def concurrent_winner(
     is_there = any((s.stamp.actor, s.stamp.seq) == dot for s in siblings)
     if best is None or not is_there or best.history().covers(*dot):
         return None
-    return ConcurrentWinner(best.stamp.hlc, key_context(siblings), best.history())
+    return ConcurrentWinner(best.stamp.hlc, causal_context(siblings), best.history())
 
 
 def is_superseded(siblings: Iterable[Sibling], dots: Collection[Dot]) -> bool:

@@ -32,7 +32,7 @@ class History:
         return json.dumps(asdict(self))
 
 
-def needed_versions(siblings: Sequence[Sibling], oldest_hlc: int) -> set[str]:
+def versions_visible_since(siblings: Sequence[Sibling], oldest_hlc: int) -> set[str]:
     """Return the ids of the versions that show a key at any time from `oldest_hlc` on."""
     values = [one for one in siblings if not one.is_tombstone]
     old = [one for one in values if one.stamp.hlc <= oldest_hlc]

@@ -90,7 +90,7 @@ def test_restored_node_has_all_data_and_new_writer_id(node):
     assert list(Bucket.objects.values_list("name", "versioning")) == [("photos", "Enabled")]
     assert ObjectVersion.objects.filter(key="k").count() == 2
     assert get_user_model().objects.get().check_password("a long password")
-    assert access_keys.secret_of(AccessKey.objects.get()) == "its secret key"
+    assert access_keys.decrypt_secret(AccessKey.objects.get()) == "its secret key"
     assert identity.load().node_id == node.node_id and identity.load().actor != node.actor
     clock_shards.init_clock()
     entry = put("after", b"x")

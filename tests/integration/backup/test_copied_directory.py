@@ -20,7 +20,7 @@ def is_flagged(settings, monkeypatch):
         identity.ensure()
         data_location.detect_copy()
         data_location.record()
-        return confirmation.is_marked()
+        return confirmation.has_unconfirmed_mark()
 
     yield start
     identity.load.cache_clear()

@@ -124,9 +124,9 @@ def seeded(settings, network, ticker):
         for _ in range(5):
             # On a busy machine a peer may not answer in time.
             ticker.gossip()
-            if selectors.read().own.state is NodeState.ACTIVE:
+            if selectors.read_fresh_snapshot().own.state is NodeState.ACTIVE:
                 break
-        assert selectors.read().own.state is NodeState.ACTIVE
+        assert selectors.read_fresh_snapshot().own.state is NodeState.ACTIVE
         return peers
 
     return make

@@ -50,7 +50,7 @@ def test_new_node_with_foreign_seed_does_not_join_and_logs_why(
 
     ticker.run(3)
 
-    assert selectors.read().own.state is NodeState.STARTING
+    assert selectors.read_fresh_snapshot().own.state is NodeState.STARTING
     assert [node.node_id for node in selectors.members()] == ["node-1"]
     assert caplog.text.count("node-9:9001 belongs to another cluster") == 1
     client.force_login(User.objects.create_superuser("root"))
@@ -66,8 +66,8 @@ def test_member_reports_foreign_seed_until_corrected(settings, seeded, network, 
 
     ticker.run(10)
 
-    assert len(foreign_seeds.problems()) == 1
+    assert len(foreign_seeds.seed_warnings()) == 1
     assert {node.node_id for node in selectors.members()} == {"node-1", "node-2"}
     stranger.refusal = None
     ticker.run(10)
-    assert foreign_seeds.problems() == []
+    assert foreign_seeds.seed_warnings() == []

@@ -98,7 +98,7 @@ def test_removed_node_may_rejoin_with_new_writer_id(removed, settings):
     answer = caller.send("POST", "/_cluster/join", body, headers)
 
     assert answer.status_code == 200
-    assert selectors.read().rows["node-2"].state == Lifecycle.STARTING
+    assert selectors.read_fresh_snapshot().rows["node-2"].state == Lifecycle.STARTING
 
 
 def test_node_leaves_when_notified_of_its_removal(seeded, ticker, state_of):
@@ -217,7 +217,7 @@ def test_node_with_stale_data_rejoins_and_stays_in_quorum_size(seeded, ticker, h
 def test_member_with_new_disk_counts_in_quorum_size_but_cannot_confirm(seeded, metadata, size):
     seeded("node-3")
     member_table.merge_peer_records([record("node-2", 1, is_member=True, actor=512)])
-    assert selectors.read().quorum_size == 3
+    assert selectors.read_fresh_snapshot().quorum_size == 3
     again = record(
         "node-2",
         6,
@@ -229,7 +229,7 @@ def test_member_with_new_disk_counts_in_quorum_size_but_cannot_confirm(seeded, m
 
     deliver(views.receive_join, "node-2", {"record": again.to_json()})
 
-    now = selectors.read()
+    now = selectors.read_fresh_snapshot()
     assert now.quorum_size == size
     assert "node-2" not in [node.node_id for node in now.registered]
 
@@ -256,7 +256,10 @@ def test_shutdown_is_announced_to_peers_and_cleared_on_restart(seeded):
     told = two.table.get("node-1").facts
     assert told.lifecycle == Lifecycle.ACTIVE
     assert own_labels(told.metadata) == {"rs3gw.stopping": "yes"}
-    assert [node.node_id for node in selectors.read().routable] == ["node-1", "node-2"]
+    assert [node.node_id for node in selectors.read_fresh_snapshot().routable] == [
+        "node-1",
+        "node-2",
+    ]
 
     joining.start()
     assert own_labels(member_table.own_row().metadata) == {}
@@ -268,7 +271,7 @@ def test_stopping_peer_counts_in_quorum_size_but_is_not_routable(seeded):
 
     deliver(views.receive_gossip, "node-2", {"incarnation": 2, "records": [stops.to_json()]})
 
-    now = selectors.read()
+    now = selectors.read_fresh_snapshot()
     assert now.quorum_size == 3
     assert [node.node_id for node in now.routable] == ["node-1", "node-3"]
 

@@ -41,7 +41,7 @@ def replaced(settings, network, copied):
 
 
 def own():
-    return selectors.read().own
+    return selectors.read_fresh_snapshot().own
 
 
 def test_new_disk_copies_from_both_peers_before_becoming_active(replaced, ticker, copied):

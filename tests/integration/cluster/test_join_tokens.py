@@ -154,7 +154,7 @@ def test_expired_token_is_refused(seeded, make):
     JoinToken.objects.update(expires_at=clock.utcnow() - timedelta(seconds=1))
 
     assert "expired at" in new.ask().json()["message"]
-    assert join_tokens.shown_state(JoinToken.objects.get()) == "expired"
+    assert join_tokens.display_state(JoinToken.objects.get()) == "expired"
     with pytest.raises(ClusterConflict, match="Its state is expired"):
         join_tokens.approve(new.token_id, author="ann")
 
@@ -268,7 +268,7 @@ def test_old_tokens_are_deleted(seeded, make):
     seeded()
     make()
     JoinToken.objects.update(expires_at=clock.utcnow() - timedelta(days=31))
-    old = [join_tokens.token_of(row) for row in JoinToken.objects.all()]
+    old = [join_tokens.token_from_row(row) for row in JoinToken.objects.all()]
 
     join_tokens.delete_expired()
     join_tokens.merge_tokens(old)

@@ -12,7 +12,7 @@ from tests.unit.cluster.nodes import record
 
 
 def electorate():
-    return selectors.read().electorate
+    return selectors.read_fresh_snapshot().electorate
 
 
 @pytest.fixture
@@ -70,7 +70,7 @@ def test_membership_shrinks_only_after_confirmed_writes_are_copied(three, ticker
     gone = record("node-3", 99, status=Status.LEFT, is_member=False)
 
     deliver(views.receive_gossip, "node-2", {"records": [gone.to_json()]})
-    three[0].learn(*selectors.read().table)
+    three[0].learn(*selectors.read_fresh_snapshot().table)
     ticker.run(10)
     assert len(asked) == 2
     assert not electorate().is_reached({"node-1"})

@@ -19,7 +19,7 @@ def test_leaving_node_notifies_peers_and_exits_quorum(seeded, ticker):
     assert two.knows("node-1") is three.knows("node-1") is Lifecycle.LEFT
     assert member_table.own_row().state == Lifecycle.LEFT
     assert selectors.peers() == []
-    assert selectors.registered() == []
+    assert selectors.registered_members() == []
     said = [data["record"]["state"] for name, data in two.received if name == "leave"]
     assert said == ["leaving", "left"]
     two.received.clear()
@@ -46,7 +46,7 @@ def test_failing_leave_hook_blocks_leave(seeded, hooks):
     hooks.on_leaving.append(fail)
     with pytest.raises(ClusterConflict, match="5 events"):
         leaving.leave()
-    assert selectors.read().own.state is NodeState.LEAVING
+    assert selectors.read_fresh_snapshot().own.state is NodeState.LEAVING
     hooks.on_leaving.clear()
 
     assert leaving.leave() == ["node-2"]

@@ -66,7 +66,7 @@ def listen():
     servers = Servers()
 
     def start(certificate=None):
-        is_off = certificates.mode() is certificates.TlsMode.OFF
+        is_off = certificates.tls_mode() is certificates.TlsMode.OFF
         encryption = certificate or (None if is_off else NodeEncryption())
         return servers.start(cluster_port_app(), certificate=encryption).port
 

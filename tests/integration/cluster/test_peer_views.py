@@ -186,7 +186,7 @@ def test_failed_node_with_new_disk_rejoins_only_with_higher_incarnation(caller, 
 
 def test_heartbeat_between_synced_nodes_runs_no_queries(caller, active):
     caller.post("join", {"record": record("node-2", 3).to_json()})
-    selectors.read()
+    selectors.read_fresh_snapshot()
 
     with CaptureQueriesContext(connection) as queries:
         answer = caller.post("heartbeat", {"incarnation": 3})
@@ -197,7 +197,7 @@ def test_heartbeat_between_synced_nodes_runs_no_queries(caller, active):
 
 def test_gossip_between_synced_nodes_runs_no_queries(caller, active):
     caller.post("join", {"record": record("node-2", 3).to_json()})
-    digest = selectors.read().table.digest()
+    digest = selectors.read_fresh_snapshot().table.digest()
 
     with CaptureQueriesContext(connection) as queries:
         answer = caller.post("gossip", {"incarnation": 3, "digest": digest})

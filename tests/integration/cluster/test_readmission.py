@@ -57,7 +57,10 @@ def test_node_restored_from_backup_activates_once_original_has_failed(member, ti
 def test_trial_restore_never_displaces_original_node(member, network, ticker):
     original = network.add("node-1")
     ticker.gossip()
-    assert "restored or copied" in selectors.read().closed_because and why_not_ready() == ""
+    assert (
+        "restored or copied" in selectors.read_fresh_snapshot().closed_because
+        and why_not_ready() == ""
+    )
     with pytest.raises(CannotConfirm, match="still runs at node-1:9001"):
         confirming.confirm(author="olga")
 
@@ -76,7 +79,7 @@ def test_restored_node_is_not_confirmed_by_an_unconfirmed_peer(member, ticker):
     report(member, Status.FAILED)
     member.refusal = (503, b'{"code": "NodeUnconfirmed"}')
     ticker.gossip()
-    assert "confirm one of them" in confirmation.current_mark().obstacle
+    assert "confirm one of them" in confirmation.unconfirmed_mark().obstacle
     member.refusal = None
     ticker.gossip()
     assert confirmation.is_confirmed()
@@ -85,7 +88,7 @@ def test_restored_node_is_not_confirmed_by_an_unconfirmed_peer(member, ticker):
 def test_isolated_restored_node_refuses_object_writes_but_not_settings(bucket, member, ticker):
     member.is_down = True
     ticker.gossip()
-    assert selectors.read().is_apart
+    assert selectors.read_fresh_snapshot().is_apart
     with pytest.raises(WriteRefused):
         bucket_consistency.preflight(bucket)
     bucket_writes.put_bucket_setting(bucket=bucket, name="versioning", value="Enabled")
@@ -95,7 +98,7 @@ def test_isolated_restored_node_refuses_object_writes_but_not_settings(bucket, m
 def test_restored_non_member_needs_manual_confirmation(member, ticker):
     member.table = Membership([member.own])
     ticker.gossip()
-    assert "do not have it as a member" in confirmation.current_mark().obstacle
+    assert "do not have it as a member" in confirmation.unconfirmed_mark().obstacle
 
 
 @pytest.mark.parametrize("is_original_up", [True, False])
@@ -106,4 +109,4 @@ def test_clone_at_new_address_needs_confirmation_only_if_original_is_up(
     network.add("node-1").is_down = not is_original_up
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "elsewhere:9001"
     unconfirmed_start.prepare()
-    assert confirmation.is_marked() == is_original_up
+    assert confirmation.has_unconfirmed_mark() == is_original_up

@@ -85,7 +85,7 @@ def test_node_that_missed_rotation_accepts_secret_manually(seeded, settings, mon
     run_command("rotate")
     carried = run_command("export")
     ClusterSecret.objects.all().delete()
-    selectors.read()
+    selectors.read_fresh_snapshot()
     assert conf.keys.signing() == settings.RS3GW_CLUSTER_SECRET
 
     monkeypatch.setattr(sys, "stdin", io.StringIO(carried))

@@ -26,7 +26,7 @@ def test_node_without_seeds_is_active_immediately():
 
 def test_state_before_first_start_is_starting():
     assert selectors.self_info().state is NodeState.STARTING
-    assert selectors.registered() == []
+    assert selectors.registered_members() == []
 
 
 def test_standalone_node_is_active_with_quorum_of_one(settings, ticker):
@@ -99,7 +99,7 @@ def test_new_node_copies_data_before_becoming_active(with_seeds, network, ticker
     ticker.run(1)
 
     assert seen == [("node-2", "joining", False)]
-    assert selectors.read().own.state is NodeState.ACTIVE
+    assert selectors.read_fresh_snapshot().own.state is NodeState.ACTIVE
 
 
 def test_interrupted_copy_is_retried_from_next_member(with_seeds, network, ticker, hooks, state_of):
@@ -146,7 +146,7 @@ def test_restart_does_not_change_quorum_size(seeded):
 
     assert selectors.self_info().state is NodeState.STARTING
     assert selectors.quorum_size() == 5
-    assert len(selectors.registered()) == 5
+    assert len(selectors.registered_members()) == 5
     assert len(selectors.routable()) == 4
 
 

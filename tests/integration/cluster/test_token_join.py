@@ -103,16 +103,16 @@ def test_node_adopts_replication_settings_of_region(member, tmp_path, monkeypatc
     assert given == {"RS3GW_REPLICATION_MODE": "quorum", "RS3GW_REPLICATION_FACTOR": "3"}
 
     monkeypatch.delenv("RS3GW_REPLICATION_MODE", raising=False)
-    env.use_region_values(given)
+    env.set_region_defaults(given)
     try:
         assert env.envchoice("RS3GW_REPLICATION_MODE", "async", {"async", "quorum"}) == "quorum"
         monkeypatch.setenv("RS3GW_REPLICATION_FACTOR", "4")
         assert env.envint("RS3GW_REPLICATION_FACTOR", 2, minimum=0, maximum=9) == 4
-        origins = {reading.name: reading.origin for reading in env.readings()}
+        origins = {reading.name: reading.origin for reading in env.recorded_reads()}
         assert origins["RS3GW_REPLICATION_MODE"] == "region"
         assert origins["RS3GW_REPLICATION_FACTOR"] == "environment"
     finally:
-        env.use_region_values({})
+        env.set_region_defaults({})
 
 
 def test_node_with_conflicting_replication_mode_does_not_join(member, monkeypatch, tmp_path):

@@ -159,7 +159,9 @@ ON_SCREEN = {
 CLIENTS = {
     **ON_SCREEN,
     "broker": broker,
-    "limits": lambda port, _: throttle_state.store_for(f"rediss://127.0.0.1:{port}/0").read(["a"]),
+    "limits": lambda port, _: throttle_state.store_for_broker(f"rediss://127.0.0.1:{port}/0").read(
+        ["a"]
+    ),
     "sign-on": sign_on,
     "web identity": web_identity,
     "body store": body_store,

@@ -243,7 +243,9 @@ def test_every_setting_with_a_unit_uses_its_parser():
         typed_fields.SECONDS: {"duration", "int"},
         typed_fields.PERCENT: {"int"},
     }
-    found = [(one, unit) for one in env.readings() if (unit := typed_fields.unit_of(one.name))]
+    found = [
+        (one, unit) for one in env.recorded_reads() if (unit := typed_fields.unit_of(one.name))
+    ]
     assert len(found) > 3
     assert [one.name for one, unit in found if one.kind not in readers[unit]] == []
 

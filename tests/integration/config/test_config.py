@@ -122,7 +122,7 @@ def test_applied_configuration_is_exported_unchanged(wanted, tmp_path, capsys):
         "Nothing to change: everything is as the configuration says.\n",
     )
     key = AccessKey.objects.get()
-    assert (key.owner, access_keys.secret_of(key)) == ("alice", SECRETS["ALICE_KEY"])
+    assert (key.owner, access_keys.decrypt_secret(key)) == ("alice", SECRETS["ALICE_KEY"])
     assert key.ends_at.isoformat() == "2099-01-01T00:00:00+00:00"
     assert json.loads(S3User.objects.get(user_id="bob").policies["reading"]) == READING
     rule = BucketReplicationConfig.objects.get(name="photos-to-eu")

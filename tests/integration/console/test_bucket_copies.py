@@ -34,7 +34,7 @@ def copy(bucket, region, put_object):
 
 
 def status():
-    return bucket_copies.status_of(selectors.get_bucket("photos"))
+    return bucket_copies.copy_status(selectors.get_bucket("photos"))
 
 
 def recount():
@@ -113,14 +113,14 @@ def test_reverse_rule_clears_warning_about_local_writes_to_replica_bucket(copy, 
     put_object(copy, "stray")
     rule_writes.save_rule(name="back", bucket="photos", region=region)
     assert status().sends_writes_back
-    assert not bucket_copies.unreturned_writes()
+    assert not bucket_copies.writes_missing_at_source()
 
 
 def test_locally_created_destination_bucket_counts_as_replica(copy, put_object, settings):
     Bucket.objects.update(region=settings.RS3GW_REGION)
     put_object(copy, "stray")
     recount()
-    assert bucket_copies.unreturned_writes(SOURCE) == [
+    assert bucket_copies.writes_missing_at_source(SOURCE) == [
         bucket_copies.UnreturnedWrites("photos", SOURCE, 1)
     ]
 

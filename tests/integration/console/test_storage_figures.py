@@ -10,7 +10,7 @@ from cluster import selectors as cluster
 from cluster.models import Node
 from cluster.services import disk_space
 from rs3gw.common import clock
-from rs3gw.console.storage_tiles import forecast_text, silent_nodes_text
+from rs3gw.console.storage_tiles import forecast_text, unresponsive_nodes_text
 from rs3gw.storage import usage
 from rs3gw.storage.disk_reserve import RESERVE_BYTES
 from rs3gw.usage import member_figures, request_rates
@@ -48,7 +48,7 @@ def other(node, settings, monkeypatch):
         )
     cluster.invalidate_cache()
     monkeypatch.setattr(disk_space, "measure", lambda: (100 * GIB + RESERVE_BYTES, 500 * GIB))
-    answer = {**member_figures.own_figures(), "requests_per_second": 40.0}
+    answer = {**member_figures.local_figures(), "requests_per_second": 40.0}
     members_answer(monkeypatch, lambda *_: json.dumps(answer).encode() if answer else None)
     monkeypatch.setattr(member_figures, "FIRST_WAIT_SECONDS_MAX", 5)
     return answer
@@ -73,7 +73,7 @@ def test_unresponsive_node_is_listed_with_age_of_its_statistics(other, seconds, 
     other.clear()
     seconds[0] += 40
     figures = storage_figures()
-    assert "other (last 40 s ago)" in silent_nodes_text(figures)
+    assert "other (last 40 s ago)" in unresponsive_nodes_text(figures)
     assert (figures.requests_per_second, figures.free_bytes) == (0, 50 * GIB)
 
 

@@ -176,7 +176,7 @@ def test_notification_waits_until_peer_has_replicated_the_write(s3, hook, add_me
     subscribe(s3, rule())
     put(s3, "a", "b")
     add_member()
-    hook.member_head = queue.head("hook")[:1]
+    hook.member_head = queue.oldest_pending("hook")[:1]
     assert delivered_keys(hook) == ["a"]
     frontiers = dict(ClockShard.objects.values_list("actor", "seq"))
     MemberFrontier.objects.create(
@@ -196,7 +196,7 @@ def test_events_of_deleted_target_do_not_reach_a_new_target_of_its_name(
     monkeypatch.setattr(holding, "HOLD_SECONDS", 0.0)
     subscribe(s3, rule())
     put(s3, "old")
-    hook.member_head = queue.head("hook")
+    hook.member_head = queue.oldest_pending("hook")
     s3.put_bucket_notification_configuration(Bucket="photos", NotificationConfiguration={})
     targets.delete("hook", author="")
     targets.save("hook", {"endpoint": hook.url, "secret": hook.secret}, author="")

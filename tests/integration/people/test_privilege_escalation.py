@@ -11,7 +11,7 @@ from django.urls import get_resolver, reverse
 
 from cluster.services import join_tokens
 from replication.log.writes import bucket_writes
-from rs3gw.common.web.forwarded import networks
+from rs3gw.common.web.forwarded import parse_networks
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys
@@ -143,7 +143,7 @@ def test_spoofed_forwarded_address_does_not_bypass_throttling(operator):
 
 
 def test_throttling_uses_client_address_from_trusted_proxy(operator, settings):
-    settings.RS3GW_NAMED_PROXIES = networks("", ["127.0.0.1"])
+    settings.RS3GW_NAMED_PROXIES = parse_networks("", ["127.0.0.1"])
     # The proxy writes its word behind that of the client.
     for number in range(25):
         guesser = Client(headers={"X-Forwarded-For": f"10.0.0.{number}, 192.0.2.1"})

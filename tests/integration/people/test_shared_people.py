@@ -67,7 +67,8 @@ def test_person_is_replicated_with_role_second_factor_and_encrypted_password(at)
     copy = logs_in("vera", "first")
     assert services.role_of(copy) == "viewer" and copy.person.needs_second_factor
     assert (
-        services.decrypt_factor(copy.authenticator_set.get().data["secret"]) == "JBSWY3DPEHPK3PXP"
+        services.decrypt_second_factor(copy.authenticator_set.get().data["secret"])
+        == "JBSWY3DPEHPK3PXP"
     )
     at("a")
     assert vera.password not in str(events().get().payload)

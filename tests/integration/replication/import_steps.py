@@ -14,7 +14,7 @@ def run_import(job):
         job.refresh_from_db()
         if job.state != "running" or not turns.kinds["import"].is_due(job):
             break
-        turns.run_turn(job)
+        turns.run_time_slice(job)
         job.refresh_from_db()
         assert job.last_error == ""
     return job

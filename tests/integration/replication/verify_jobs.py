@@ -8,7 +8,7 @@ from replication.models import CopyJob
 def work(name):
     job = CopyJob.objects.get(name=name)
     for _ in range(20):
-        turns.run_turn(job)
+        turns.run_time_slice(job)
         if job.state != "running" or job.last_error:
             break
     assert job.last_error == ""

@@ -13,5 +13,5 @@ def restore(api, **fields):
         return answer.content.decode()
     job = CopyJob.objects.get(name=answer.json()["name"])
     while job.state == "running":
-        turns.run_turn(job)
+        turns.run_time_slice(job)
     return job

@@ -237,7 +237,7 @@ def test_presigned_url_counts_as_an_unsigned_payload(s3):
 
 
 def test_tls_version_condition_ignores_proxy_connection(s3, settings):
-    settings.RS3GW_TRUSTED_PROXIES = forwarded.networks("proxies", ["127.0.0.1"])
+    settings.RS3GW_TRUSTED_PROXIES = forwarded.parse_networks("proxies", ["127.0.0.1"])
     put_policy(s3, statement("Allow", "s3:GetObject", NumericGreaterThan={"s3:TlsVersion": "1.2"}))
 
     def status(**environ):

@@ -313,7 +313,7 @@ def test_user_has_several_keys_and_a_secret_of_any_characters(bob):
         owner="bob", access_key_id="a.b_c-1", secret_key=" !~/+=' \""
     )
 
-    assert secret == access_keys.secret_of(key) == " !~/+=' \""
+    assert secret == access_keys.decrypt_secret(key) == " !~/+=' \""
     assert AccessKey.objects.filter(owner="bob").count() == 2
 
 

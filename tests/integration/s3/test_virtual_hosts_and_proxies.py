@@ -11,7 +11,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from rs3gw.common import identity
-from rs3gw.common.web.forwarded import networks
+from rs3gw.common.web.forwarded import parse_networks
 from rs3gw.storage import clock_shards
 from tests.integration.s3.in_process import client_of_views
 from tests.integration.s3.node_process import ROOT
@@ -111,7 +111,7 @@ def behind(db, settings, tmp_path):
     settings.RS3GW_DATA_DIR = tmp_path
     identity.ensure()
     clock_shards.init_clock()
-    settings.RS3GW_TRUSTED_PROXIES = networks("", ["127.0.0.1"])
+    settings.RS3GW_TRUSTED_PROXIES = parse_networks("", ["127.0.0.1"])
     client = client_of_views()
     client.create_bucket(Bucket="photos")
 

@@ -93,10 +93,10 @@ def use_all_secrets(s3):
     part = {"Bucket": "photos", "Key": "parts", "UploadId": s3.upload_id, "PartNumber": 1}
     assert s3.upload_part(**part, Body=b"a")["ETag"]
     aws = ReplicationRegion.objects.get(name="aws")
-    assert pairing_keys.keys_of("west").next == "n" * 40
+    assert pairing_keys.load_keys("west").next == "n" * 40
     assert region_rows.credentials_of(aws) == ("a", "its secret")
     assert invite_secrets(PairingInvite.objects.get().invite_id)
-    assert alert_registers.secrets_of(AlertChannel.objects.get())["url"].endswith("T0KEN")
+    assert alert_registers.webhook_secrets(AlertChannel.objects.get())["url"].endswith("T0KEN")
     assert (
         secretbox.unseal(targets.get("hook").sealed_secret, purpose="notification-target")
         == b"h" * 16

@@ -131,10 +131,10 @@ def test_body_one_byte_over_limit_is_refused(settings, key):
 def test_size_limit_for_peer_bodies_allows_encryption_overhead(settings):
     settings.RS3GW_OBJECT_SIZE_MAX_BYTES = len(LARGE)
     stored = b"".join(encrypted_bodies.encrypt_stream(chunks(LARGE), KEY, b"saltsalt"))
-    body = blobs.stage_stored(chunks(stored))
+    body = blobs.stage_raw(chunks(stored))
     assert body.sha256_hex == hashlib.sha256(stored).hexdigest()
     assert body.size_bytes == len(stored)
     body.discard()
     with pytest.raises(EntityTooLarge):
-        blobs.stage_stored(chunks(stored + b"x"))
+        blobs.stage_raw(chunks(stored + b"x"))
     assert incoming_files() == []

@@ -34,7 +34,7 @@ def test_commit_marker_is_none_inside_transaction():
 
 @pytest.mark.django_db(transaction=True)
 def test_membership_is_reloaded_only_after_commit():
-    first = selectors.read()
-    assert selectors.read().rows is first.rows
+    first = selectors.read_fresh_snapshot()
+    assert selectors.read_fresh_snapshot().rows is first.rows
     write("one:1")
-    assert selectors.read().rows is not first.rows
+    assert selectors.read_fresh_snapshot().rows is not first.rows

@@ -24,7 +24,7 @@ from rs3gw.storage import (
 from rs3gw.storage.core.conflict_ids import entry_from_json, entry_to_json
 from rs3gw.storage.core.conflict_winner import make_strategy
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, ResolvedConflict
-from rs3gw.storage.core.siblings import Stamp, conflicting_values, join, key_context
+from rs3gw.storage.core.siblings import Stamp, causal_context, conflicting_values, join
 from rs3gw.storage.models import (
     Bucket,
     ConflictCount,
@@ -55,7 +55,7 @@ def entry_of(bucket, actor, seq, ms, *, follows=(), **values):
         actor=actor,
         seq=seq,
         hlc=hlc.pack(BASE_MS + ms),
-        context=key_context(state),
+        context=causal_context(state),
         settles=ResolvedConflict(writes=writes) if writes else None,
         last_modified=clock.from_ms(BASE_MS + ms),
         **values,
@@ -168,7 +168,7 @@ def test_concurrent_versions_are_recorded_as_conflict(bucket):
     record = ConflictRecord.objects.get()
     assert [value.actor for value in record.values.all()] == [1, 2]
     purge = entry_of(bucket, 3, 1, 9, version_id="v0", is_tombstone=True)
-    merge_entries(replace(purge, context=key_context([versions.sibling_of(old)])))
+    merge_entries(replace(purge, context=causal_context([versions.sibling_of(old)])))
     assert ConflictRecord.objects.get().is_standing
 
 

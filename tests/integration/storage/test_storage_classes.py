@@ -109,7 +109,7 @@ def read(key):
 def run(times=1):
     for _ in range(times):
         started = job.start()
-        turns.run_turn(started, 600)
+        turns.run_time_slice(started, 600)
         assert started.state == "done", started.last_error
 
 
@@ -165,7 +165,7 @@ def test_transition_job_resumes_from_checkpoint(tier):
     names = [put(f"old/{n}", DATA[n:]).sha256 for n in range(3)]
     started = job.start()
     for _ in range(10):
-        turns.run_turn(started, 0)
+        turns.run_time_slice(started, 0)
     assert (started.state, started.moved_bodies) == ("done", 3)
     assert not any(map(blobs.has_file, names))
 
@@ -178,7 +178,7 @@ def test_concurrent_transitions_of_same_object_are_recorded_once(tier, monkeypat
     def overtaken(entry, mark):
         delete("old/deleted")
         for one in entries:
-            [copy] = moved_versions.copies_of(one, mark.move)
+            [copy] = moved_versions.copies_made_by_move(one, mark.move)
             classes.open_store(tier).put(copy, len(DATA), [DATA])
             write(one, mark)
         written.append(write(entry, mark))
@@ -210,7 +210,7 @@ def test_interrupted_transition_keeps_local_body_and_remote_copy_is_cleaned_up(
 @pytest.mark.parametrize("is_missing", [True, False])
 def test_last_intact_copy_of_duplicate_objects_survives_delete(tier, minio, is_missing):
     put("old/a")
-    [copy] = moved_versions.copies_of(put("old/b"), 1)
+    [copy] = moved_versions.copies_made_by_move(put("old/b"), 1)
     run()
     named = {"Bucket": "cold", "Key": f"{tier.folder}{copy}"}
     minio.s3.put_object(**named, Body=bytes(minio.s3.head_object(**named)["ContentLength"]))
@@ -227,7 +227,7 @@ def withdraw(entry):
 
     def send_again():
         blobs.stage([DATA]).install()
-        commit.run(lambda: versions.merge_copy(replace(entry, row_id=None)))
+        commit.run(lambda: versions.merge_replica(replace(entry, row_id=None)))
 
     return send_again
 
@@ -333,7 +333,7 @@ def test_scrub_detects_body_missing_from_remote_tier(tier, minio):
     run()
     minio.s3.delete_object(Bucket="cold", Key=remote_keys(tier)[0])
     scrub = healing_jobs.start_scrub("test")
-    turns.run_turn(scrub, 600)
+    turns.run_time_slice(scrub, 600)
     assert (scrub.state, scrub.damaged_bodies, HealingItem.objects.count()) == ("done", 1, 1)
 
 

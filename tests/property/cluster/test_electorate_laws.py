@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 from cluster.core.electorate import (
     Electorate,
     is_change_acknowledged,
-    joining_from_header,
-    sets_from_header,
+    joining_ids_from_header,
+    member_sets_from_header,
 )
 
 NODES = st.frozensets(st.sampled_from("abcdefg"), min_size=1)
@@ -38,8 +38,8 @@ def test_membership_change_commits_only_if_known_in_every_old_majority(
 def test_member_sets_round_trip_through_header(current, settled, joining):
     electorate = Electorate(current, settled, joining=joining)
     header = electorate.to_header()
-    assert sets_from_header(header) == tuple(s for s, _ in electorate.sets())
-    assert joining_from_header(header) == joining
+    assert member_sets_from_header(header) == tuple(s for s, _ in electorate.sets())
+    assert joining_ids_from_header(header) == joining
 
 
 @given(NODES, NODES, NODES)
@@ -49,8 +49,8 @@ def test_joining_member_counts_in_quorum_size_but_cannot_vote(current, joining, 
 
 
 def test_empty_header_yields_no_member_sets():
-    assert sets_from_header("") == ()
-    assert sets_from_header(",;") == ()
+    assert member_sets_from_header("") == ()
+    assert member_sets_from_header(",;") == ()
 
 
 @given(NODES, st.integers(0, 3), NODES)

@@ -2,7 +2,7 @@
 
 from hypothesis import strategies as st
 
-from rs3gw.storage.core.siblings import Sibling, Stamp, join, key_context
+from rs3gw.storage.core.siblings import Sibling, Stamp, causal_context, join
 
 
 @st.composite
@@ -18,7 +18,7 @@ def histories(draw):
         seq = 1 + sum(w.stamp.actor == actor for w in writes)
         # Clocks are as wrong as they like: the set may not depend on them.
         stamp = Stamp(actor, seq, draw(st.integers(0, 9)))
-        write = Sibling(stamp, key_context(held[actor]), draw(st.booleans()))
+        write = Sibling(stamp, causal_context(held[actor]), draw(st.booleans()))
         held[actor] = join(held[actor], write).siblings
         writes.append(write)
     return writes

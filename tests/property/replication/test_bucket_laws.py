@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from replication.log.core.bucket_names import (
     BucketGeneration,
     FamilyState,
+    bucket_delete_context,
     conflict_name,
-    delete_context,
     group_into_families,
 )
 from rs3gw.common.vector_clock import VectorClock
@@ -110,7 +110,7 @@ def test_bucket_delete_hides_only_versions_it_had_seen(siblings, seen):
 @given(st.lists(contexts, max_size=4), contexts)
 def test_bucket_delete_requires_gapless_history_of_its_objects(contents, frontiers):
     complete = {1: 0, 2: 0, 3: 0, **frontiers}
-    seen = delete_context(contents, complete)
+    seen = bucket_delete_context(contents, complete)
     everything = VectorClock()
     for history in contents:
         everything = everything.merge(history)
@@ -121,13 +121,13 @@ def test_bucket_delete_requires_gapless_history_of_its_objects(contents, frontie
 
 
 def test_bucket_delete_skips_gap_check_for_writers_of_other_regions():
-    assert delete_context([VectorClock({9: 4})], {1: 0}) == VectorClock({9: 4})
+    assert bucket_delete_context([VectorClock({9: 4})], {1: 0}) == VectorClock({9: 4})
 
 
 def test_bucket_delete_is_refused_until_overwritten_write_has_arrived():
     tombstone = Sibling(Stamp(2, 1, 20), VectorClock({1: 2}), is_tombstone=True)
-    assert delete_context([tombstone.history()], {1: 1, 2: 1}) is None
-    assert delete_context([tombstone.history()], {1: 2, 2: 1}) == VectorClock({1: 2, 2: 1})
+    assert bucket_delete_context([tombstone.history()], {1: 1, 2: 1}) is None
+    assert bucket_delete_context([tombstone.history()], {1: 2, 2: 1}) == VectorClock({1: 2, 2: 1})
 
 
 def test_version_of_old_incarnation_does_not_conflict_with_new_one():

@@ -23,7 +23,7 @@ from rs3gw.storage.core.conflict_winner import (
     parse_strategy,
 )
 from rs3gw.storage.core.resolver_check import find_resolver_defect
-from rs3gw.storage.core.siblings import Sibling, Stamp, conflicting_values, join, key_context
+from rs3gw.storage.core.siblings import Sibling, Stamp, causal_context, conflicting_values, join
 
 RULES = ["newest", "oldest", "largest; oldest", "smallest", "region b, a", "type image/*, text/a"]
 RULES += ["greatest metadata version", "least metadata version; region c"]
@@ -62,7 +62,7 @@ def histories(draw):
         stamp = Stamp(actor, seq, draw(st.integers(0, 5)))
         value = candidate(stamp, draw(st.integers(0, 4 * 3**5 - 1)))
         is_delete = value.is_delete
-        write = Sibling(stamp, key_context(held[actor]), is_delete, payload=value)
+        write = Sibling(stamp, causal_context(held[actor]), is_delete, payload=value)
         held[actor] = join(held[actor], write).siblings
         writes.append(write)
     return writes
@@ -195,9 +195,9 @@ def test_conflict_needs_two_siblings_including_a_live_one(writes):
 
 
 def test_purged_version_is_in_conflict_with_nothing():
-    put = Sibling(Stamp(1, 1, 1), key_context(()), version_id="v1")
-    purge = Sibling(Stamp(2, 1, 2), key_context(()), is_tombstone=True, version_id="v0")
-    marker = Sibling(Stamp(2, 2, 3), key_context(()), version_id="v2", is_marker=True)
+    put = Sibling(Stamp(1, 1, 1), causal_context(()), version_id="v1")
+    purge = Sibling(Stamp(2, 1, 2), causal_context(()), is_tombstone=True, version_id="v0")
+    marker = Sibling(Stamp(2, 2, 3), causal_context(()), version_id="v2", is_marker=True)
     assert conflicting_values([put, purge]) == ()
     assert conflicting_values([put, purge, marker]) == (put, marker)
 
@@ -266,7 +266,8 @@ def test_strategy_round_trips_through_text(strategy):
 
 def test_resolver_failure_falls_back_to_last_write_and_is_reported():
     two = [
-        Sibling(Stamp(1, 1, n), key_context(()), payload=Candidate(order=(n, 1, 1))) for n in (1, 2)
+        Sibling(Stamp(1, 1, n), causal_context(()), payload=Candidate(order=(n, 1, 1)))
+        for n in (1, 2)
     ]
     strategy = STRATEGIES[-1].to_text()
 

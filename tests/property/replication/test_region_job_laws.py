@@ -6,9 +6,9 @@ from hypothesis import strategies as st
 from replication.core.job_state import (
     DesiredState,
     assigned_node,
+    effective_state,
     percent_done,
     seconds_left,
-    state_of,
 )
 
 NODES = st.frozensets(st.sampled_from([f"node-{n}" for n in range(9)]), min_size=1)
@@ -49,4 +49,4 @@ def test_estimated_time_left_decreases_to_zero(done, total, worked_seconds):
 
 @given(st.sampled_from(DesiredState), st.booleans())
 def test_job_that_is_done_stays_done(wish, is_done):
-    assert (state_of(wish, is_done=is_done) == "done") == is_done
+    assert (effective_state(wish, is_done=is_done) == "done") == is_done

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from replication.core.conflict import ConflictResolution, resolve
-from rs3gw.storage.core.siblings import Sibling, Stamp, join, key_context, winner
+from rs3gw.storage.core.siblings import Sibling, Stamp, causal_context, join, winner
 from tests.property.replication.key_histories import histories, joined
 
 STRATEGIES = [s for s in ConflictResolution if s != ConflictResolution.CUSTOM]
@@ -46,14 +46,14 @@ def test_merging_known_sibling_again_is_a_duplicate(writes):
 
 @given(histories())
 def test_merged_vector_clock_covers_every_write(writes):
-    context = key_context(joined(writes))
+    context = causal_context(joined(writes))
     assert all(context.covers(w.stamp.actor, w.stamp.seq) for w in writes)
 
 
 @given(histories())
 def test_write_with_full_context_replaces_all_siblings(writes):
     state = joined(writes)
-    write = Sibling(Stamp(9, 1, 0), key_context(state))
+    write = Sibling(Stamp(9, 1, 0), causal_context(state))
     result = join(state, write)
     assert result.siblings == (write,)
     assert set(result.dropped) == set(state)

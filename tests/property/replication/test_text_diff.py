@@ -9,9 +9,9 @@ from replication.regions.conflicts.core import (
     Line,
     collapse_unchanged,
     diff_lines,
-    key_for_loser,
+    key_for_losing_value,
     parent_prefixes,
-    rule_that_picks,
+    preference_selecting,
 )
 from rs3gw.storage.core.conflict_preferences import Candidate, parse_rule, preferred_index
 
@@ -44,14 +44,16 @@ def test_long_text_is_compared_in_bounded_time():
 @given(st.text(min_size=1, max_size=400), st.integers(1, 30))
 def test_key_for_losing_version_is_valid_and_distinct(key, number):
     key = key.encode(errors="ignore").decode()[:340] or "k"
-    beside = key_for_loser(key, "eu-west-1", number)
+    beside = key_for_losing_value(key, "eu-west-1", number)
     assert beside != key and 0 < len(beside.encode()) <= KEY_BYTES_MAX
     assert beside.rpartition("/")[0] == key.rpartition("/")[0]
 
 
 def test_key_for_losing_version_keeps_folder_and_extension():
-    assert key_for_loser("q3/figures.xlsx", "eu-west-1") == "q3/figures.conflict-eu-west-1.xlsx"
-    assert key_for_loser("q3/.profile", "b", 2) == "q3/.profile.conflict-b-2"
+    assert (
+        key_for_losing_value("q3/figures.xlsx", "eu-west-1") == "q3/figures.conflict-eu-west-1.xlsx"
+    )
+    assert key_for_losing_value("q3/.profile", "b", 2) == "q3/.profile.conflict-b-2"
     assert parent_prefixes("a/b/c/d/e") == ["a/b/c/d/", "a/b/c/", "a/b/", ""]
 
 
@@ -71,6 +73,6 @@ def test_key_for_losing_version_keeps_folder_and_extension():
 )
 def test_resolver_rule_derived_from_manual_choice_picks_same_version(values, data):
     chosen = data.draw(st.integers(0, len(values) - 1))
-    rule = rule_that_picks(chosen, values)
+    rule = preference_selecting(chosen, values)
     if rule:
         assert preferred_index(parse_rule(rule), values) == chosen

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, Rule
-from rs3gw.s3.replication_rules.core.conversion import documents_of
+from rs3gw.s3.replication_rules.core.conversion import rules_to_documents
 from rs3gw.s3.replication_rules.core.replication_xml import (
     DocumentFilter,
     DocumentRule,
@@ -111,13 +111,13 @@ def test_replication_configuration_round_trips(documents):
     """Catches an element that is dropped or stored in another form."""
     plan = put(read(documents))
     words = from_json(to_json(plan.documents))
-    assert read(documents_of(plan.saves, words)) == tuple(documents)
+    assert read(rules_to_documents(plan.saves, words)) == tuple(documents)
 
 
 @given(st.lists(NATIVE, min_size=1, max_size=3, unique_by=lambda rule: rule.name))
 def test_get_then_put_leaves_rules_unchanged(rules):
     """Catches a rule that is weakened because XML cannot express all of it."""
-    plan = put(read(documents_of(rules, {})), rules)
+    plan = put(read(rules_to_documents(rules, {})), rules)
     assert (plan.saves, plan.removes) == ((), ())
 
 
@@ -127,5 +127,5 @@ def test_manually_edited_rule_survives_get_then_put(documents, other, names):
     plan = put(documents)
     change = {name: getattr(other, name) for name in names}
     changed = [with_region_bucket(replace(rule, **change)) for rule in plan.saves]
-    again = put(read(documents_of(changed, plan.documents)), changed, plan.documents)
+    again = put(read(rules_to_documents(changed, plan.documents)), changed, plan.documents)
     assert (again.saves, again.removes) == ((), ())

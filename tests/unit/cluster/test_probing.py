@@ -8,7 +8,7 @@ from cluster.core.probe_helpers import (
     FLAP_PENALTY,
     FLAP_PENALTY_MAX,
     FLAP_WINDOW,
-    choose_helpers,
+    choose_indirect_probers,
     flap_penalty_end,
 )
 from tests.unit.cluster.nodes import info
@@ -19,10 +19,10 @@ NOW = datetime(2026, 1, 1, tzinfo=UTC)
 def test_indirect_probe_uses_two_other_live_members():
     peers = [info(f"n{i}") for i in range(5)] + [info("gone", liveness=Liveness.FAILED)]
     for seed in range(20):
-        chosen = [p.node_id for p in choose_helpers(peers, "n0", random.Random(seed))]
+        chosen = [p.node_id for p in choose_indirect_probers(peers, "n0", random.Random(seed))]
         assert len(set(chosen)) == 2
         assert not {"n0", "gone"} & set(chosen)
-    assert choose_helpers([info("n0")], "n0", random.Random(1)) == []
+    assert choose_indirect_probers([info("n0")], "n0", random.Random(1)) == []
 
 
 def test_hold_down_starts_at_failure_limit_and_doubles():

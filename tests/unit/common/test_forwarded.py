@@ -5,16 +5,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rs3gw.common.errors import SettingError
-from rs3gw.common.web.forwarded import Client, client_of, networks
+from rs3gw.common.web.forwarded import Client, parse_networks, resolve_client
 
-TRUSTED = networks("PROXIES", ["10.0.0.0/8", "::1"])
+TRUSTED = parse_networks("PROXIES", ["10.0.0.0/8", "::1"])
 PROXY = "10.0.0.7"
 
 
 def seen(peer=PROXY, trusted=TRUSTED, **headers):
     environ = {"REMOTE_ADDR": peer, "wsgi.url_scheme": "http", "HTTP_HOST": "node:9000"}
     environ |= {f"HTTP_{name.upper()}": value for name, value in headers.items()}
-    return client_of(environ, trusted)
+    return resolve_client(environ, trusted)
 
 
 def test_forwarded_headers_from_untrusted_client_are_ignored():
@@ -74,4 +74,4 @@ def test_malformed_forwarded_header_never_raises(first, second):
 
 def test_trusted_proxy_can_be_address_or_network():
     with pytest.raises(SettingError, match="proxy.example.com"):
-        networks("RS3GW_TRUSTED_PROXIES", ["proxy.example.com"])
+        parse_networks("RS3GW_TRUSTED_PROXIES", ["proxy.example.com"])

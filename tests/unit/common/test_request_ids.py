@@ -69,8 +69,8 @@ def test_event_carries_its_request_id(parent):
     ids = request_ids.begin(parent)
     event_id = request_ids.new_event_id()
     assert str(UUID(event_id)) == event_id
-    assert request_ids.request_of(event_id) == ids.request_id
-    assert request_ids.trace_of(event_id) == ("" if parent else ids.trace_id)
+    assert request_ids.request_id_of_event(event_id) == ids.request_id
+    assert request_ids.trace_id_of_event(event_id) == ("" if parent else ids.trace_id)
 
 
 def test_events_outside_request_get_new_ids():

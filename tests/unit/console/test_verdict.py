@@ -6,9 +6,9 @@ import pytest
 
 from rs3gw.console.core.headline_and_findings import (
     ProblemSignals,
+    format_past_time,
     list_problems,
     overview_headline,
-    since_text,
 )
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
 
@@ -151,9 +151,9 @@ def test_link_without_data_shows_dash_for_lag():
 
 
 def test_time_before_today_includes_date():
-    assert since_text(NOW - timedelta(hours=2), NOW) == "13:00 UTC"
-    assert since_text(NOW - timedelta(days=1), NOW) == "22 November 15:00 UTC"
-    assert since_text(None, NOW) == "it was first configured"
+    assert format_past_time(NOW - timedelta(hours=2), NOW) == "13:00 UTC"
+    assert format_past_time(NOW - timedelta(days=1), NOW) == "22 November 15:00 UTC"
+    assert format_past_time(None, NOW) == "it was first configured"
 
 
 def test_degraded_synchronous_bucket_is_reported():

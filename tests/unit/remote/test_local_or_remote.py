@@ -1,7 +1,7 @@
 import pytest
 
 import rs3gw.remote.commands as app
-from rs3gw.remote.operations import ALSO_LOCAL, COMMANDS, is_remote
+from rs3gw.remote.operations import ALSO_LOCAL, COMMANDS, is_remote_command
 
 NODE = {"RS3GW_URL": "https://node:9000"}
 
@@ -27,7 +27,7 @@ NODE = {"RS3GW_URL": "https://node:9000"}
 def test_command_runs_remotely_only_if_url_is_given_or_it_has_no_local_form(
     line, environment, expected
 ):
-    assert is_remote(line.split(), environment) is expected
+    assert is_remote_command(line.split(), environment) is expected
 
 
 def test_declared_remote_command_names_match_registered_commands():

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from rs3gw.s3.core.policies.acl import ALL_USERS, AUTHENTICATED_USERS, Acl, Grant, canned_acl
-from rs3gw.s3.core.policies.actions import actions_of
+from rs3gw.s3.core.policies.actions import required_actions
 from rs3gw.s3.core.policies.decision import (
     BUCKET_PERMISSIONS,
     OBJECT_PERMISSIONS,
@@ -228,16 +228,16 @@ def test_accounts_and_permitted_users_can_list_and_create_buckets():
     ],
 )
 def test_operation_maps_to_required_action(operation, action, of_version):
-    assert actions_of(operation, has_version=False) == (action,)
-    assert actions_of(operation, has_version=True) == (of_version,)
+    assert required_actions(operation, has_version=False) == (action,)
+    assert required_actions(operation, has_version=True) == (of_version,)
 
 
 def test_get_object_attributes_also_requires_get_object():
-    assert actions_of("GetObjectAttributes", has_version=False) == (
+    assert required_actions("GetObjectAttributes", has_version=False) == (
         "s3:GetObjectAttributes",
         "s3:GetObject",
     )
-    assert actions_of("GetObjectAttributes", has_version=True) == (
+    assert required_actions("GetObjectAttributes", has_version=True) == (
         "s3:GetObjectVersionAttributes",
         "s3:GetObjectVersion",
     )

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from rs3gw.s3.core.policies.decision import Rights
-from rs3gw.s3.core.policies.key_ranges import KeyRange, allows_all
+from rs3gw.s3.core.policies.key_ranges import KeyRange, allows_all_keys
 from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.core.policies.policy_parser import parse_user_policy
 
@@ -39,4 +39,4 @@ def test_key_range_is_allowed_only_if_every_key_is_allowed(statements, is_allowe
     ]
     policy = parse_user_policy(json.dumps({"Version": "2012-10-17", "Statement": written}))
     user = Rights(Principal("alice", "ci", "ci"), (policy,))
-    assert allows_all(user, ["s3:PutObject"], KeyRange("logs", "ci/"), {}) is is_allowed
+    assert allows_all_keys(user, ["s3:PutObject"], KeyRange("logs", "ci/"), {}) is is_allowed

@@ -38,6 +38,6 @@ def test_signatures_are_compared_in_constant_time(monkeypatch):
         "compare_digest",
         lambda *both: bool(compared.append(both)) or both[0] == both[1],
     )
-    assert signature_v4.matches("ab", "ab")
-    assert not signature_v4.matches("ab", "ax")
+    assert signature_v4.signatures_match("ab", "ab")
+    assert not signature_v4.signatures_match("ab", "ax")
     assert len(compared) == 2

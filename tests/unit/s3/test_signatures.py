@@ -54,7 +54,7 @@ def is_recognised(request, *, path, secret=SECRET):
         payload_hash=headers.get("x-amz-content-sha256", "UNSIGNED-PAYLOAD"),
     )
     text = signature_v4.string_to_sign(claim.amz_date, claim.scope, canonical)
-    return signature_v4.matches(
+    return signature_v4.signatures_match(
         signature_v4.sign(signature_v4.signing_key(secret, claim.scope), text), claim.signature
     )
 

@@ -19,7 +19,7 @@ from replication.models import BucketReplicationConfig, RegionKind, ReplicationR
 from replication.regions import share_agreements
 from replication.regions.connections import region_writes
 from replication.regions.connections.admin.connect_page import VERDICTS
-from replication.regions.connections.connecting import run_region_test, verdict_of
+from replication.regions.connections.connecting import overall_verdict, run_region_test
 from replication.regions.connections.region_writes import PAIRING_KEY_BYTES, new_pairing_key
 from replication.regions.core.region_checks import Verdict
 from replication.regions.core.shares import (
@@ -33,7 +33,7 @@ from replication.regions.core.shares import (
 from replication.regions.grants.admin import grants_table
 from replication.regions.openings.admin import incoming_context
 from replication.regions.sync_status.rule_states import states_by_rule_id
-from rs3gw.common.web.admin import ServiceModelAdmin, badge, long_text, secret_page, table
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page, table, truncated_cell
 from rs3gw.storage.models import EndpointCapabilities
 
 COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
@@ -179,7 +179,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     @admin.display(description="Endpoints")
     def addresses(self, region: ReplicationRegion) -> SafeString | str:
-        return long_text(", ".join(region.endpoints))
+        return truncated_cell(", ".join(region.endpoints))
 
     @admin.display(description="Connection")
     def tested(self, region: ReplicationRegion) -> SafeString | str:
@@ -187,7 +187,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         if test is None:
             return "not tested from this node"
         moment = f"{test.tested_at:%Y-%m-%d %H:%M} UTC"
-        return format_html("{} {}", badge(*VERDICTS[verdict_of(test)]), moment)
+        return format_html("{} {}", badge(*VERDICTS[overall_verdict(test)]), moment)
 
     @admin.display(description="Limits of the endpoint")
     def limits(self, region: ReplicationRegion) -> SafeString:
@@ -207,8 +207,8 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
             (
                 badge(*VERDICTS[Verdict(check["verdict"])]),
                 check["title"],
-                long_text(check["found"], 400),
-                long_text(f"{check['meaning']} {check['advice']}".strip(), 400),
+                truncated_cell(check["found"], 400),
+                truncated_cell(f"{check['meaning']} {check['advice']}".strip(), 400),
             )
             for check in (test.checks if test else [])
         ]
@@ -225,7 +225,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
                 HOMED[each.offer.share].capitalize(),
                 each.offer.name,
                 badge(*OFFER_STATUS_BADGES[each.standing]),
-                long_text(each.reason, 400),
+                truncated_cell(each.reason, 400),
             )
             for each in share_agreements.sharing_status(region.name).received
         ]
@@ -271,7 +271,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         region = self.get_object(request, str(region_id))
         if region is None or not self.has_change_permission(request, region):
             raise PermissionDenied
-        verdict = verdict_of(run_region_test(region, author=request.user.get_username()))
+        verdict = overall_verdict(run_region_test(region, author=request.user.get_username()))
         notify = messages.success if verdict is Verdict.OK else messages.warning
         notify(request, f"The connection to {region.name} was tested; see the end of this page.")
         return redirect("admin:replication_replicationregion_change", region_id)

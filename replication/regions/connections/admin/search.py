@@ -6,10 +6,10 @@ from django.db.models import Q
 from django.urls import reverse
 
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from rs3gw.common.web.search import HITS_MAX, Hit, finder
+from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
 
 
-@finder("Regions", icon="region", right="replication.view_replicationregion", rank=40)
+@register_finder("Regions", icon="region", right="replication.view_replicationregion", rank=40)
 def regions(text: str) -> Iterator[Hit]:
     matches = ReplicationRegion.objects.filter(Q(name__icontains=text) | Q(label__icontains=text))
     for region in matches[:HITS_MAX]:
@@ -17,7 +17,7 @@ def regions(text: str) -> Iterator[Hit]:
         yield Hit(title=region.name, url=url, note=region.label)
 
 
-@finder("Rules", icon="rule", right="replication.view_bucketreplicationconfig", rank=50)
+@register_finder("Rules", icon="rule", right="replication.view_bucketreplicationconfig", rank=50)
 def rules(text: str) -> Iterator[Hit]:
     matching = Q(name__icontains=text) | Q(bucket__icontains=text)
     matches = BucketReplicationConfig.objects.filter(matching).select_related("region")

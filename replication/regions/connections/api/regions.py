@@ -16,7 +16,7 @@ from replication.core.region import is_node_address
 from replication.log.api.viewsets import NamedViewSet
 from replication.models import Addressing, RegionKind, RegionTest, ReplicationRegion
 from replication.regions.connections import connecting, region_writes
-from replication.regions.connections.connecting import run_region_test, verdict_of
+from replication.regions.connections.connecting import overall_verdict, run_region_test
 from replication.regions.connections.region_writes import (
     PAIRING_KEY_BYTES,
     S3Options,
@@ -55,7 +55,7 @@ class RegionTestSerializer(ModelSerializer):
     @extend_schema_field(serializers.ChoiceField(choices=[(v.value, v.value) for v in Verdict]))
     def get_verdict(self, test: RegionTest) -> str:
         """Return the worst verdict of the checks."""
-        return verdict_of(test).value
+        return overall_verdict(test).value
 
 
 class CapabilitiesSerializer(ModelSerializer):

@@ -40,7 +40,7 @@ def is_in_force(name: str, lock: Lock, now: str) -> bool:
     return has_legal_hold(lock) if name == LEGAL_HOLD else is_retained(lock, now)
 
 
-def weakens(name: str, lock: Lock, value: Lock) -> bool:
+def weakens_lock(name: str, lock: Lock, value: Lock) -> bool:
     """Return whether a new legal hold or retention protects less than the one in force."""
     if name == LEGAL_HOLD:
         return not has_legal_hold(value)
@@ -52,11 +52,11 @@ def is_extended_by(lock: Lock, retention: Lock) -> bool:
     """Return whether a retention protects a version more than its own, and in no respect less."""
     if not lock.get("mode") or not retention:
         return False
-    return weakens(RETENTION, retention, lock) and not weakens(RETENTION, lock, retention)
+    return weakens_lock(RETENTION, retention, lock) and not weakens_lock(RETENTION, lock, retention)
 
 
 def strictest_lock(stored: Lock, arriving: Lock, now: str) -> dict[str, Any]:
     """Return the lock of a version that arrives again: it protects no less than the stored one."""
-    is_weaker = is_retained(stored, now) and weakens(RETENTION, stored, arriving)
+    is_weaker = is_retained(stored, now) and weakens_lock(RETENTION, stored, arriving)
     lock = dict(stored if is_weaker else arriving)
     return lock | ({"hold": "ON"} if has_legal_hold(stored) or has_legal_hold(arriving) else {})

@@ -18,21 +18,21 @@ class DefaultLock(NamedTuple):
     days: int = 0
 
 
-def weaker_history(current: History, new: History) -> str:
+def describe_weaker_history(current: History, new: History) -> str:
     if current.days and not new.days:
-        return f"Turn off history, which is kept for {_days(current.days)}."
+        return f"Turn off history, which is kept for {_format_days(current.days)}."
     if new.days < current.days:
-        return f"Shorten history from {_days(current.days)} to {_days(new.days)}."
+        return f"Shorten history from {_format_days(current.days)} to {_format_days(new.days)}."
     if current.days and new.delete_older and not current.delete_older:
-        return f"Permanently delete versions that history no longer needs after {_days(new.days)}."
+        return f"Permanently delete versions that history no longer needs after {_format_days(new.days)}."
     return ""
 
 
-def weaker_versioning(current: str, new: str) -> str:
+def describe_weaker_versioning(current: str, new: str) -> str:
     return "Suspend versioning." if current == "Enabled" != new else ""
 
 
-def weaker_lock(current: DefaultLock | None, new: DefaultLock | None) -> str:
+def describe_weaker_lock(current: DefaultLock | None, new: DefaultLock | None) -> str:
     """Compare two Object Lock configurations; None if Object Lock is off."""
     if current is None:
         return ""
@@ -45,7 +45,7 @@ def weaker_lock(current: DefaultLock | None, new: DefaultLock | None) -> str:
     return ""
 
 
-def weaker_guard(current: GuardLimits, new: GuardLimits) -> str:
+def describe_weaker_guard(current: GuardLimits, new: GuardLimits) -> str:
     if not current.count:
         return ""
     if not new.count:
@@ -54,16 +54,16 @@ def weaker_guard(current: GuardLimits, new: GuardLimits) -> str:
     is_same_window = new.window_seconds == current.window_seconds
     if new.count <= current.count and new.percent <= current.percent and is_same_window:
         return ""
-    return f"Change the safety limit for deletes from {_limits(current)} to {_limits(new)}."
+    return f"Change the safety limit for deletes from {_format_limits(current)} to {_format_limits(new)}."
 
 
-def _days(days: int) -> str:
+def _format_days(days: int) -> str:
     return f"{days:,} {'day' if days == 1 else 'days'}"
 
 
 def _retention(lock: DefaultLock) -> str:
-    return f"{_days(lock.days)} ({lock.mode.lower()})"
+    return f"{_format_days(lock.days)} ({lock.mode.lower()})"
 
 
-def _limits(limits: GuardLimits) -> str:
+def _format_limits(limits: GuardLimits) -> str:
     return f"{limits.count:,} or {limits.percent:g} % in {limits.window_seconds:,.0f} s"

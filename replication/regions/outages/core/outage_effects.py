@@ -119,7 +119,7 @@ def predict_node_outage(gone: Collection[str], region: RegionFacts) -> Outage:
             refusing.append(bucket.name)
         elif bucket.mode == ReplicationMode.SYNCHRONOUS and not has_all:
             (degrading if bucket.degrade_after_seconds else refusing).append(bucket.name)
-    single, unreadable = _single_and_unreadable(left, region)
+    single, unreadable = _at_risk_and_unreadable(left, region)
     return Outage(
         nodes=tuple(sorted(gone)),
         has_majority=has_majority,
@@ -131,7 +131,7 @@ def predict_node_outage(gone: Collection[str], region: RegionFacts) -> Outage:
     )
 
 
-def _single_and_unreadable(left: frozenset[str], region: RegionFacts) -> tuple[Load, Load]:
+def _at_risk_and_unreadable(left: frozenset[str], region: RegionFacts) -> tuple[Load, Load]:
     single, unreadable = Load(), Load()
     for shard, load in region.shards.items():
         holders = region.plan.holders(_SHARD_NAME.format(shard), region.replication_factor)

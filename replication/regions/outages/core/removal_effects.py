@@ -68,7 +68,7 @@ class Facts:
         return total
 
 
-def effects(step: Step, facts: Facts) -> tuple[Effect, ...]:
+def predict_effects(step: Step, facts: Facts) -> tuple[Effect, ...]:
     """Return the effects of a step, the most harmful first."""
     order = ("bad", "warn", "info", "ok")
     return tuple(sorted(_EFFECTS_BY_STEP[step](facts), key=lambda effect: order.index(effect.tone)))

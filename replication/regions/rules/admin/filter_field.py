@@ -22,11 +22,11 @@ from replication.regions.rules.core.filter_conditions import (
     Condition,
     Conditions,
     Subject,
-    conditions_of,
-    filter_of,
+    conditions_from_filter,
+    filter_from_conditions,
 )
 from rs3gw.common.json_text import NotJson, read_json
-from rs3gw.common.typed_fields import with_numbers
+from rs3gw.common.typed_fields import parse_nested_numbers
 
 TEXT_CHARS_MAX = 100_000
 
@@ -86,8 +86,8 @@ def editors_context(value: Any) -> dict[str, Any]:
 
 def _parse_conditions(text: str) -> Conditions | None:
     try:
-        return conditions_of(
-            ReplicationFilter.from_json(with_numbers("filter", read_json(text or "{}")))
+        return conditions_from_filter(
+            ReplicationFilter.from_json(parse_nested_numbers("filter", read_json(text or "{}")))
         )
     except (ValueError, TypeError, AttributeError, RecursionError):
         return None
@@ -95,7 +95,7 @@ def _parse_conditions(text: str) -> Conditions | None:
 
 def _conditions_to_json(lines: Conditions) -> str:
     try:
-        return json.dumps(filter_of(lines).to_json(), ensure_ascii=False)
+        return json.dumps(filter_from_conditions(lines).to_json(), ensure_ascii=False)
     except BadCondition:
         return "{}"
 
@@ -109,13 +109,13 @@ class FilterField(forms.Field):
         """Return the filter as JSON, an empty object for all objects."""
         try:
             if isinstance(value, Conditions):
-                return filter_of(value).to_json()
+                return filter_from_conditions(value).to_json()
             if isinstance(value, str) and len(value) > TEXT_CHARS_MAX:
                 raise ValueError("it is too long")
             if isinstance(value, str) and "\\u0000" in value:
                 raise ValueError("it contains a NUL character")
             given = read_json(value or "{}") if isinstance(value, str) else value or {}
-            return ReplicationFilter.from_json(with_numbers("filter", given)).to_json()
+            return ReplicationFilter.from_json(parse_nested_numbers("filter", given)).to_json()
         except BadCondition as error:
             raise ValidationError(str(error)) from None
         except NotJson as error:

@@ -86,8 +86,10 @@ class RulePreviewMixin(AdminMixin):
             form = self.get_form(request, stored, change=stored is not None)(data, instance=stored)
             # The name is validated when the rule is saved.
             if invalid := [name for name in form.errors if name != "name"]:
-                return {"missing": [(_label(form, name), form.errors[name]) for name in invalid]}
-            rule = _rule_of(form)
+                return {
+                    "missing": [(_field_label(form, name), form.errors[name]) for name in invalid]
+                }
+            rule = _rule_from_form(form)
         draft = preview_draft(
             rule,
             key=request.POST.get("try-key", "").replace("\0", "")[:KEY_CHARS_MAX],
@@ -98,16 +100,16 @@ class RulePreviewMixin(AdminMixin):
         return {
             "draft": draft,
             "is_new": stored is None,
-            "not_in_s3": [label_of(name) for name in not_in_s3],
+            "not_in_s3": [option_label(name) for name in not_in_s3],
         }
 
 
-def _label(form: Any, name: str) -> str:
+def _field_label(form: Any, name: str) -> str:
     field = form.fields.get(name)
     return "" if field is None else str(field.label or name.replace("_", " ")).capitalize()
 
 
-def label_of(name: str) -> str:
+def option_label(name: str) -> str:
     """Return the form's label for an option of a rule."""
     if name == SINCE:
         return "only new objects since"
@@ -115,7 +117,7 @@ def label_of(name: str) -> str:
     return str(field.verbose_name)
 
 
-def _rule_of(form: Any) -> Rule:
+def _rule_from_form(form: Any) -> Rule:
     """Return the rule that a form describes, or raise `ControlError`."""
     row = form.instance
     rule, _ = rule_writes.validate_rule(

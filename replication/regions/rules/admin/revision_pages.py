@@ -14,7 +14,7 @@ from replication.core.rules import OnDeselect
 from replication.log.errors import ObjectsLeave
 from replication.models import BucketReplicationConfig
 from replication.regions.rules import rule_revisions
-from replication.regions.rules.admin.preview_panel import label_of
+from replication.regions.rules.admin.preview_panel import option_label
 from replication.regions.rules.core.rule_wording import SINCE, Change, format_option, option_changes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import AdminMixin
@@ -74,9 +74,9 @@ class RuleHistoryMixin(AdminMixin):
     def refuse_stale(self, request: HttpRequest, row: BucketReplicationConfig) -> None:
         """Raise `StaleRule` if somebody else saved the rule; the form then shows both sides."""
         try:
-            rule_revisions.refuse_stale(row.name, request.POST.get("seen", ""))
+            rule_revisions.require_current_etag(row.name, request.POST.get("seen", ""))
         except rule_revisions.StaleRule as error:
-            request.both_sides = _edit_conflict_context(error, rule_revisions.content_of_row(row))  # type: ignore[attr-defined]
+            request.both_sides = _edit_conflict_context(error, rule_revisions.options_from_row(row))  # type: ignore[attr-defined]
             raise
 
     def render_change_form(
@@ -95,7 +95,7 @@ class RuleHistoryMixin(AdminMixin):
 
 def _change_row(change: Change) -> dict[str, str]:
     return {
-        "label": label_of(change.name),
+        "label": option_label(change.name),
         "before": format_option(change.name, change.before),
         "after": format_option(change.name, change.after),
     }
@@ -107,7 +107,7 @@ def _edit_conflict_context(
     seen = error.seen or {}
     rows = [
         {
-            "label": label_of(change.name),
+            "label": option_label(change.name),
             "seen": format_option(change.name, seen[change.name]) if seen else "not known",
             "stored": format_option(change.name, change.before),
             "yours": format_option(change.name, change.after),

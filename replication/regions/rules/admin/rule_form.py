@@ -23,36 +23,38 @@ NEW_RULE: dict[str, Any] = {"encryption": True}
 ON_EXIT_CHOICES = [(OnExit.KEEP.value, "stays there"), (OnExit.REMOVE.value, "is removed there")]
 
 
-def _folded(title: str, summary: str, *fields: str) -> tuple[str, dict[str, Any]]:
+def _collapsed_fieldset(title: str, summary: str, *fields: str) -> tuple[str, dict[str, Any]]:
     return title, {"classes": [FOLDED], "description": summary, "fields": list(fields)}
 
 
 FIELDSETS: list[Any] = [
     (None, {"fields": ["bucket", "region"]}),
-    _folded("Names", "rule and destination bucket", "name", "destination_bucket"),
-    _folded(
+    _collapsed_fieldset("Names", "rule and destination bucket", "name", "destination_bucket"),
+    _collapsed_fieldset(
         "Which objects",
         "by key, tag, type or size",
         *("copies_existing", "filter", "left", "on_exit", "forwards", "priority"),
     ),
-    _folded(
+    _collapsed_fieldset(
         "Which changes",
         "deletes, tags and locks",
         *("delete_markers", "version_deletes", "replica_changes"),
     ),
-    _folded("Transforms", "change keys, headers or bytes", "storage_class", "transforms"),
-    _folded(
+    _collapsed_fieldset(
+        "Transforms", "change keys, headers or bytes", "storage_class", "transforms"
+    ),
+    _collapsed_fieldset(
         "In transit",
         "encryption and compression",
         *("encryption", "compression", "compression_level"),
     ),
-    _folded(
+    _collapsed_fieldset(
         "How fast",
         "bandwidth, hours and RPO",
         *("priority_class", "bandwidth_bytes_per_second", "schedule"),
         *("rpo_seconds", "read_through"),
     ),
-    _folded("State", "pause it or turn it off", "is_enabled", "is_paused"),
+    _collapsed_fieldset("State", "pause it or turn it off", "is_enabled", "is_paused"),
 ]
 
 

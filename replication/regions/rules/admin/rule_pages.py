@@ -21,7 +21,7 @@ from replication.log.core.owner_periods import BucketStatus, describe
 from replication.log.errors import ControlError
 from replication.log.writes import bandwidth_limits
 from replication.models import BucketReplicationConfig, CopyKind
-from replication.regions.core.mirror_rule_checks import how_to_leave_out
+from replication.regions.core.mirror_rule_checks import exclusion_hint
 from replication.regions.rules import mirror_guard, rule_writes
 from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
@@ -30,7 +30,7 @@ from replication.regions.rules.core.rule_wording import describe_filter
 from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
-from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, long_text
+from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, truncated_cell
 from rs3gw.common.web.pages import redirect_back
 from rs3gw.common.web.undo import Undo, show_success
 
@@ -78,7 +78,7 @@ class RuleListMixin(AdminMixin):
     @admin.display(description="Objects")
     def objects(self, rule: BucketReplicationConfig) -> SafeString | str:
         text = describe_filter(ReplicationFilter.from_json(rule.filter))
-        return long_text(text[:1].upper() + text[1:] if text else "All")
+        return truncated_cell(text[:1].upper() + text[1:] if text else "All")
 
     @admin.display(description="From and to", ordering="bucket")
     def route(self, rule: BucketReplicationConfig) -> str:
@@ -117,7 +117,7 @@ class RuleListMixin(AdminMixin):
 
     @admin.display(description="Last failure")
     def problem(self, rule: Any) -> SafeString | str:
-        return long_text(rule.state.problem)
+        return truncated_cell(rule.state.problem)
 
     @admin.display(description="Pause")
     def pause_button(self, rule: BucketReplicationConfig) -> SafeString | str:
@@ -194,7 +194,7 @@ class BucketReplicationConfigAdmin(
 
     @admin.display(description="Part of a mirror")
     def of_mirror(self, rule: BucketReplicationConfig) -> str:
-        advice = how_to_leave_out(rule.bucket, rule.region.name).replace("`", "")
+        advice = exclusion_hint(rule.bucket, rule.region.name).replace("`", "")
         return f"This rule cannot be deleted, switched off or narrowed. {advice}"
 
     @admin.display(description="Not in effect")

@@ -74,7 +74,7 @@ class TransformsWidget(forms.Widget):
             steps = _parse_steps(posted.stored if posted else value)
         except ValidationError:
             steps = []
-        inputs = posted.inputs if posted else transform_inputs.inputs_of(steps)
+        inputs = posted.inputs if posted else transform_inputs.inputs_from_steps(steps)
         editable = transform_inputs.editable_positions(steps).values()
         used = [step.get("name") for step in steps]
         context = {

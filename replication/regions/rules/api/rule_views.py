@@ -211,7 +211,7 @@ class RuleViewSet(NamedViewSet):
 
     def _check_if_match(self, request: Request) -> None:
         etag = request.headers.get("If-Match", "").strip().removeprefix("W/").strip('"')
-        rule_revisions.refuse_stale(self.kwargs["name"], "" if etag == "*" else etag)
+        rule_revisions.require_current_etag(self.kwargs["name"], "" if etag == "*" else etag)
 
     def perform_create(self, serializer: Any) -> None:
         values = serializer.validated_data

@@ -1,6 +1,6 @@
 """Converts between filters and the flat lists of conditions that the rule form shows.
 
-`filter_of` and `conditions_of` are inverses. More deeply nested filters are edited as JSON.
+`filter_from_conditions` and `conditions_from_filter` are inverses. More deeply nested filters are edited as JSON.
 """
 
 from collections.abc import Iterator
@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from replication.core.filters import PARTS_MAX, ReplicationFilter
 from rs3gw.common import typed_values
-from rs3gw.common.units import exact_size
+from rs3gw.common.units import format_exact_size
 
 _ALL = ReplicationFilter()
 
@@ -69,7 +69,7 @@ class Conditions:
     is_any: bool = False
 
 
-def filter_of(conditions: Conditions) -> ReplicationFilter:
+def filter_from_conditions(conditions: Conditions) -> ReplicationFilter:
     """Return the filter for a list; an empty one matches everything. Raises `BadCondition`."""
     if len(conditions.items) > PARTS_MAX:
         raise BadCondition(f"A list has at most {PARTS_MAX} conditions.")
@@ -146,7 +146,7 @@ def _merge(whole: ReplicationFilter, one: ReplicationFilter) -> ReplicationFilte
     )
 
 
-def conditions_of(objects: ReplicationFilter) -> Conditions | None:
+def conditions_from_filter(objects: ReplicationFilter) -> Conditions | None:
     """Return a filter as a list, None if a list cannot express it."""
     try:
         if objects.any_of:
@@ -185,7 +185,7 @@ def _direct_conditions(objects: ReplicationFilter) -> tuple[Condition, ...]:
     """
     items = tuple(leaf_conditions(objects))
     try:
-        is_lossless = filter_of(Conditions(items)) == objects
+        is_lossless = filter_from_conditions(Conditions(items)) == objects
     except BadCondition:
         is_lossless = False
     if not is_lossless or not all(item.text.isprintable() for item in items):
@@ -211,12 +211,12 @@ def leaf_conditions(objects: ReplicationFilter) -> Iterator[Condition]:
     if objects.content_types:
         yield Condition(Subject.TYPE, ", ".join(objects.content_types))
     if objects.size_min_bytes:
-        yield Condition(Subject.SIZE_MIN, exact_size(objects.size_min_bytes))
+        yield Condition(Subject.SIZE_MIN, format_exact_size(objects.size_min_bytes))
     if objects.size_max_bytes is not None:
-        yield Condition(Subject.SIZE_MAX, exact_size(objects.size_max_bytes))
+        yield Condition(Subject.SIZE_MAX, format_exact_size(objects.size_max_bytes))
 
 
 def normalize_filter(objects: ReplicationFilter) -> ReplicationFilter:
     """Return the normal form of a filter, so that two can be compared."""
-    listed = conditions_of(objects)
-    return objects if listed is None else filter_of(listed)
+    listed = conditions_from_filter(objects)
+    return objects if listed is None else filter_from_conditions(listed)

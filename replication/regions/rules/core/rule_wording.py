@@ -35,7 +35,7 @@ def describe_filter(objects: ReplicationFilter) -> str:
 def _requirements(objects: ReplicationFilter) -> Iterator[str]:
     """Yield a phrase for each required condition."""
     for item in leaf_conditions(objects):
-        yield _phrase(item, is_negated=False)
+        yield _describe_condition(item, is_negated=False)
     for part in objects.parts:
         yield from _requirements(part)
     if objects.any_of:
@@ -57,11 +57,11 @@ def _describe_negation(objects: ReplicationFilter) -> str:
     items = list(leaf_conditions(objects))
     inner = (*objects.parts, *objects.any_of, *objects.none_of)
     if len(items) == 1 and not inner:
-        return _phrase(items[0], is_negated=True)
+        return _describe_condition(items[0], is_negated=True)
     return f"not ({describe_filter(objects) or 'any object'})"
 
 
-def _phrase(item: Condition, *, is_negated: bool) -> str:
+def _describe_condition(item: Condition, *, is_negated: bool) -> str:
     pattern = _PHRASES[item.subject][is_negated]
     if item.subject in (Subject.TAG, Subject.METADATA):
         name, _, value = item.text.partition("=")
@@ -115,7 +115,7 @@ class Change:
     after: Any
 
 
-def content_of(value: Mapping[str, Any]) -> dict[str, Any]:
+def options_from_register(value: Mapping[str, Any]) -> dict[str, Any]:
     """Return a rule's options from its register, with defaults for missing ones."""
     defaults = Rule(name="", bucket="", region="").to_json() | {
         "bucket": "",
@@ -125,7 +125,7 @@ def content_of(value: Mapping[str, Any]) -> dict[str, Any]:
     return defaults | {name: value[name] for name in defaults if name in value}
 
 
-def etag_of(content: Mapping[str, Any]) -> str:
+def options_etag(content: Mapping[str, Any]) -> str:
     """Return a short hash of a rule's options, to detect concurrent edits."""
     text = json.dumps(content, sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(text.encode()).hexdigest()[:32]

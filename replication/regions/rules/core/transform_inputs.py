@@ -33,7 +33,7 @@ def editable_positions(steps: Sequence[Step]) -> dict[str, int]:
     return first
 
 
-def inputs_of(steps: Sequence[Step]) -> dict[str, str]:
+def inputs_from_steps(steps: Sequence[Step]) -> dict[str, str]:
     inputs = dict.fromkeys(INPUT_NAMES, "")
     for kind, position in editable_positions(steps).items():
         for option in OPTIONS[kind]:
@@ -43,14 +43,14 @@ def inputs_of(steps: Sequence[Step]) -> dict[str, str]:
 
 def edited_steps(steps: Sequence[Step], inputs: Inputs, kept: Collection[int]) -> list[Step]:
     """Return `steps` with the inputs applied. `kept` are the positions of other steps that stay."""
-    shown, positions = inputs_of(steps), editable_positions(steps)
+    shown, positions = inputs_from_steps(steps), editable_positions(steps)
     result = {position: steps[position] for position in range(len(steps)) if position in kept}
     for number, (kind, options) in enumerate(OPTIONS.items(), start=len(steps)):
         names = [f"{kind}-{option}" for option in options]
         if all(inputs[name].splitlines() == shown[name].splitlines() for name in names):
             if kind in positions:
                 result[positions[kind]] = steps[positions[kind]]
-        elif step := _step_of(kind, inputs):
+        elif step := _step_from_inputs(kind, inputs):
             result[positions.get(kind, number)] = step
     return [result[position] for position in sorted(result)]
 
@@ -61,7 +61,7 @@ def _as_text(value: object) -> str:
     return "\n".join(map(str, value)) if isinstance(value, list) else str(value)
 
 
-def _step_of(kind: str, inputs: Inputs) -> Step | None:
+def _step_from_inputs(kind: str, inputs: Inputs) -> Step | None:
     options: dict[str, Any] = {option: inputs[f"{kind}-{option}"] for option in OPTIONS[kind]}
     if "set" in options:
         options = {

@@ -58,11 +58,11 @@ class SyncVerdict:
 
 
 def evaluate_sync(evidence: Evidence, limits: EvidenceAgeLimits) -> SyncVerdict:
-    reasons = _reasons(evidence)
-    return SyncVerdict(not reasons, tuple(reasons), tuple(_notes(evidence, limits)))
+    reasons = _out_of_sync_reasons(evidence)
+    return SyncVerdict(not reasons, tuple(reasons), tuple(_evidence_notes(evidence, limits)))
 
 
-def _reasons(evidence: Evidence) -> list[str]:
+def _out_of_sync_reasons(evidence: Evidence) -> list[str]:
     found = [*evidence.obstacles, *evidence.refusals]
     if evidence.parked == 1:
         found.append("1 change is parked and needs an operator.")
@@ -81,7 +81,7 @@ def _reasons(evidence: Evidence) -> list[str]:
     return found
 
 
-def _notes(evidence: Evidence, limits: EvidenceAgeLimits) -> list[str]:
+def _evidence_notes(evidence: Evidence, limits: EvidenceAgeLimits) -> list[str]:
     notes, compared, canary = [], evidence.compared_age_seconds, evidence.canary_age_seconds
     if compared is None:
         notes.append("Not compared yet.")

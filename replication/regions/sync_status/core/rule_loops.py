@@ -81,7 +81,7 @@ def transforming_loop_problem(edge: Edge, others: Iterable[Edge]) -> str:
     )
 
 
-def _by_source(edges: list[Edge]) -> dict[Place, list[Edge]]:
+def _edges_by_source(edges: list[Edge]) -> dict[Place, list[Edge]]:
     leaving: dict[Place, list[Edge]] = {}
     for edge in edges:
         leaving.setdefault(edge.source, []).append(edge)
@@ -89,7 +89,7 @@ def _by_source(edges: list[Edge]) -> dict[Place, list[Edge]]:
 
 
 def _transforming_loop_warnings(edges: list[Edge]) -> list[str]:
-    leaving = _by_source(edges)
+    leaving = _edges_by_source(edges)
     problems = {
         transforming_loop_problem(edge, leaving.get(edge.target, ()))
         for edge in edges
@@ -113,7 +113,7 @@ def _broken_chain_warnings(edges: list[Edge]) -> list[str]:
     """Return the ends of chains whose middle does not forward."""
     direct = {(edge.source, edge.target) for edge in edges}
     problems = set()
-    leaving = _by_source(edges)
+    leaving = _edges_by_source(edges)
     for first, second in ((one, two) for one in edges for two in leaving.get(one.target, ())):
         is_chain = first.source != second.target
         if is_chain and not second.forwards and (first.source, second.target) not in direct:

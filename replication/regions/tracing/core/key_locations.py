@@ -161,7 +161,7 @@ def newest_version(answers: Iterable[KeyReport]) -> ServedVersion | None:
     return max(versions, key=ServedVersion.order_key, default=None)
 
 
-def verdict(
+def describe_locations(
     members: Sequence[KeyReport],
     regions: Sequence[KeyReport],
     *,
@@ -188,19 +188,23 @@ def verdict(
 
 def _describe_members(members: Sequence[KeyReport], latest: ServedVersion | None) -> str:
     silent = [answer.name for answer in members if answer.problem]
-    rest = f" {', '.join(silent)} {_by_count(silent, 'does', 'do')} not answer." if silent else ""
+    rest = (
+        f" {', '.join(silent)} {_singular_or_plural(silent, 'does', 'do')} not answer."
+        if silent
+        else ""
+    )
     if latest is None:
         return f"No node of this region has it.{rest}"
     having = [a for a in members if a.served is not None and a.served.dot == latest.dot]
     is_there = latest.kind is ServedKind.OBJECT
-    count = f"{len(having)} of {len(members)} {_by_count(members, 'node', 'nodes')}"
+    count = f"{len(having)} of {len(members)} {_singular_or_plural(members, 'node', 'nodes')}"
     behind = [a.name for a in members if a not in having and not a.problem]
     if behind:
-        rest = f" {', '.join(behind)} {_by_count(behind, 'has', 'have')} not received it yet.{rest}"
+        rest = f" {', '.join(behind)} {_singular_or_plural(behind, 'has', 'have')} not received it yet.{rest}"
     return f"{'On' if is_there else 'Deleted on'} {count}.{rest}"
 
 
-def _by_count(things: Sequence[object], one: str, many: str) -> str:
+def _singular_or_plural(things: Sequence[object], one: str, many: str) -> str:
     return one if len(things) == 1 else many
 
 

@@ -64,7 +64,9 @@ def is_readable(event: Json) -> bool:
         return False
 
 
-def steps(events: Sequence[Json], rules: Sequence[Json], newest: tuple[int, int]) -> list[Step]:
+def build_timeline(
+    events: Sequence[Json], rules: Sequence[Json], newest: tuple[int, int]
+) -> list[Step]:
     """Return the steps of the timeline, the oldest first.
 
     Args:

@@ -127,15 +127,15 @@ def deliveries_by_region(
     return legs
 
 
-def newest_of(report: Json) -> ServedVersion | None:
+def newest_local_version(report: Json) -> ServedVersion | None:
     """Return the newest version that a node of this region serves."""
-    members = [_served(place) for place in report["members"]]
+    members = [_parse_served_version(place) for place in report["members"]]
     return max((s for s in members if s is not None), key=ServedVersion.order_key, default=None)
 
 
 def summarise(report: Json) -> Summary:
     """Summarise the result of `replication.regions.tracing.key_trace.trace`."""
-    newest = newest_of(report)
+    newest = newest_local_version(report)
     legs = deliveries_by_region(newest, report["events"])
     nodes = tuple(_node_state(place, newest) for place in report["members"])
     rules = [rule for rule in report["rules"] if rule["bucket"] == report["bucket"]]
@@ -149,12 +149,12 @@ def summarise(report: Json) -> Summary:
     )
 
 
-def _served(place: Json) -> ServedVersion | None:
+def _parse_served_version(place: Json) -> ServedVersion | None:
     return None if place["served"] is None else ServedVersion.from_json(place["served"])
 
 
 def _node_state(place: Json, newest: ServedVersion | None) -> Place:
-    served = _served(place)
+    served = _parse_served_version(place)
     base = Place(name=place["name"], state="Nothing", tone="off", served=served)
     if place["problem"]:
         why = "" if place["problem"] == NO_RESPONSE else place["problem"]
@@ -162,18 +162,18 @@ def _node_state(place: Json, newest: ServedVersion | None) -> Place:
     if newest is None:
         return base
     if served is not None and served.dot == newest.dot:
-        return replace(base, state=_label(served), tone="ok", has_newest=True)
+        return replace(base, state=_version_label(served), tone="ok", has_newest=True)
     return replace(base, state="Not received yet", tone="warn")
 
 
-def _label(served: ServedVersion) -> str:
+def _version_label(served: ServedVersion) -> str:
     return "This version" if served.kind is ServedKind.OBJECT else "Deleted"
 
 
 def _region_state(
     place: Json, newest: ServedVersion | None, leg: DeliveryStatus | None, rules: Sequence[Json]
 ) -> Place:
-    served, name = _served(place), str(place["name"])
+    served, name = _parse_served_version(place), str(place["name"])
     chosen = [rule for rule in rules if rule["region"] == name and rule["is_chosen"]]
     candidates = chosen or [rule for rule in rules if rule["region"] == name]
     base = Place(
@@ -185,7 +185,7 @@ def _region_state(
         leg=leg,
     )
     if served is not None and (newest is None or served.dot == newest.dot):
-        return replace(base, state=_label(served), tone="ok", has_newest=True)
+        return replace(base, state=_version_label(served), tone="ok", has_newest=True)
     if newest is None:
         return replace(base, why=place["problem"])
     if served is not None and served.order_key() > newest.order_key():

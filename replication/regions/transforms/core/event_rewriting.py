@@ -108,13 +108,13 @@ def check_steps(steps: Sequence[Step], objects: ReplicationFilter) -> None:
     if len(steps) > STEPS_MAX:
         raise BadTransform(f"a rule has at most {STEPS_MAX} transforms")
     for number, step in enumerate(steps, start=1):
-        if problem := _problem_of(step, objects):
+        if problem := _step_error(step, objects):
             raise BadTransform(f"transform {number}: {problem}")
     if sum(step["kind"] == "prefix" for step in steps) > 1:
         raise BadTransform("a rule replaces one prefix at most")
 
 
-def _problem_of(step: Step, objects: ReplicationFilter) -> str:
+def _step_error(step: Step, objects: ReplicationFilter) -> str:
     kind = step.get("kind") if isinstance(step, Mapping) else None
     if not isinstance(kind, str) or kind not in _OPTIONS_BY_KIND:
         return f"kind must be one of {', '.join(_OPTIONS_BY_KIND)}"
@@ -122,14 +122,14 @@ def _problem_of(step: Step, objects: ReplicationFilter) -> str:
     if unknown:
         return f"{kind} has no option {', '.join(sorted(unknown))}"
     if kind == "prefix":
-        return _problem_of_prefix(step, objects)
+        return _prefix_step_error(step, objects)
     if kind == "recompress":
         is_known = step.get("encoding") in ENCODINGS
         return "" if is_known else f"encoding must be one of {', '.join(ENCODINGS)}"
-    return _problem_of_custom(step) if kind == "custom" else _problem_of_names(step)
+    return _custom_step_error(step) if kind == "custom" else _set_remove_step_error(step)
 
 
-def _problem_of_prefix(step: Step, objects: ReplicationFilter) -> str:
+def _prefix_step_error(step: Step, objects: ReplicationFilter) -> str:
     old, new = step.get("from", ""), step.get("to", "")
     if not isinstance(old, str) or not isinstance(new, str):
         return '"from" and "to" must be strings'
@@ -142,7 +142,7 @@ def _problem_of_prefix(step: Step, objects: ReplicationFilter) -> str:
     return ""
 
 
-def _problem_of_names(step: Step) -> str:
+def _set_remove_step_error(step: Step) -> str:
     wanted, removed = step.get("set", {}), step.get("remove", [])
     is_map = isinstance(wanted, Mapping) and all(isinstance(text, str) for text in wanted.values())
     if not is_map or not isinstance(removed, list) or not all(isinstance(n, str) for n in removed):
@@ -152,7 +152,7 @@ def _problem_of_names(step: Step) -> str:
     return "" if wanted or removed else 'the transform needs "set" or "remove"'
 
 
-def _problem_of_custom(step: Step) -> str:
+def _custom_step_error(step: Step) -> str:
     if not isinstance(step.get("name"), str) or not step["name"]:
         return '"name" must be the name of a registered transform'
     return "" if isinstance(step.get("params", {}), Mapping) else '"params" must be an object'
@@ -163,13 +163,13 @@ def body_steps(rule: Rule) -> tuple[Step, ...]:
     return tuple(step for step in rule.transforms if step["kind"] in BODY_KINDS)
 
 
-def digest_of(steps: Sequence[Step]) -> str:
+def transforms_digest(steps: Sequence[Step]) -> str:
     """Return a short hash of these transforms."""
     text = json.dumps([dict(step) for step in steps], sort_keys=True)
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def as_written(event: ReplicationEvent) -> ReplicationEvent:
+def with_original_dot(event: ReplicationEvent) -> ReplicationEvent:
     """Return an event about a stand-in as other regions know it: with the original's dot."""
     if ORIGINAL not in event.payload and OF_ORIGINAL not in event.payload:
         return event
@@ -204,7 +204,7 @@ def withdrawal_event(
         decided_hlc: When it was decided; 0 for a version that has not been sent.
         hides_older: Whether older versions of the key stay, and are not to show in its place.
     """
-    event, kind = as_written(event), EventKind.DELETE_OBJECT_VERSION
+    event, kind = with_original_dot(event), EventKind.DELETE_OBJECT_VERSION
     if event.version_id == NULL_VERSION:
         kind = EventKind.DELETE_OBJECT
     elif hides_older:
@@ -223,7 +223,7 @@ def withdrawal_event(
 
 def restoration_event(event: ReplicationEvent, decided_hlc: int) -> ReplicationEvent:
     """Return the event that restores a removed copy, which is wanted since `decided_hlc`."""
-    event = as_written(event)
+    event = with_original_dot(event)
     placing = max(encode_placing(decided_hlc, is_here=True), int(event.payload.get(PLACED, HERE)))
     return replace(event, payload={**event.payload, COPIED: True, PLACED: placing})
 
@@ -235,10 +235,10 @@ def destination_location(rule: Rule, key: str) -> tuple[str, str]:
 
 def may_orphan_copies(former: Rule, rule: Rule) -> bool:
     """Return whether an edited rule may select fewer objects, or put them elsewhere."""
-    return _placement(former) != _placement(rule)
+    return _placement_fields(former) != _placement_fields(rule)
 
 
-def _placement(rule: Rule) -> tuple[object, ...]:
+def _placement_fields(rule: Rule) -> tuple[object, ...]:
     return rule.bucket, rule.region, rule.target_bucket, rule.filter, rule.renames
 
 
@@ -261,7 +261,7 @@ def choose_former_rule(
 
 def rewrite_event(event: ReplicationEvent, rule: Rule, *, own_region: str) -> ReplicationEvent:
     """Return an event with a rule's transforms applied, except those of its body."""
-    event = as_written(event)
+    event = with_original_dot(event)
     keeps_name = event.bucket == rule.bucket == rule.target_bucket
     if keeps_name and not rule.transforms and not rule.storage_class:
         return event

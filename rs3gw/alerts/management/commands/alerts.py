@@ -8,7 +8,7 @@ from django.core.management.base import CommandError
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.selectors import RuleState
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
-from rs3gw.common.typed_arguments import Number, add_json_to_steps
+from rs3gw.common.typed_arguments import Number, add_json_to_subcommands
 from rs3gw.common.typed_fields import SETTING_SECONDS
 
 COLUMNS = ("RULE", "STATE", "NOW", "ABOUT", "FIRES", "LAST 7 DAYS")
@@ -37,7 +37,7 @@ class Command(ReportCommand):
             each.add_argument(
                 "--for", dest="span", type=duration, default=default, help="duration of the mute"
             )
-        add_json_to_steps(parser, actions.choices.values())
+        add_json_to_subcommands(parser, actions.choices.values())
 
     def handle(self, *args: Any, **options: Any) -> None:
         self._run_action(options)

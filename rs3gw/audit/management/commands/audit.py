@@ -36,7 +36,7 @@ class Command(ReportCommand):
             self._check()
         else:
             rows = AuditEntry.objects.all()[: max(0, options["limit"])]
-            self.show(AuditSerializer(rows, many=True).data, table(COLUMNS, map(_cells, rows)))
+            self.show(AuditSerializer(rows, many=True).data, table(COLUMNS, map(_table_row, rows)))
 
     def _check(self) -> None:
         finding = services.verify_chain()
@@ -50,6 +50,6 @@ class Command(ReportCommand):
             )
 
 
-def _cells(row: AuditEntry) -> tuple[str, ...]:
+def _table_row(row: AuditEntry) -> tuple[str, ...]:
     when = f"{row.at:%Y-%m-%d %H:%M:%S}"
     return (str(row.number), when, row.who or "-", row.outcome, row.action)

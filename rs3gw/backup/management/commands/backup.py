@@ -67,7 +67,7 @@ class Command(ReportCommand):
             with suppress(KeyboardInterrupt):
                 self._serve(key, options)
             return
-        with _open(options["file"]) as file:
+        with _open_input(options["file"]) as file:
             if action == "verify":
                 self._show_summary("The backup is intact", services.verify(file, key))
             elif action == "restore":
@@ -91,14 +91,16 @@ class Command(ReportCommand):
         for number in STOP_SIGNALS:
             # Under `nohup`, SIGHUP stays ignored.
             if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
-                signal.signal(number, _interrupt)
+                signal.signal(number, _handle_stop_signal)
         self.progress("Restoring the backup into a temporary folder.")
         where = {"port": options["port"], "parent": options["dir"]}
         with opening.serve_backup(options["file"], key, **where) as (backup, server):
             self.show(asdict(backup), _usage_lines(backup))
             self.stdout.flush()
             if server.wait():
-                raise CommandError(f"The node has stopped: {opening.last_output(backup.directory)}")
+                raise CommandError(
+                    f"The node has stopped: {opening.child_log_tail(backup.directory)}"
+                )
 
     def _show_summary(self, headline: str, summary: Summary) -> None:
         manifest, totals = summary.manifest, summary.totals
@@ -115,7 +117,7 @@ class Command(ReportCommand):
         self.show({**shown, **totals.to_json()}, lines)
 
 
-def _interrupt(*_: object) -> None:
+def _handle_stop_signal(*_: object) -> None:
     """End the command; further signals must not keep it from removing its folder."""
     for number in STOP_SIGNALS:
         signal.signal(number, signal.SIG_IGN)
@@ -138,7 +140,7 @@ def _usage_lines(backup: opening.OpenBackup) -> Iterator[str]:
     yield f"Ctrl-C closes it and removes {backup.directory}."
 
 
-def _open(name: str) -> IO[bytes]:
+def _open_input(name: str) -> IO[bytes]:
     try:
         return sys.stdin.buffer if name == "-" else Path(name).open("rb")
     except OSError as error:

@@ -85,7 +85,7 @@ class Command(ReportCommand):
             confirm("Make these changes?")
         services.apply(
             plan,
-            secret_of=env.raw,
+            secret_of=env.raw_value,
             author=AUTHOR,
             report=lambda change: self.progress(f"done: {change.action} {change}"),
         )

@@ -25,12 +25,14 @@ class Action:
     is_served: bool
 
 
-def _actions(service: str, scope: Scope, names: str, *, is_served: bool = True) -> Iterator[Action]:
+def _define_actions(
+    service: str, scope: Scope, names: str, *, is_served: bool = True
+) -> Iterator[Action]:
     return (Action(f"{service}:{name}", scope, is_served) for name in names.split())
 
 
 _LISTED = (
-    *_actions(
+    *_define_actions(
         "s3", "object",
         """
         AbortMultipartUpload BypassGovernanceRetention DeleteObject DeleteObjectTagging
@@ -42,20 +44,20 @@ _LISTED = (
         PutObjectVersionTagging ReplicateDelete ReplicateObject RestoreObject
         """,
     ),
-    *_actions(
+    *_define_actions(
         "s3", "bucket",
         """
         DeleteBucket GetBucketLocation GetBucketPolicyStatus ListBucket ListBucketMultipartUploads
         ListBucketVersions
         """,
     ),
-    *_actions(
+    *_define_actions(
         "s3", "account",
         """
         CreateBucket ListAllMyBuckets
         """,
     ),
-    *_actions(
+    *_define_actions(
         "s3", "object",
         """
         DeleteObjectAnnotation DeleteObjectVersionAnnotation GetObjectAnnotation
@@ -66,7 +68,7 @@ _LISTED = (
         """,
         is_served=False,
     ),
-    *_actions(
+    *_define_actions(
         "s3", "bucket",
         """
         AllowVendedLogDeliveryForResource CreateBucketMetadataTableConfiguration
@@ -81,7 +83,7 @@ _LISTED = (
         """,
         is_served=False,
     ),
-    *_actions(
+    *_define_actions(
         "s3", "account",
         """
         AssociateAccessGrantsIdentityCenter CreateAccessGrant CreateAccessGrantsInstance
@@ -113,13 +115,13 @@ _LISTED = (
         """,
         is_served=False,
     ),
-    *_actions(
+    *_define_actions(
         "sts", "account",
         """
         AssumeRole AssumeRoleWithWebIdentity GetCallerIdentity GetSessionToken
         """,
     ),
-    *_actions(
+    *_define_actions(
         "sts", "account",
         """
         AssumeRoleWithSAML AssumeRoot DecodeAuthorizationMessage GetAccessKeyInfo

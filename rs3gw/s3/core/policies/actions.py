@@ -36,7 +36,7 @@ VERSION_ACTIONS = {
 
 
 @cache
-def actions_of(operation: str, *, has_version: bool) -> tuple[str, ...]:
+def required_actions(operation: str, *, has_version: bool) -> tuple[str, ...]:
     """Return the actions of an operation; `has_version` when the request names a version."""
     actions = [ACTIONS.get(operation, f"s3:{operation}")]
     if operation == "GetObjectAttributes":

@@ -12,7 +12,7 @@ from urllib.parse import parse_qsl, unquote
 
 from rs3gw.s3.core import object_lock, signature_v2, signature_v4
 from rs3gw.s3.core.policies.action_names import KNOWN
-from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, actions_of
+from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, required_actions
 from rs3gw.s3.core.policies.model import identity_context
 from rs3gw.s3.core.policies.request_facts import CONTINUING_OPERATIONS, RequestFacts
 
@@ -198,7 +198,7 @@ def _object_header_key(header: str) -> ConditionKey:
     return ConditionKey(f"s3:{header}", "String", "that header", read, is_of_content=True)
 
 
-def _lock_value(facts: RequestFacts, header: str, in_document: str) -> str | None:
+def _object_lock_value(facts: RequestFacts, header: str, in_document: str) -> str | None:
     """Return a header in capitals, as the lock is stored, or else the document's value."""
     return facts.new_object_headers.get(header, "").upper() or in_document or None
 
@@ -228,7 +228,7 @@ def _request_tags(facts: RequestFacts) -> list[tuple[str, str]]:
     return parse_qsl(headers.get(_TAGGING, ""), keep_blank_values=True)
 
 
-def _never_set_keys(reason: str, **names: str) -> Iterable[ConditionKey]:
+def _valueless_keys(reason: str, **names: str) -> Iterable[ConditionKey]:
     """Return keys without a value; `names` lists them by their type."""
     types: tuple[ValueType, ...] = ("String", "Strings", "Numeric", "Bool", "IpAddress", "Arn")
     for value_type in types:
@@ -383,7 +383,7 @@ KEYS: tuple[ConditionKey, ...] = (
         ),
         ConditionKey(
             "s3:object-lock-mode", "String", "the mode of a new object or of PutObjectRetention",
-            lambda facts, _: _lock_value(facts, _LOCK_MODE, facts.document().lock_mode),
+            lambda facts, _: _object_lock_value(facts, _LOCK_MODE, facts.document().lock_mode),
             is_of_content=True,
         ),
         ConditionKey(
@@ -397,13 +397,13 @@ KEYS: tuple[ConditionKey, ...] = (
         ConditionKey(
             "s3:object-lock-legal-hold", "String",
             "`ON` or `OFF`, of a new object or of PutObjectLegalHold",
-            lambda facts, _: _lock_value(facts, _LEGAL_HOLD, facts.document().legal_hold),
+            lambda facts, _: _object_lock_value(facts, _LEGAL_HOLD, facts.document().legal_hold),
             is_of_content=True,
         ),
         ConditionKey(
             "s3:object-lock-event-hold", "String",
             "`OFF`, if a new object or PutObjectRetention says so; `ON` is not served",
-            lambda facts, _: _lock_value(facts, _EVENT_HOLD, facts.document().event_hold),
+            lambda facts, _: _object_lock_value(facts, _EVENT_HOLD, facts.document().event_hold),
             is_of_content=True,
         ),
         *map(_object_header_key, _OBJECT_HEADERS),
@@ -440,7 +440,7 @@ KEYS: tuple[ConditionKey, ...] = (
         *map(_sts_key, ("ExternalId", "RoleSessionName", "SourceIdentity")),
         _sts_key("DurationSeconds", "Numeric"),
     ),
-    *_never_set_keys(
+    *_valueless_keys(
         "VPCs and EC2 instances",
         String="aws:Ec2InstanceSourceVpc aws:SourceVpc aws:SourceVpce aws:VpceAccount "
         "aws:VpceOrgID",
@@ -449,13 +449,13 @@ KEYS: tuple[ConditionKey, ...] = (
         Numeric="ec2:RoleDelivery",
         Arn="aws:SourceVpcArn ec2:SourceInstanceArn",
     ),
-    *_never_set_keys(
+    *_valueless_keys(
         "organizations",
         String="aws:PrincipalOrgID aws:ResourceOrgID aws:SourceOrgID",
         Strings="aws:PrincipalOrgPaths aws:ResourceOrgPaths aws:SourceOrgPaths",
         Bool="aws:AssumedRoot",
     ),
-    *_never_set_keys(
+    *_valueless_keys(
         "requests by other services of Amazon",
         String="aws:CalledViaAWSMCP aws:CalledViaFirst aws:CalledViaLast aws:PrincipalServiceName "
         "aws:SourceAccount aws:SourceOwner glue:CredentialIssuingService glue:RoleAssumedBy "
@@ -466,30 +466,30 @@ KEYS: tuple[ConditionKey, ...] = (
         "s3:resourceArnBeingAuthorized ssm:SourceInstanceArn codebuild:BuildArn "
         "codebuild:ProjectArn",
     ),
-    *_never_set_keys(
+    *_valueless_keys(
         "tags of users, source identities and second factors",
         String="aws:PrincipalTag/ aws:SourceIdentity",
         Numeric="aws:MultiFactorAuthAge",
     ),
-    *_never_set_keys(
+    *_valueless_keys(
         "access points and Access Grants",
         String="s3:AccessGrantScope s3:AccessGrantsLocationScope s3:AccessPointNetworkOrigin "
         "s3:AccessPointTag/ s3:DataAccessPointAccount",
         Arn="s3:AccessGrantsInstanceArn s3:DataAccessPointArn",
     ),
-    *_never_set_keys(
+    *_valueless_keys(
         "batch jobs and inventories",
         String="s3:ExistingJobOperation s3:JobSuspendedCause s3:RequestJobOperation",
         Strings="s3:InventoryAccessibleOptionalFields",
         Numeric="s3:ExistingJobPriority s3:RequestJobPriority",
     ),
-    *_never_set_keys(
+    *_valueless_keys(
         "annotations, event holds and PauseReplication",
         String="s3:annotation-prefix s3:destinationRegion s3:x-amz-object-if-match",
         Numeric="s3:max-annotation-results s3:object-lock-event-hold-duration-days",
         Bool="s3:isReplicationPauseRequest",
     ),
-    *_never_set_keys(
+    *_valueless_keys(
         "session tags, trusted contexts and other tokens of STS",
         String="sts:AWSServiceName sts:RequestContext/ sts:SigningAlgorithm",
         Strings="sts:IdentityTokenAudience sts:RequestContextProviders sts:TransitiveTagKeys",
@@ -529,7 +529,7 @@ class RequestContext:
             return default
         facts = self.facts
         if key.actions is not None:
-            action = facts.action or actions_of(facts.operation, has_version=False)[0]
+            action = facts.action or required_actions(facts.operation, has_version=False)[0]
             if action not in key.actions:
                 return default
         found = key.read(facts, member)

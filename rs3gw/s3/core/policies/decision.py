@@ -155,7 +155,7 @@ def decision_reason(question: AccessQuery) -> Reason:
     by_bucket = _evaluate_bucket_policy(question)
     if "deny" in (by_user, by_bucket):
         return "explicit_deny"
-    if _is_restricted(question):
+    if _is_public_access_restricted(question):
         return "public_access_block"
     if question.is_implied:
         return "implied"
@@ -196,7 +196,7 @@ def could_allow(question: AccessQuery, is_unknown: Callable[[str], bool]) -> boo
 
     bucket_policy = question.bucket_policy
     # An Allow that loses a condition may look public, so this is decided with the real policy.
-    return not _is_restricted(question) and decide(
+    return not _is_public_access_restricted(question) and decide(
         replace(
             question,
             user_policies=at_best(question.user_policies),
@@ -223,7 +223,7 @@ def _evaluate_bucket_policy(question: AccessQuery) -> Decision:
     return question.bucket_policy.decide(question.policy_query(by_name=question.is_same_account))
 
 
-def _is_restricted(question: AccessQuery) -> bool:
+def _is_public_access_restricted(question: AccessQuery) -> bool:
     """Return whether RestrictPublicBuckets refuses callers outside the account."""
     if not question.public_access_block.restrict_public_buckets or question.is_same_account:
         return False

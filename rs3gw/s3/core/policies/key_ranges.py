@@ -23,25 +23,33 @@ class KeyRange:
         return f"{self.arn_start}*"
 
 
-def allows_all(rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context) -> bool:
+def allows_all_keys(
+    rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context
+) -> bool:
     """Return whether one of the actions is allowed for every key, and none is denied for any."""
     queries = [PolicyQuery(rights.principal, action, keys.arn_start, context) for action in actions]
     required = [rights.policies, *rights.limits] if rights.principal.is_user else rights.limits
     is_allowed = all(
         any(
-            one.allows and _covers(one, query) for one in _statements(policies) for query in queries
+            one.allows and _covers_whole_prefix(one, query)
+            for one in _statements(policies)
+            for query in queries
         )
         for policies in required
     )
-    return is_allowed and not denies_any(rights, actions, keys, context)
+    return is_allowed and not denies_any_key(rights, actions, keys, context)
 
 
-def denies_any(rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context) -> bool:
+def denies_any_key(
+    rights: Rights, actions: Sequence[str], keys: KeyRange, context: Context
+) -> bool:
     """Return whether one of the actions is denied explicitly for some key."""
     queries = [PolicyQuery(rights.principal, action, keys.arn_start, context) for action in actions]
     own = rights.policies if rights.principal.is_user else ()
     statements = _statements(chain(own, *rights.limits))
-    return any(not one.allows and _overlaps(one, query) for one in statements for query in queries)
+    return any(
+        not one.allows and _overlaps_prefix(one, query) for one in statements for query in queries
+    )
 
 
 def with_bucket_denials(rights: Rights, bucket_policy: Policy | None) -> Rights:
@@ -58,7 +66,7 @@ def _statements(policies: Iterable[Policy]) -> Iterable[Statement]:
     return chain.from_iterable(policy.statements for policy in policies)
 
 
-def _covers(statement: Statement, query: PolicyQuery) -> bool:
+def _covers_whole_prefix(statement: Statement, query: PolicyQuery) -> bool:
     """Return whether a statement applies to every resource that starts with the queried one."""
     is_named = (
         not _matches_some_key(statement, query)
@@ -68,7 +76,7 @@ def _covers(statement: Statement, query: PolicyQuery) -> bool:
     return is_named and _applies_ignoring_resource(statement, query)
 
 
-def _overlaps(statement: Statement, query: PolicyQuery) -> bool:
+def _overlaps_prefix(statement: Statement, query: PolicyQuery) -> bool:
     """Return whether a statement applies to some resource that starts with the queried one."""
     is_named = (
         not _matches_all_keys(statement, query)

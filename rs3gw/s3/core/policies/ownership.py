@@ -86,7 +86,7 @@ def check_acl_accepted(
         raise S3Error("AccessControlListNotSupported", "The bucket does not allow ACLs")
 
 
-def check_enforceable(acl: Acl, ownership: Ownership) -> None:
+def check_acl_can_be_disabled(acl: Acl, ownership: Ownership) -> None:
     """Refuse to disable the list of a bucket while it has grants to others."""
     others = {grant.grantee for grant in acl.grants} - {acl.owner}
     if ownership == "BucketOwnerEnforced" and others:

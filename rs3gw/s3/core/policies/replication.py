@@ -13,10 +13,10 @@ def with_roles_as_accounts(policy: Policy) -> Policy:
 
     At Amazon, a role of the source's account replicates. Here there are no roles.
     """
-    return Policy(tuple(map(_with_accounts, policy.statements)))
+    return Policy(tuple(map(_with_account_principals, policy.statements)))
 
 
-def _with_accounts(statement: Statement) -> Statement:
+def _with_account_principals(statement: Statement) -> Statement:
     principals = tuple(
         PrincipalRef("account", ref.account) if ref.kind == "other" and ref.account else ref
         for ref in statement.principals or ()

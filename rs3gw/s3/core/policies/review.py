@@ -183,7 +183,7 @@ def _review_principals(statement: Statement) -> Iterator[Finding]:
         yield Finding(message, never_matches=True)
 
 
-def _scopes_of(resource: Pattern) -> set[str]:
+def _matchable_resource_kinds(resource: Pattern) -> set[str]:
     """Return the kinds of resource that a pattern can match."""
     if not resource.text.startswith(_ARN):
         is_wide = resource.matches_some_with_prefix(_ARN, lambda key: "")
@@ -196,7 +196,9 @@ def _scopes_of(resource: Pattern) -> set[str]:
 
 
 def _review_resources(statement: Statement, actions: set[Action], bucket: str) -> Iterator[Finding]:
-    scopes = {scope for resource in statement.resources for scope in _scopes_of(resource)}
+    scopes = {
+        scope for resource in statement.resources for scope in _matchable_resource_kinds(resource)
+    }
     never_matches = all(action.scope not in scopes for action in actions)
     if statement.not_actions:
         return
@@ -237,7 +239,7 @@ def _review_condition(
     holds = condition.holds((), no_variables)
     result = f"so its condition {'always' if holds else 'never'} holds."
     if key is None:
-        refusal = _BAD_KEY if _is_refused_key(name.lower(), bucket) else ""
+        refusal = _BAD_KEY if _is_invalid_condition_key(name.lower(), bucket) else ""
         hint = did_you_mean(suggest_key(name)) if refusal else ""
         yield Finding(f"{shown} is unknown, {result}{hint}", (), refusal, not holds)
     elif key.is_never_set:
@@ -250,7 +252,7 @@ def _review_condition(
         yield Finding(message, (), _BAD_COMBINATION if is_refused else "", not holds)
 
 
-def _is_refused_key(name: str, bucket: str) -> bool:
+def _is_invalid_condition_key(name: str, bucket: str) -> bool:
     """Amazon accepts any global key and keeps adding some, so only misspelled ones are refused."""
     if name.startswith("aws:"):
         return bool(suggest_key(name, MISSPELLED))

@@ -111,7 +111,7 @@ def _ensure_key(
         )
     if key.owner != user.user_id:
         raise users.UserConflict(f"The access key {access_key_id} belongs to another user.")
-    if secret_key is not None and secret_key != access_keys.secret_of(key):
+    if secret_key is not None and secret_key != access_keys.decrypt_secret(key):
         raise users.UserConflict(
             f"The access key {access_key_id} already exists, with another secret."
         )

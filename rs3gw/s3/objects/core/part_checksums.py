@@ -44,7 +44,7 @@ def requested_checksum(headers: Mapping[str, str]) -> tuple[str, str]:
     return algorithm, kind
 
 
-def check_declared(headers: Mapping[str, str], algorithm: str) -> None:
+def check_part_algorithm(headers: Mapping[str, str], algorithm: str) -> None:
     """Refuse a part with another checksum algorithm than its upload."""
     given = [name for name in checksums.ALGORITHMS if f"{PREFIX}{name}" in headers]
     trailers = [name.strip() for name in headers.get("x-amz-trailer", "").lower().split(",")]
@@ -103,7 +103,7 @@ def object_checksum(
         if name == algorithm and whole:
             _verify_checksum(name, declared, [whole])
         elif not algorithm and name in checksums.FIRST_ALGORITHMS:
-            _check_unannounced(name, declared, parts)
+            _check_without_algorithm(name, declared, parts)
         else:
             raise S3Error(
                 "InvalidRequest",
@@ -125,7 +125,7 @@ def _combine_checksums(algorithm: str, kind: str, parts: Sequence[PartInfo]) -> 
     return f"{checksums.checksum_of(algorithm, joined)}-{len(values)}"
 
 
-def _check_unannounced(algorithm: str, declared: str, parts: Sequence[PartInfo]) -> None:
+def _check_without_algorithm(algorithm: str, declared: str, parts: Sequence[PartInfo]) -> None:
     """Check the checksum of an upload that was created without an algorithm, if that is possible.
 
     Amazon demands an announcement only for its newer algorithms. The type is unknown, and the SHA

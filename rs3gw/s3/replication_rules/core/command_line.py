@@ -9,7 +9,7 @@ from xml.etree.ElementTree import Element
 from replication.core.rules import OPTION_NAMES, Rule
 from replication.regions.rules.core.filter_conditions import normalize_filter
 from rs3gw.s3.core import xml
-from rs3gw.s3.replication_rules.core.conversion import options_of, to_document
+from rs3gw.s3.replication_rules.core.conversion import options_from_document, to_document
 from rs3gw.s3.replication_rules.core.replication_xml import DocumentRule, replication_xml
 
 _NUMBERS = frozenset({"Priority", "Minutes"})
@@ -45,7 +45,7 @@ def _to_cli_json(element: Element) -> Any:
 
 def options_missing_in_s3(rule: Rule) -> tuple[str, ...]:
     """Return the options of a rule that S3's document cannot express."""
-    in_s3 = options_of(to_document(rule))
+    in_s3 = options_from_document(to_document(rule))
     # Like S3, a rule from a document does not replicate deletes of single versions.
     default = Rule(name=rule.name, bucket=rule.bucket, region=rule.region, version_deletes=False)
     missing = []

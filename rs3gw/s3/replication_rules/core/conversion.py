@@ -31,7 +31,7 @@ _FIELDS_OF_OPTION: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def options_of(document: DocumentRule) -> dict[str, Any]:
+def options_from_document(document: DocumentRule) -> dict[str, Any]:
     """Return the options of a rule of ours that a document sets."""
     return {
         "filter": _native_filter(document),
@@ -109,7 +109,9 @@ def _flatten_filter(rule_filter: ReplicationFilter) -> Iterator[ReplicationFilte
         yield from _flatten_filter(part)
 
 
-def documents_of(rules: Iterable[Rule], stored: Mapping[str, DocumentRule]) -> list[DocumentRule]:
+def rules_to_documents(
+    rules: Iterable[Rule], stored: Mapping[str, DocumentRule]
+) -> list[DocumentRule]:
     """Return rules as a client reads them; `stored` has the last put documents by rule name."""
     named = {rule.name: rule for rule in rules}
     # Ignore an ID that has become the name of another rule.
@@ -124,7 +126,7 @@ def _updated_document(rule: Rule, stored: DocumentRule | None) -> DocumentRule:
     plain = to_document(rule, rule_id="" if stored is None else stored.rule_id)
     if stored is None:
         return plain
-    current, former = options_of(plain), options_of(stored)
+    current, former = options_from_document(plain), options_from_document(stored)
     changed = {
         name: getattr(plain, name)
         for option, names in _FIELDS_OF_OPTION.items()
@@ -141,7 +143,7 @@ def _updated_document(rule: Rule, stored: DocumentRule | None) -> DocumentRule:
 
 def _to_schema_v2(document: DocumentRule, plain: DocumentRule | None = None) -> DocumentRule:
     """Return a rule in version 2 of S3's schema, which has priorities and a Filter."""
-    options = options_of(document)
+    options = options_from_document(document)
     priority = options["priority"] if plain is None else plain.priority
     markers = document.delete_markers
     if markers is None:
@@ -162,5 +164,5 @@ def merge_document(rule: Rule, before: DocumentRule, put: DocumentRule) -> Rule:
         before: The document that the client could read.
         put: The document that it sent.
     """
-    old, new = options_of(before), options_of(put)
+    old, new = options_from_document(before), options_from_document(put)
     return replace(rule, **{name: new[name] for name in new if new[name] != old[name]})

@@ -219,14 +219,14 @@ def _parse_destination(element: Element) -> dict[str, Any]:
         "region": arn[1],
         "bucket": arn[2],
         "account": rule_elements.text(children.get("Account")),
-        "owns_replicas": _owns_replicas(children.get("AccessControlTranslation")),
+        "owns_replicas": _parse_owner_override(children.get("AccessControlTranslation")),
         "storage_class": storage_class,
         "time": time,
         "metrics": metrics,
     }
 
 
-def _owns_replicas(element: Element | None) -> bool:
+def _parse_owner_override(element: Element | None) -> bool:
     if element is None:
         return False
     if rule_elements.text(xml.children(element, "Owner").get("Owner")) != "Destination":

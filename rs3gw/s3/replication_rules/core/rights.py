@@ -16,7 +16,7 @@ def needed_actions(rule: Rule) -> list[tuple[str, str]]:
     return needed
 
 
-def written_keys(rule: Rule) -> KeyRange:
+def destination_key_range(rule: Rule) -> KeyRange:
     """Return the keys that a rule may write at its destination."""
     prefix = rule.filter.fixed_prefix()
     for step in rule.renames:

@@ -9,7 +9,11 @@ from replication.core.rules import Rule
 from replication.regions.grants.core import is_made_through_s3
 from replication.regions.transforms.core.event_rewriting import check_rule
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.replication_rules.core.conversion import documents_of, merge_document, options_of
+from rs3gw.s3.replication_rules.core.conversion import (
+    merge_document,
+    options_from_document,
+    rules_to_documents,
+)
 from rs3gw.s3.replication_rules.core.replication_xml import DocumentRule
 
 RULE_NAME_CHARS_MAX = 63
@@ -67,7 +71,7 @@ def plan_put(
     """
     before = {
         doc.rule_id: (rule, doc)
-        for rule, doc in zip(rules, documents_of(rules, stored), strict=True)
+        for rule, doc in zip(rules, rules_to_documents(rules, stored), strict=True)
     }
     used = {*taken, *(rule.name for rule in rules)}
     wanted: dict[str, Rule] = {}
@@ -86,7 +90,7 @@ def plan_put(
     saves = tuple(rule for name, rule in wanted.items() if known.get(name) != rule)
     sending = tuple(rule for rule in saves if not _is_turned_off(rule, known.get(rule.name)))
     for rule in sending:
-        _require_usable(rule.region, destinations)
+        _require_allowed_region(rule.region, destinations)
     moved = {
         rule.name for rule in saves if _must_be_deleted_first(rule, known.get(rule.name), saves)
     }
@@ -122,14 +126,14 @@ def _rule_from_document(
 ) -> Rule:
     """Return the rule for a document; `before` is the rule with its ID, and how that was shown."""
     region = _resolve_region(document, before[0] if before else None, destinations)
-    if before is None or _replaces_admins_rule(before[0], region, document, destinations):
+    if before is None or _retargets_admin_rule(before[0], region, document, destinations):
         # Like S3, it does not replicate deletes of single versions.
         rule = Rule(
             name=new_name,
             bucket=bucket,
             region=region,
             version_deletes=False,
-            **options_of(document),
+            **options_from_document(document),
         )
     else:
         rule = replace(merge_document(*before, document), region=region)
@@ -137,7 +141,7 @@ def _rule_from_document(
     return rule if is_same else replace(rule, destination_bucket=document.bucket)
 
 
-def _replaces_admins_rule(
+def _retargets_admin_rule(
     former: Rule, region: str, document: DocumentRule, destinations: Destinations
 ) -> bool:
     """Return whether an account names another destination for a rule that an admin made.
@@ -153,7 +157,7 @@ def _resolve_region(document: DocumentRule, former: Rule | None, destinations: D
     if former is not None and is_kept and document.region in ("", former.region):
         return former.region
     if document.region:
-        _require_usable(document.region, destinations)
+        _require_allowed_region(document.region, destinations)
         return document.region
     if len(destinations.regions) == 1:
         return next(iter(destinations.regions))
@@ -166,7 +170,7 @@ def _resolve_region(document: DocumentRule, former: Rule | None, destinations: D
     )
 
 
-def _require_usable(region: str, destinations: Destinations) -> None:
+def _require_allowed_region(region: str, destinations: Destinations) -> None:
     if region in destinations.regions:
         return
     if destinations.refusal:

@@ -17,13 +17,13 @@ from rs3gw.remote.operations import OPERATIONS
 TERMS = ("include", "exclude", "writes")
 
 
-def _patterns(text: str) -> list[str]:
+def _split_patterns(text: str) -> list[str]:
     return [pattern.strip() for pattern in text.split(",") if pattern.strip()]
 
 
 OPTIONS: dict[str, dict[str, Any]] = {
-    "include": {"type": _patterns, "help": "only these buckets, such as 'prod-*,app'"},
-    "exclude": {"type": _patterns, "help": "leave these buckets out"},
+    "include": {"type": _split_patterns, "help": "only these buckets, such as 'prod-*,app'"},
+    "exclude": {"type": _split_patterns, "help": "leave these buckets out"},
     "writes": {"choices": [WRITES_MAIN, WRITES_BOTH], "help": "which regions take writes"},
     "offer_id": {"default": "", "help": "accept only this offer"},
     "expires_seconds": {
@@ -70,13 +70,13 @@ class Command(ReportCommand):
             compared = asdict(setting_checks.compare(region))
             self.show(compared, printing.mirror_differences(compared))
         elif step == "send-again":
-            sent = setting_checks.send_again(region, author=AUTHOR)
+            sent = setting_checks.resend_differing_settings(region, author=AUTHOR)
             self.show(asdict(sent), [f"Settings sent again: {sent.sent}."])
         elif step == "join":
             token = read_secret("-") if options["token"] == "-" else options["token"]  # noqa: S105
             self._show_mirror(mirror_steps.join(token, author=AUTHOR))
         else:
-            self._show_mirror(region, _take_step(step, region, terms, options))
+            self._show_mirror(region, _run_subcommand(step, region, terms, options))
 
     def _show_mirror(self, region: str, warning: str = "") -> None:
         status = progress.status_of(region)
@@ -84,7 +84,7 @@ class Command(ReportCommand):
         self.show(data, printing.mirror(data))
 
 
-def _take_step(step: str, region: str, terms: dict[str, Any], options: dict[str, Any]) -> str:
+def _run_subcommand(step: str, region: str, terms: dict[str, Any], options: dict[str, Any]) -> str:
     """Take a step that leaves a mirror or offer to show; return its warning."""
     match step:
         case "offer":
@@ -94,5 +94,5 @@ def _take_step(step: str, region: str, terms: dict[str, Any], options: dict[str,
         case "change":
             return mirror_steps.change(region, **terms, author=AUTHOR)
         case "leave-out":
-            return mirror_steps.leave_out(region, options["bucket"], author=AUTHOR)
+            return mirror_steps.exclude_bucket(region, options["bucket"], author=AUTHOR)
     return ""

@@ -19,7 +19,7 @@ class Command(ReportCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         outcome = resealing.reseal(self._report)
-        self.show(asdict(outcome), _lines(outcome))
+        self.show(asdict(outcome), _report_lines(outcome))
         if outcome.lost:
             raise SystemExit(1)
 
@@ -28,7 +28,7 @@ class Command(ReportCommand):
             self.progress(f"{column}: {rows_read} rows read")
 
 
-def _lines(outcome: resealing.Outcome) -> Iterator[str]:
+def _report_lines(outcome: resealing.Outcome) -> Iterator[str]:
     yield f"{outcome.resealed} rows were re-encrypted."
     if not outcome.lost:
         yield (

@@ -49,7 +49,7 @@ class Command(BaseCommand):
             certificates.validate_certificates()
             server = web_process.open_ports(certificate)
             # Only now: if the ports are taken, this node may be running already.
-            data_location.lock_as_served()
+            data_location.take_in_use_lock()
             _run_in_child(_join)
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error

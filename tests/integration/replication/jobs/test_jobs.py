@@ -4,7 +4,7 @@ import pytest
 
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
-from replication.jobs.turns import JobHandler, Turn, kinds, run_turn
+from replication.jobs.turns import JobHandler, Turn, kinds, run_time_slice
 from replication.log.errors import ControlError
 from replication.models import CopyJob, HealingJob
 from rs3gw.common import clock
@@ -34,9 +34,9 @@ def job(region, one_shard, monkeypatch):
 def test_job_progresses_step_by_step_until_done(job):
     assert (job.name, str(job)) == ("resync:photos", "Copy what a region missed: photos")
     for done in range(1, len(KEYS) + 1):
-        run_turn(job)
+        run_time_slice(job)
         assert (job.state, job.done_objects, job.percent) == ("running", done, min(99, 20 * done))
-    run_turn(job)
+    run_time_slice(job)
     assert (job.state, job.percent, job.seconds_left) == ("done", 100, None)
     with pytest.raises(ControlError, match="done"):
         controls.pause(job, author="olga")
@@ -61,9 +61,9 @@ def test_progress_saved_after_pause_is_kept(job):
     turn.release()
     job.refresh_from_db()
     assert (job.state, job.changed_by, job.cursor_key) == ("paused", "ann", "k3")
-    assert not run_turn(job)
+    assert not run_time_slice(job)
     controls.resume(job, author="ann")
-    run_turn(job)
+    run_time_slice(job)
     assert job.cursor_key == "k4"
 
 
@@ -84,5 +84,5 @@ def test_job_records_its_last_error(db, monkeypatch, ends, state):
 
     monkeypatch.setitem(kinds, "audit", JobHandler(work=fail, ends_on_error=ends))
     job = HealingJob.objects.create(kind="audit", started_at=clock.utcnow())
-    run_turn(job)
+    run_time_slice(job)
     assert (job.state, job.last_error) == (state, "The disk is full.")

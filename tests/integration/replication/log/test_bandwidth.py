@@ -117,7 +117,7 @@ def test_pausing_lane_interrupts_its_transfers_but_not_copy_jobs(lane, monkeypat
         seconds_for(lane, None, KIB)
 
     def send(_):
-        return sum(map(len, throttling.paced([bytes(KIB)]))), []
+        return sum(map(len, throttling.throttle_chunks([bytes(KIB)]))), []
 
     job = SimpleNamespace(region="eu")
     turn = SimpleNamespace(job=job, is_over=lambda: False)

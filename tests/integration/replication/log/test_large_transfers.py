@@ -32,7 +32,7 @@ class Taker:
     def send(self, parcels):
         sent = 0
         for parcel in parcels:
-            for piece in throttling.paced([b"x" * parcel.event.body_size_bytes]):
+            for piece in throttling.throttle_chunks([b"x" * parcel.event.body_size_bytes]):
                 sent += len(piece)
         self.keys += [parcel.event.key for parcel in parcels if parcel.event.key]
         events = [parcel.event for parcel in parcels]

@@ -64,18 +64,18 @@ def test_link_row_is_written_only_when_breaker_opens(django_assert_num_queries):
     fail(1)
     assert (row().state, row().cause, row().reason) == ("open", "unreachable", "no route")
     link_breakers.clear_cache()
-    assert link_breakers.permission(KEY) is Permission.WAIT
+    assert link_breakers.send_permission(KEY) is Permission.WAIT
 
 
 def test_only_one_process_may_probe_an_open_circuit_breaker():
     fail(5)
     move_probe(-1)
-    assert link_breakers.permission(KEY) is Permission.PROBE
+    assert link_breakers.send_permission(KEY) is Permission.PROBE
     link_breakers.clear_cache()
-    assert link_breakers.permission(KEY) is Permission.WAIT
+    assert link_breakers.send_permission(KEY) is Permission.WAIT
     assert link_breakers.record_outcome(KEY, Outcome.OK) is True
     assert row().state == "closed"
-    assert link_breakers.permission(KEY) is Permission.SEND
+    assert link_breakers.send_permission(KEY) is Permission.SEND
 
 
 def test_circuit_breaker_probe_can_be_claimed_only_once():
@@ -92,7 +92,7 @@ def test_message_from_unreachable_member_triggers_breaker_probe():
     resting.refresh_from_db()
     assert resting.next_attempt_at is None
     assert row().state == "open"
-    assert link_breakers.permission(KEY) is Permission.PROBE
+    assert link_breakers.send_permission(KEY) is Permission.PROBE
 
 
 def test_message_from_member_returning_errors_triggers_no_early_probe():
@@ -112,7 +112,7 @@ def test_member_failure_opens_its_breakers_immediately():
         "data": "open",
         "control": "open",
     }
-    assert link_breakers.is_skipped("node-2")
+    assert link_breakers.should_skip_member("node-2")
 
 
 def test_lane_waits_while_breaker_is_open(monkeypatch):
@@ -162,7 +162,7 @@ def test_lost_lease_does_not_count_as_peer_failure():
 def test_recovered_peer_starts_with_a_tenth_of_the_send_window():
     fail(5)
     move_probe(-1)
-    assert link_breakers.permission(KEY) is Permission.PROBE
+    assert link_breakers.send_permission(KEY) is Permission.PROBE
     deliveries.shrink_window_for_probe(KEY)
     assert deliveries.window(KEY).of(500) == 1
     deliveries.record_success(KEY, 0.1)
@@ -171,7 +171,7 @@ def test_recovered_peer_starts_with_a_tenth_of_the_send_window():
 
 def test_unauthorized_response_opens_breaker_as_config_error():
     link_breakers.record_outcome(
-        KEY, link_breakers.outcome_of(cluster_transport.PeerRefused("a:1", 401, b"")), "401"
+        KEY, link_breakers.classify_error(cluster_transport.PeerRefused("a:1", 401, b"")), "401"
     )
     assert (row().state, row().cause) == ("open", "config_error")
 
@@ -180,9 +180,9 @@ def test_operator_can_force_breaker_state_temporarily():
     fail(5)
     operator_actions.force_link(row(), is_open=False, seconds=60, author="ann")
     link_breakers.clear_cache()
-    assert link_breakers.permission(KEY) is Permission.SEND
+    assert link_breakers.send_permission(KEY) is Permission.SEND
     operator_actions.force_link(row(), is_open=True, seconds=60, author="ann")
-    assert link_breakers.permission(KEY) is Permission.WAIT
+    assert link_breakers.send_permission(KEY) is Permission.WAIT
     assert row().force_by == "ann"
     operator_actions.clear_forced_state(row())
     assert row().force == ""
@@ -208,4 +208,4 @@ def test_link_rows_exist_only_for_current_destinations():
 def test_clock_set_back_does_not_keep_breaker_open():
     fail(5)
     move_probe(3600 * 5)
-    assert link_breakers.permission(KEY) is Permission.PROBE
+    assert link_breakers.send_permission(KEY) is Permission.PROBE

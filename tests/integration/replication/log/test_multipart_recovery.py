@@ -88,7 +88,7 @@ def test_repeated_completion_is_refused_while_peer_reports_it_unconfirmed(
     upload, named, monkeypatch
 ):
     complete(upload, named)
-    ended = {**multipart_uploads.describe(upload.upload_id)["ended"], "is_confirmed": False}
+    ended = {**multipart_uploads.describe_upload(upload.upload_id)["ended"], "is_confirmed": False}
     EndedUpload.objects.all().delete()
     gathered = multipart_uploads.MergedUpload(ended=ended)
     monkeypatch.setattr(multipart_uploads, "gather_parts", lambda _: gathered)
@@ -134,7 +134,7 @@ def test_upload_record_omits_checksums_that_older_nodes_cannot_compute(bucket):
     def told(algorithm, kind):
         new = NewUpload("k", ObjectHeaders(), checksum_algorithm=algorithm, checksum_type=kind)
         upload = stored.create_upload(bucket=bucket, new=new)
-        record = multipart_uploads.describe(upload.upload_id)["upload"]
+        record = multipart_uploads.describe_upload(upload.upload_id)["upload"]
         return record["checksum_algorithm"], record["checksum_type"]
 
     assert told("sha256", "COMPOSITE") == ("sha256", "COMPOSITE")

@@ -44,7 +44,7 @@ def test_new_writer_id_restarts_sequence_and_continues_log(node):
     bucket_writes.create_bucket(name="one", owner="root")
     bucket_writes.create_bucket(name="two", owner="root")
 
-    actor = writer_ids.renew_actor()
+    actor = writer_ids.renew_writer_id()
     bucket_writes.create_bucket(name="three", owner="root")
 
     assert identity.load().actor == actor != node.actor
@@ -72,11 +72,11 @@ def test_stale_data_is_detected_when_node_has_less_than_it_once_reported(node, m
     client = SimpleNamespace(request=lambda method, path, **_: ask(path))
     monkeypatch.setattr(transport, "client", lambda _: client)
 
-    assert not writer_ids.is_old_copy([peer])
+    assert not writer_ids.is_local_data_rolled_back([peer])
     answer["told"] = {"512": 4}
-    assert not writer_ids.is_old_copy([peer])
+    assert not writer_ids.is_local_data_rolled_back([peer])
     answer["told"] = {"512": 5}
-    assert writer_ids.is_old_copy([peer])
+    assert writer_ids.is_local_data_rolled_back([peer])
 
 
 def test_frontier_endpoint_returns_callers_last_reported_frontier(node):
@@ -104,7 +104,7 @@ def test_writer_id_renewal_keeps_all_applied_sequences_of_old_id(node):
     bucket_writes.create_bucket(name="one", owner="root")
     AppliedActor.objects.create(actor=node.actor, frontier=0, islands=[[4, 5]])
 
-    writer_ids.renew_actor()
+    writer_ids.renew_writer_id()
 
     row = AppliedActor.objects.get(actor=node.actor)
     assert (row.frontier, row.islands) == (1, [[4, 5]])
@@ -136,14 +136,14 @@ def test_database_of_another_data_directory_is_still_refused(node):
 
 
 def test_other_process_sees_new_writer_id_after_membership_refresh(node):
-    cluster_selectors.read()
+    cluster_selectors.read_fresh_snapshot()
     kept = identity.load()
     identity._write_durably(
         identity.path(), identity.Identity(node_id=node.node_id, actor=node.actor + 256)
     )
     assert identity.load() == kept
 
-    cluster_selectors.read()
+    cluster_selectors.read_fresh_snapshot()
 
     assert identity.load().actor == node.actor + 256
 

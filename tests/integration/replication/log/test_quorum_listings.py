@@ -76,5 +76,5 @@ def test_catch_up_response_is_empty_when_digests_match(region, bucket):
     region.arrive(bucket, "k", WRITER, 3)
     own = catch_up.selectors.applied_ranges()
 
-    assert catch_up.applied_ranges_response(catch_up.digest_of(own)) == {}
+    assert catch_up.applied_ranges_response(catch_up.applied_ranges_digest(own)) == {}
     assert catch_up.applied_ranges_response("")[str(WRITER)] == [0, ((3, 3),)]

@@ -142,12 +142,12 @@ def test_node_advertises_protocol_range_only_beyond_version_1(region, settings, 
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
     assert protocol_versions.HEADER not in caller.send("GET", "/_cluster/ping").headers
-    assert "rs3gw.protocol" not in conf.metadata()
+    assert "rs3gw.protocol" not in conf.configured_labels()
 
     monkeypatch.setattr(protocol_versions, "NEWEST", 2)
 
     assert caller.send("GET", "/_cluster/ping").headers[protocol_versions.HEADER] == "1-2"
-    assert conf.metadata()["rs3gw.protocol"] == "1-2"
+    assert conf.configured_labels()["rs3gw.protocol"] == "1-2"
     refused = caller.send("POST", "/_cluster/events", b"\x09\x00")
     assert refused.status_code == 400 and refused.headers[protocol_versions.HEADER] == "1-2"
     assert json.loads(refused.content)["code"] == "MalformedBatch"

@@ -304,11 +304,11 @@ def test_quorum_read_is_refused_without_majority(region, bucket):
 
 def test_quorum_read_response_is_empty_when_digests_match(region, bucket):
     put(bucket)
-    digest = quorum_reads.digest_of(quorum_reads.versions_batch(bucket, "k"))
+    digest = quorum_reads.versions_digest(quorum_reads.versions_batch(bucket, "k"))
     assert quorum_reads.encode_key_response(bucket, "k", digest) == b""
     assert (
         quorum_reads.encode_key_response(
-            None, "k", quorum_reads.digest_of(quorum_reads.versions_batch(bucket, "none"))
+            None, "k", quorum_reads.versions_digest(quorum_reads.versions_batch(bucket, "none"))
         )
         == b""
     )

@@ -86,9 +86,9 @@ def test_replication_manager_sets_conflict_strategy(region, bucket):
 def test_strategy_rollout_lists_done_and_waiting_nodes(region, bucket):
     region.add("node-2", 4096)
     resolving.save_strategy(bucket=bucket, kind=MERGE)
-    assert resolving.get_rollout(fresh(bucket)).done == ()
+    assert resolving.fetch_strategy_rollout(fresh(bucket)).done == ()
     versions.apply_strategies()
-    found = resolving.get_rollout(fresh(bucket))
+    found = resolving.fetch_strategy_rollout(fresh(bucket))
     assert (found.done, found.waiting) == (("node-1",), ("node-2",))
     assert str(found) == "in effect on 1 of 2 nodes; not yet on node-2"
 
@@ -96,8 +96,8 @@ def test_strategy_rollout_lists_done_and_waiting_nodes(region, bucket):
 def test_keeping_a_version_resolves_conflict_and_replicates_decision(bucket, conflict):
     record = conflict()
     assert body_of(bucket, "k") == b""
-    mine = resolving.choose_value(record, "oldest")
-    kept = resolving.keep_value(record=record, value=mine, author="anna")
+    mine = resolving.choose_conflict_value(record, "oldest")
+    kept = resolving.resolve_with_value(record=record, value=mine, author="anna")
     assert body_of(bucket, "k") == b"mine"
     event = last_event()
     assert event.payload["settles"]["by"] == "anna"
@@ -112,33 +112,35 @@ def test_losing_version_can_be_restored_later(region, bucket, conflict):
     region.put(bucket, "k", "a later write")
     record.refresh_from_db()
     assert (record.state, record.is_standing) == (ConflictState.AUTO, False)
-    resolving.keep_value(
-        record=record, value=resolving.choose_value(record, "oldest"), author="anna"
+    resolving.resolve_with_value(
+        record=record, value=resolving.choose_conflict_value(record, "oldest"), author="anna"
     )
     assert body_of(bucket, "k") == b"mine"
 
 
 def test_conflict_can_be_resolved_by_keeping_both_versions(bucket, conflict):
     record = conflict()
-    shown = resolving.choose_value(record, "newest")
-    resolving.keep_value(record=record, value=shown, others_to="k (mine)", author="anna")
+    shown = resolving.choose_conflict_value(record, "newest")
+    resolving.resolve_with_value(record=record, value=shown, others_to="k (mine)", author="anna")
     assert (body_of(bucket, "k"), body_of(bucket, "k (mine)")) == (b"", b"mine")
     other = conflict("other")
     with pytest.raises(ControlError, match="already exists"):
-        resolving.keep_value(record=other, value=other.values.first(), others_to="k", author="a")
+        resolving.resolve_with_value(
+            record=other, value=other.values.first(), others_to="k", author="a"
+        )
     assert ConflictRecord.objects.get(pk=other.pk).is_standing
 
 
 def test_delete_conflict_can_be_resolved_either_way(bucket, conflict):
     record = conflict(is_delete=True)
     assert body_of(bucket, "k") is None
-    resolving.keep_value(
-        record=record, value=resolving.choose_value(record, "oldest"), author="anna"
+    resolving.resolve_with_value(
+        record=record, value=resolving.choose_conflict_value(record, "oldest"), author="anna"
     )
     assert body_of(bucket, "k") == b"mine"
     again = conflict("gone", is_delete=True)
     delete = again.values.last()
-    resolving.keep_value(record=again, value=delete, author="anna")
+    resolving.resolve_with_value(record=again, value=delete, author="anna")
     assert body_of(bucket, "gone") is None
     assert ConflictRecord.objects.get(pk=again.pk).state == ConflictState.RESOLVED
 
@@ -147,7 +149,7 @@ def test_decision_on_superseded_conflict_is_rejected_as_stale(region, bucket, co
     record = conflict()
     region.put(bucket, "k", "a later write")
     with pytest.raises(StaleEdit):
-        resolving.keep_value(record=record, value=record.values.first(), author="anna")
+        resolving.resolve_with_value(record=record, value=record.values.first(), author="anna")
     assert body_of(bucket, "k") == b"a later write"
 
 

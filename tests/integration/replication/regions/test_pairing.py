@@ -66,7 +66,8 @@ def pair(settings):
 def test_pairing_registers_both_regions_with_shared_key(wire, settings):
     pair(settings)
     keys = {
-        row.name: pairing_keys.keys_of(row.name).current for row in ReplicationRegion.objects.all()
+        row.name: pairing_keys.load_keys(row.name).current
+        for row in ReplicationRegion.objects.all()
     }
     assert set(keys) == {HERE, THERE}
     assert keys[HERE] == keys[THERE] != ""
@@ -118,7 +119,9 @@ def test_users_are_shared_only_when_both_regions_agree(wire, settings, monkeypat
     shared = {"shares": {"users": 1}, "their_shares": {"users": 1}}
     RegionPairing.objects.update_or_create(region=HERE, defaults=shared)
     assert receive(settings, event) == "applied"
-    assert access_keys.secret_of(AccessKey.objects.get(access_key_id=key.access_key_id)) == secret
+    assert (
+        access_keys.decrypt_secret(AccessKey.objects.get(access_key_id=key.access_key_id)) == secret
+    )
 
 
 def receive(settings, event):

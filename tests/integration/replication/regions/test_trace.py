@@ -17,7 +17,7 @@ from replication.models import Lane
 from replication.regions.connections import region_writes
 from replication.regions.region_endpoints import TRACE
 from replication.regions.rules import rule_writes
-from replication.regions.tracing.key_trace import TraceQuery, entry_of, served_version_of
+from replication.regions.tracing.key_trace import TraceQuery, find_traced_entry, served_version_of
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import ClockShard
 from tests.answers import peers_answer
@@ -184,7 +184,9 @@ def test_trace_finds_version_by_id_and_delete_marker(region, photos):
     photos.refresh_from_db()
     first = region.put(photos, "a", "one")
     region.delete(photos, "a")
-    newest = entry_of(photos, TraceQuery(bucket="photos", key="a"))
+    newest = find_traced_entry(photos, TraceQuery(bucket="photos", key="a"))
     assert newest.is_delete_marker
-    old = entry_of(photos, TraceQuery(bucket="photos", key="a", version_id=first.version_id))
+    old = find_traced_entry(
+        photos, TraceQuery(bucket="photos", key="a", version_id=first.version_id)
+    )
     assert old.seq == first.seq

@@ -48,7 +48,7 @@ from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.placing import encode_placing
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttribute
-from rs3gw.storage.versions import merge_copy
+from rs3gw.storage.versions import merge_replica
 from tests.answers import own_response
 from tests.integration.replication.index_rows import LOST_WRITER, add_rows, put
 
@@ -255,7 +255,7 @@ def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket,
         written = entries.event_from_entry(
             selectors.find_entry(bucket, key), bucket, origin_region="eu-west-1"
         )
-        merge_copy(entries.entry_from_event(withdrawal_event(written, 5), bucket))
+        merge_replica(entries.entry_from_event(withdrawal_event(written, 5), bucket))
     for row in peer.rows[ObjectVersion]:
         row.origin_region, row.entry_sum = "eu-west-1", None
         row.placing = encode_placing(9, is_here=True) if row.key == "k2" else row.placing

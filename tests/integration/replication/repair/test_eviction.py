@@ -220,7 +220,7 @@ def receive_own_eviction(three):
 
 def test_node_notified_of_its_eviction_rejoins_once(three):
     receive_own_eviction(three)
-    own = cluster_selectors.read().own
+    own = cluster_selectors.read_fresh_snapshot().own
     assert (own.lifecycle, own.is_member) == (Lifecycle.STARTING, False)
     assert member_progress.is_rejoining()
     assert not lanes.due_lane_ids()

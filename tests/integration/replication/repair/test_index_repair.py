@@ -8,7 +8,7 @@ from django.conf import settings as django_settings
 from django.core.management import call_command
 from django.db import connection
 
-from replication.jobs.turns import run_turn
+from replication.jobs.turns import run_time_slice
 from replication.log import bodies
 from replication.log.member_endpoints import ENTRIES_BY_DOT
 from replication.log.receiving import backfill
@@ -175,7 +175,7 @@ def test_scrub_repairs_rows_that_are_never_read(member, bucket, put):
     member.remember(bucket)
     corrupt_column("metadata", entries[1].row_id)
     job = healing_jobs.start_scrub("test")
-    run_turn(job)
+    run_time_slice(job)
     job = HealingJob.objects.get(pk=job.pk)
     assert (job.state, job.damaged_bodies) == ("done", 1)
     assert all_rows() == before

@@ -33,7 +33,7 @@ def client_of(owner, **more):
 
 
 def explained(action="s3:GetObject", **more):
-    return access_check.explain_attempt(
+    return access_check.explain_access(
         Attempt(action=action, **{"bucket": "photos", "key": "cat", **more})
     )
 

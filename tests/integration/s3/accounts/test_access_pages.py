@@ -28,7 +28,7 @@ def test_user_policy_and_key_are_created_in_one_step(console):
     given = {"display_name": "Backup", "user_id": "backup", "account": "root", "bucket": "photos"}
     page = console.post(at("access-new"), {**given, "may": "read-write"}).content.decode()
     key = AccessKey.objects.get(owner="backup")
-    assert key.access_key_id in page and access_keys.secret_of(key) in page
+    assert key.access_key_id in page and access_keys.decrypt_secret(key) in page
     assert "Read and write: photos" in console.get(at("access")).content.decode()
     refused = console.post(at("access-new"), {**given, "may": "read-only", "bucket": "No"})
     assert "3 to 63 characters" in refused.content.decode()

@@ -121,7 +121,7 @@ def test_named_policies_require_all_nodes_upgraded(api, monkeypatch):
 def test_user_with_named_policies_is_replicated_without_account_id_for_old_nodes(shop):
     groups_and_policies.put_group("staff")
     for change, has_account in [
-        (lambda: groups_and_policies.set_attached("read", shop, is_attached=True), False),
+        (lambda: groups_and_policies.set_policy_attachment("read", shop, is_attached=True), False),
         (lambda: users.put_user_policy(shop, "all", EVERYTHING), False),
         (lambda: users.update_user(shop, attached_policies=[]), True),
         (lambda: groups_and_policies.put_group("staff", members=["shop"]), False),

@@ -266,7 +266,7 @@ def test_admin_shows_downloads_and_restores_past_versions(console, s3, moment, v
     assert {name: archive.read(name).decode() for name in archive.namelist()} == THEN
     assert "3 objects" in console.post(page).text
     console.post(page, {"object": "b", "confirmed": ""})
-    turns.run_turn(CopyJob.objects.get())
+    turns.run_time_slice(CopyJob.objects.get())
     assert contents(s3) == NOW | {"b": "old b"}
 
     viewer = get_user_model().objects.create_user("viewer", is_staff=True)

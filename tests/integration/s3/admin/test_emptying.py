@@ -28,7 +28,7 @@ def empty(api, **fields):
     assert answer.status_code == 201, answer.content
     job = CopyJob.objects.get(name=answer.json()["name"])
     while job.state == "running":
-        turns.run_turn(job)
+        turns.run_time_slice(job)
     return job
 
 
@@ -70,7 +70,7 @@ def test_emptying_deletes_noncurrent_versions_and_keeps_locked_ones(api, s3):
     s3.delete_object(Bucket="locked", Key="b")
     answer = api.post("/api/buckets/locked/empty/", "{}", content_type="application/json")
     job = CopyJob.objects.get(name=answer.json()["name"])
-    turns.run_turn(job)
+    turns.run_time_slice(job)
     assert (job.state, job.left, job.last_error) == ("done", 1, "1 locked version stays.")
     assert job.sample == [{"bucket": "locked", "key": "a", "cause": "locked"}]
     left = s3.list_object_versions(Bucket="locked")
@@ -85,7 +85,7 @@ def test_objects_written_after_job_start_are_kept(api, s3, monkeypatch):
     twice = api.post("/api/buckets/photos/empty/", "{}", content_type="application/json")
     assert "already running" in twice.content.decode()
     job = CopyJob.objects.get(name=answer.json()["name"])
-    turns.run_turn(job)
+    turns.run_time_slice(job)
     assert [found["Key"] for found in versions_of(s3)] == ["b"]
 
 
@@ -105,7 +105,7 @@ def test_admin_previews_deletions_and_starts_the_job(console, s3):
     ).replace("%2F", "/")
     answer = console.post(page, follow=True)
     assert "The job has started." in answer.content.decode()
-    turns.run_turn(CopyJob.objects.get())
+    turns.run_time_slice(CopyJob.objects.get())
     assert [found["Key"] for found in versions_of(s3)] == ["c"]
 
 

@@ -36,7 +36,7 @@ def finish():
     """Run the job one key per turn, as if it were interrupted repeatedly."""
     job = CopyJob.objects.get(state="running")
     for _ in range(10):
-        turns.run_turn(job, seconds_max=0)
+        turns.run_time_slice(job, seconds_max=0)
     assert job.state == "done", job.last_error
     return job
 
@@ -56,7 +56,7 @@ def test_move_resumes_after_failure_between_copy_and_delete(api, s3, monkeypatch
     start(api, "move", names=["a/", "a"], to_prefix="c/")
     with monkeypatch.context() as patch:
         patch.setattr(object_writes, "delete_objects", fail)
-        turns.run_turn(CopyJob.objects.get())
+        turns.run_time_slice(CopyJob.objects.get())
     assert finish().last_error == ""
     assert list(contents(s3)) == ["ab", "b/2", "c/a", "c/a/1", "c/a/2"]
 

@@ -83,5 +83,5 @@ def test_admin_starts_restore_job(console, s3, before):
     assert "This field is required" in console.post(page, {"what": "since"}).content.decode()
     given = {"what": "since", "moment": before.strftime("%Y-%m-%dT%H:%M")}
     assert "The job has started" in console.post(page, given, follow=True).content.decode()
-    turns.run_turn(CopyJob.objects.get())
+    turns.run_time_slice(CopyJob.objects.get())
     assert "a" in contents(s3)

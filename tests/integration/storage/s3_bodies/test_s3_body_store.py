@@ -175,7 +175,7 @@ def test_unconfirmed_node_never_writes_to_s3_body_store(at_endpoint, put):
     assert blobs.file_path(new.sha256).exists()
     with pytest.raises(BodyStoreDown):
         s3_bodies.drop(old.sha256, older_than=clock.now() + HOUR_SECONDS)
-    assert list(s3_bodies.names()) == [old.sha256]
+    assert list(s3_bodies.iter_body_names()) == [old.sha256]
     assert (read(old), read(new)) == (DATA, DATA[1:])
 
 
@@ -289,7 +289,7 @@ def test_corrupt_body_is_quarantined_and_queued_for_repair(at_endpoint, put, pla
     with pytest.raises(BodyMissing):
         read(entry)
     assert HealingItem.objects.get(sha256=SHA256).kind == "check"
-    assert scrub.check_suspects(clock.monotonic() + 60) == 1
+    assert scrub.check_suspect_bodies(clock.monotonic() + 60) == 1
     assert DamagedBody.objects.get().reason == "its bytes do not match its hash"
     assert HealingItem.objects.get(sha256=SHA256).kind == "fetch"
     assert at_endpoint.find(SHA256) is None
@@ -321,7 +321,7 @@ def test_bodies_move_to_the_endpoint_and_back(node, put, place, settings, capsys
     call_command("move_bodies", "--json")
     assert '"moved_bodies": 5' in capsys.readouterr().out
     assert sweep(0) + sweep(2) == 5
-    assert list(s3_bodies.names()) == []
+    assert list(s3_bodies.iter_body_names()) == []
     settings.RS3GW_BODY_ENDPOINT = None
     assert [read(entry)[-1] for entry in entries] == [0, 1, 2, 3, 4]
     with pytest.raises(CommandError, match="no second body store"):
@@ -335,7 +335,7 @@ def test_file_with_wrong_bytes_is_not_moved_to_endpoint(node, put, place, settin
     settings.RS3GW_BODY_STORE = "s3"
     call_command("move_bodies")
     assert blobs.file_path(SHA256).exists()
-    assert list(s3_bodies.names()) == []
+    assert list(s3_bodies.iter_body_names()) == []
 
 
 def test_body_store_prefix_keeps_its_owner_across_secret_key_rotation(at_endpoint, settings):

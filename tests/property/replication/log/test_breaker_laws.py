@@ -15,10 +15,10 @@ from replication.log.core.circuit_breaker import (
     Permission,
     after_inbound_message,
     begin_probe,
-    forced,
     outcome_of_status,
     record_outcome,
     with_early_probe,
+    with_forced_state,
 )
 
 LIMITS = BreakerLimits()
@@ -149,10 +149,10 @@ def test_early_probes_are_rate_limited():
 @given(histories, histories, st.sampled_from([BreakerState.OPEN, BreakerState.CLOSED]))
 def test_operator_override_takes_precedence_until_it_expires(history, more, wish):
     breaker, now = after(history)
-    held, later = after(more, forced(breaker, wish, until=now + 10_000), now=now)
+    held, later = after(more, with_forced_state(breaker, wish, until=now + 10_000), now=now)
     expected = Permission.WAIT if wish is BreakerState.OPEN else Permission.SEND
     assert held.permission(later) is expected
-    freed = forced(held, None, until=0)
+    freed = with_forced_state(held, None, until=0)
     assert freed.permission(later) is replace(held, force=None).permission(later)
     assert held.permission(now + 10_000) is freed.permission(now + 10_000)
 

@@ -12,7 +12,7 @@ from replication.log.core.applied_by_all import (
     common_progress,
     exceeded_limit,
     may_evict,
-    ranges_of,
+    numbers_to_ranges,
     remote_writers,
 )
 from replication.log.core.applied_sequences import AppliedRanges
@@ -24,7 +24,7 @@ from replication.repair.core.rejoin_decisions import (
     choose_action,
 )
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import Sibling, Stamp, join, key_context, winner
+from rs3gw.storage.core.siblings import Sibling, Stamp, causal_context, join, winner
 
 NODES = (1, 2, 3)
 frontiers = st.dictionaries(st.integers(1, 4), st.integers(0, 5))
@@ -43,7 +43,7 @@ class Replica:
         self.seq += 1
         self.hlc = max(self.hlc + 1, skew)
         stamp = Stamp(self.actor, self.seq, self.hlc)
-        value = Sibling(stamp, key_context(self.values), is_delete)
+        value = Sibling(stamp, causal_context(self.values), is_delete)
         replaced = {(s.stamp.actor, s.stamp.seq) for s in self.values}
         self.values = join(self.values, value).siblings
         self.log[self.seq] = value
@@ -220,7 +220,7 @@ def test_two_partitions_never_evict_each_other(registered, data):
 
 @given(st.sets(st.integers(1, 30)))
 def test_sequence_numbers_compress_to_exact_non_adjacent_ranges(numbers):
-    found = ranges_of(numbers)
+    found = numbers_to_ranges(numbers)
     assert {n for low, high in found for n in range(low, high + 1)} == numbers
     assert all(high + 1 < low for (_, high), (low, _) in zip(found, found[1:], strict=False))
 

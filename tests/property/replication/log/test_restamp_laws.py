@@ -9,7 +9,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.siblings import Sibling, Stamp, concurrent_winner, join, key_context, latest
+from rs3gw.storage.core.siblings import (
+    Sibling,
+    Stamp,
+    causal_context,
+    concurrent_winner,
+    join,
+    latest,
+)
 
 WRITER = 9
 
@@ -20,7 +27,7 @@ def states(draw):
     state = ()
     for seq in range(1, draw(st.integers(0, 5)) + 1):
         stamp = Stamp(draw(st.sampled_from((1, 2, 3))), seq, draw(st.integers(0, 9)))
-        seen = key_context(state) if draw(st.booleans()) else VectorClock()
+        seen = causal_context(state) if draw(st.booleans()) else VectorClock()
         state = join(state, Sibling(stamp, seen, draw(st.booleans()))).siblings
     return state
 
@@ -59,5 +66,5 @@ def test_change_retried_with_later_timestamp_wins_on_every_member(here, there, c
 @given(states(), changes)
 def test_causal_overwrite_is_not_a_concurrent_winner(state, change):
     arrived = join(state, change).siblings
-    over = Sibling(Stamp(1, 100, 0), key_context(arrived))
+    over = Sibling(Stamp(1, 100, 0), causal_context(arrived))
     assert concurrent_winner(join(arrived, over).siblings, change) is None

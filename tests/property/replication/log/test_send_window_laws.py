@@ -6,9 +6,9 @@ from hypothesis import strategies as st
 from replication.log.core.batch_size_and_backoff import (
     RampLimits,
     Window,
-    after_batch,
-    after_busy,
     recovery_window,
+    window_after_batch,
+    window_after_busy,
 )
 
 LIMITS = RampLimits()
@@ -20,10 +20,10 @@ def played(moves, window=None):
     for gap, what in moves:
         now += gap
         if what == "busy":
-            window = after_busy(window, now=now, limits=LIMITS)
+            window = window_after_busy(window, now=now, limits=LIMITS)
         else:
             took = 0.1 if what == "quick" else LIMITS.slow_seconds + 1
-            window = after_batch(window, took_seconds=took, now=now, limits=LIMITS)
+            window = window_after_batch(window, took_seconds=took, now=now, limits=LIMITS)
     return window, now
 
 
@@ -37,7 +37,7 @@ def test_send_window_stays_between_minimum_and_maximum(moves, whole):
 @given(steps)
 def test_busy_response_halves_send_window(moves):
     window, now = played(moves)
-    halved = after_busy(window, now=now, limits=LIMITS)
+    halved = window_after_busy(window, now=now, limits=LIMITS)
     assert halved.share == max(LIMITS.floor_share, window.share / 2)
 
 
@@ -49,14 +49,14 @@ def test_fast_batches_restore_full_send_window_in_bounded_time(moves):
     for _ in range(count):
         # A little more, so that no rounding of the sum makes it less than an interval.
         now += LIMITS.interval_seconds * 1.001
-        window = after_batch(window, took_seconds=0.1, now=now, limits=LIMITS)
+        window = window_after_batch(window, took_seconds=0.1, now=now, limits=LIMITS)
     assert window.is_full
 
 
 @given(steps, st.floats(0, 1.9))
 def test_send_window_grows_at_most_once_per_interval(moves, gap):
     window, now = played([*moves, (LIMITS.interval_seconds, "quick")])
-    again = after_batch(window, took_seconds=0.1, now=now, limits=LIMITS)
+    again = window_after_batch(window, took_seconds=0.1, now=now, limits=LIMITS)
     assert again.share == window.share or window.moved_at != now
 
 
@@ -64,7 +64,9 @@ def test_send_window_grows_at_most_once_per_interval(moves, gap):
 def test_slow_batches_do_not_grow_send_window(moves):
     window, now = played(moves)
     later = now + LIMITS.interval_seconds * 2
-    slow = after_batch(window, took_seconds=LIMITS.slow_seconds + 0.1, now=later, limits=LIMITS)
+    slow = window_after_batch(
+        window, took_seconds=LIMITS.slow_seconds + 0.1, now=later, limits=LIMITS
+    )
     assert slow.share == window.share
 
 

@@ -11,8 +11,8 @@ from replication.log.core.bandwidth_shares import (
     ActiveLimit,
     LimitState,
     Traffic,
-    refilled,
-    take,
+    refill,
+    reserve_bytes,
     wait_seconds,
 )
 
@@ -47,7 +47,7 @@ def run(transfers, link_rate, rule_rate):
             if not left[i]:
                 continue
             size = left[i].pop(0)
-            levels, tickets = take(levels, bounds, traffic, size, now=now)
+            levels, tickets = reserve_bytes(levels, bounds, traffic, size, now=now)
             held = size, tickets
         wait = wait_seconds(levels, bounds, traffic, held[1], now=now)
         if wait:
@@ -94,8 +94,8 @@ def test_transfers_use_the_full_bandwidth_limit(transfers, rate):
 def test_every_waiting_traffic_class_gets_its_weighted_share(owing, rate, seconds):
     levels = {}
     for traffic in owing:
-        levels, _ = take(levels, [ActiveLimit("link", rate)], traffic, 1e9, now=0.0)
-    after = refilled(levels["link"], rate, seconds)
+        levels, _ = reserve_bytes(levels, [ActiveLimit("link", rate)], traffic, 1e9, now=0.0)
+    after = refill(levels["link"], rate, seconds)
     weights = sum(WEIGHTS[traffic] for traffic in owing)
     for traffic in owing:
         least = rate * seconds * WEIGHTS[traffic] / weights
@@ -104,15 +104,15 @@ def test_every_waiting_traffic_class_gets_its_weighted_share(owing, rate, second
 
 @given(rates, st.floats(-1e6, 1e6), st.floats(-1e6, 1e6))
 def test_clock_jump_neither_stalls_traffic_nor_lifts_limit(rate, before, after):
-    level = refilled(LimitState(updated_at=before), rate, after)
+    level = refill(LimitState(updated_at=before), rate, after)
     assert 0 <= level.saved_bytes <= rate * BURST_SECONDS
     later = max(after, level.updated_at) + 10
-    assert refilled(level, rate, later).saved_bytes == rate * BURST_SECONDS
+    assert refill(level, rate, later).saved_bytes == rate * BURST_SECONDS
 
 
 def test_small_change_overtakes_waiting_large_body():
     bounds = [ActiveLimit("link", 1_000.0)]
-    levels, _ = take({}, bounds, Traffic.BULK, 1e9, now=0.0)
-    levels, tickets = take(levels, bounds, Traffic.CHANGES, 100, now=0.0)
+    levels, _ = reserve_bytes({}, bounds, Traffic.BULK, 1e9, now=0.0)
+    levels, tickets = reserve_bytes(levels, bounds, Traffic.CHANGES, 100, now=0.0)
     assert wait_seconds(levels, bounds, Traffic.CHANGES, tickets, now=0.0) < 0.11
     assert wait_seconds(levels, bounds, Traffic.CHANGES, tickets, now=0.11) == 0.0

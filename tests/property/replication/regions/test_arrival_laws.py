@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.log.core.applied_by_all import ranges_of
+from replication.log.core.applied_by_all import numbers_to_ranges
 from replication.regions.sync_status.core.status_from_lanes import (
     ArrivalStatus,
     Progress,
@@ -22,7 +22,9 @@ def progresses(draw):
     through = draw(st.integers(0, 20))
     failed = {n for n in draw(NUMBERS) if n <= through}
     waiting = {n for n in draw(NUMBERS) if n <= through} - failed
-    word = Progress(through, tuple(ranges_of(waiting)), tuple(ranges_of(failed)), 10)
+    word = Progress(
+        through, tuple(numbers_to_ranges(waiting)), tuple(numbers_to_ranges(failed)), 10
+    )
     return word, set(range(1, through + 1)) - failed - waiting, failed
 
 

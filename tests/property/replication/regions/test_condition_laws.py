@@ -12,8 +12,8 @@ from replication.regions.rules.core.filter_conditions import (
     Condition,
     Conditions,
     Subject,
-    conditions_of,
-    filter_of,
+    conditions_from_filter,
+    filter_from_conditions,
 )
 from replication.regions.rules.core.rule_wording import describe_filter
 
@@ -72,22 +72,22 @@ lines = st.one_of(
 @given(nested, st.lists(facts, min_size=1, max_size=8))
 def test_filter_converted_to_conditions_and_back_matches_same_objects(value, objects):
     chosen = ReplicationFilter.from_json(value)
-    listed = conditions_of(chosen)
+    listed = conditions_from_filter(chosen)
     describe_filter(chosen)
     if listed is None:
         return
-    again = filter_of(listed)
+    again = filter_from_conditions(listed)
     assert [again.accepts(one) for one in objects] == [chosen.accepts(one) for one in objects]
-    assert conditions_of(again) is not None
+    assert conditions_from_filter(again) is not None
 
 
 @settings(deadline=None)
 @given(st.lists(lines, max_size=4), st.booleans(), st.lists(facts, min_size=1, max_size=8))
 def test_condition_list_combines_conditions_with_and_or_or(items, is_any, objects):
-    chosen = filter_of(Conditions(tuple(items), is_any=is_any))
+    chosen = filter_from_conditions(Conditions(tuple(items), is_any=is_any))
     for one in objects:
-        plain = [filter_of(Conditions((Condition(i.subject, i.text),))) for i in items]
+        plain = [filter_from_conditions(Conditions((Condition(i.subject, i.text),))) for i in items]
         holds = [f.accepts(one) != i.is_negated for f, i in zip(plain, items, strict=True)]
         wanted = any(holds) if is_any and items else all(holds)
         assert chosen.accepts(one) == wanted
-    assert conditions_of(chosen) is not None
+    assert conditions_from_filter(chosen) is not None

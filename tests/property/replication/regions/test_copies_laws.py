@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from replication.core.digest import Cause, Item
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import Rule, choose_rule, may_select_more, sort_by_priority
+from replication.core.rules import Rule, choose_rule, may_widen_selection, sort_by_priority
 from replication.regions.core.copy_comparison import (
     ComparisonResponse,
     checksum_of,
@@ -92,5 +92,5 @@ def test_highest_ranked_matching_rule_is_chosen(rules, event):
 @given(RULES, RULES, EVENTS)
 def test_rule_that_is_not_widened_selects_no_new_events(former, later, event):
     for old, new in zip(former, later, strict=False):
-        if not may_select_more(old, new) and choose_rule([new], event, own_region="east"):
+        if not may_widen_selection(old, new) and choose_rule([new], event, own_region="east"):
             assert choose_rule([old], event, own_region="east")

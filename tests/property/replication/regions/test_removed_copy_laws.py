@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rs3gw.storage.core.placing import HERE, decided_hlc, encode_placing, is_removed
-from rs3gw.storage.core.siblings import conflicting_values, key_context, latest, winner
+from rs3gw.storage.core.siblings import causal_context, conflicting_values, latest, winner
 from tests.property.replication.key_histories import histories, joined
 
 
@@ -50,7 +50,7 @@ def test_removals_and_restores_converge_in_any_order(story, rng: random.Random):
 def test_removing_and_restoring_replica_preserves_timestamps_and_vector_clock(story):
     writes, told = story
     assert {s.stamp for s in joined(told)} == {s.stamp for s in joined(writes)}
-    assert key_context(joined(told)) == key_context(joined(writes))
+    assert causal_context(joined(told)) == causal_context(joined(writes))
 
 
 @given(stories())

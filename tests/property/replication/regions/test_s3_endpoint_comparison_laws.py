@@ -10,9 +10,9 @@ from replication.regions.s3_endpoints.core import (
     ListedObject,
     SourceIdentity,
     Step,
+    is_copy_proven_by_listing,
     is_out_of_date,
     item_if_written_here,
-    listing_proves_copy,
     location_hash,
     next_step,
 )
@@ -61,6 +61,6 @@ def test_copy_is_recognized_as_ours_only_at_its_original_key(
 @given(small, small, st.integers(0, 9000), st.integers(0, 9000))
 def test_listing_confirms_copy_only_if_etag_size_and_time_match(size, other, there_ms, here_ms):
     listed = ListedObject(etag="e", size_bytes=size, modified_ms=there_ms)
-    is_shown = listing_proves_copy(listed, etag="e", size_bytes=other, written_ms=here_ms)
+    is_shown = is_copy_proven_by_listing(listed, etag="e", size_bytes=other, written_ms=here_ms)
     assert is_shown == (size == other and there_ms // 1000 >= here_ms // 1000)
-    assert not listing_proves_copy(listed, etag="f", size_bytes=size, written_ms=0)
+    assert not is_copy_proven_by_listing(listed, etag="f", size_bytes=size, written_ms=0)

@@ -18,12 +18,12 @@ from replication.regions.core.shares import (
     Share,
     agreed_shares,
     check_shares,
-    decide_regions,
-    decide_rules,
     exported_name,
     local_name,
     refusal_reason,
-    register_of,
+    register_key,
+    resolve_shared_regions,
+    resolve_shared_rules,
     share_needed_to_receive,
     share_needed_to_send,
     with_start_times,
@@ -62,9 +62,9 @@ offered = st.lists(offers, max_size=6, unique_by=lambda offer: (offer.home, offe
 
 @given(kinds, names)
 def test_shared_register_name_round_trips_between_regions(share, name):
-    at_home = register_of(share, name, "")
+    at_home = register_key(share, name, "")
     abroad = exported_name(*at_home, own=OWN)
-    assert abroad == register_of(share, name, OWN) == local_name(*abroad, own=OTHER)
+    assert abroad == register_key(share, name, OWN) == local_name(*abroad, own=OTHER)
     assert local_name(*exported_name(*abroad, own=OTHER), own=OWN) == at_home
     assert share_needed_to_receive(*abroad, own=OTHER, sender=OWN) is share
     assert share_needed_to_receive(*abroad, own=OWN, sender=OTHER) is share
@@ -85,9 +85,9 @@ def test_pairing_key_is_never_shared_or_replaced():
 
 @given(offered, st.sets(names), st.randoms())
 def test_shared_regions_never_override_local_ones(found, own_names, rng):
-    decided = decide_regions(found, own=OWN, own_names=own_names)
+    decided = resolve_shared_regions(found, own=OWN, own_names=own_names)
     shuffled = rng.sample(found, len(found))
-    assert decide_regions(shuffled, own=OWN, own_names=own_names) == decided
+    assert resolve_shared_regions(shuffled, own=OWN, own_names=own_names) == decided
     in_effect = [each.offer.name for each in decided if each.standing is OfferStatus.IN_EFFECT]
     assert len(in_effect) == len(set(in_effect))
     assert not set(in_effect) & (own_names | {OWN})
@@ -99,9 +99,9 @@ def test_shared_regions_never_override_local_ones(found, own_names, rng):
 @given(offered, st.sets(names.filter(lambda name: name != OWN)), st.randoms())
 def test_shared_rule_applies_only_if_its_destination_is_known(found, known, rng):
     regions = dict.fromkeys(known, "")
-    decided = decide_rules(found, own=OWN, own_rules=[], regions=regions)
+    decided = resolve_shared_rules(found, own=OWN, own_rules=[], regions=regions)
     shuffled = rng.sample(found, len(found))
-    assert decide_rules(shuffled, own=OWN, own_rules=[], regions=regions) == decided
+    assert resolve_shared_rules(shuffled, own=OWN, own_rules=[], regions=regions) == decided
     for each in decided:
         target = each.offer.value["region"]
         if each.standing is OfferStatus.IN_EFFECT:
@@ -110,7 +110,7 @@ def test_shared_rule_applies_only_if_its_destination_is_known(found, known, rng)
             assert each.reason
     # Another region's endpoint of that name is no destination of theirs.
     elsewhere = dict.fromkeys(known, "us-east-1")
-    again = decide_rules(found, own=OWN, own_rules=[], regions=elsewhere)
+    again = resolve_shared_rules(found, own=OWN, own_rules=[], regions=elsewhere)
     assert all(each.standing is not OfferStatus.IN_EFFECT for each in again)
 
 

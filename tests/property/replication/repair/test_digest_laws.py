@@ -13,7 +13,7 @@ from replication.core.digest import (
     compare,
     digest_from_json,
     hash_of,
-    leaf_of,
+    leaf_index,
 )
 
 items = st.builds(
@@ -31,7 +31,7 @@ frontiers = st.dictionaries(st.integers(1, 3), st.integers(0, 6))
 def digest_of(state):
     digest = Digest()
     for item in state:
-        digest.add(leaf_of(item.key), item.hash())
+        digest.add(leaf_index(item.key), item.hash())
     return digest
 
 
@@ -58,7 +58,7 @@ def test_bulk_digest_update_equals_per_bucket_digests(one, other):
 @given(states, states)
 def test_digest_roots_match_exactly_for_equal_entry_sets(one, other):
     assert (digest_of(one).root() == digest_of(other).root()) == (one == other)
-    leaves = {leaf_of(item.key) for item in one ^ other}
+    leaves = {leaf_index(item.key) for item in one ^ other}
     assert set(digest_of(one).differing(digest_of(other))) == leaves
 
 

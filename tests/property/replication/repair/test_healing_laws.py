@@ -17,10 +17,10 @@ from replication.log.core.body_placement import (
     Load,
     NodeView,
     Plan,
-    confirms_copy,
+    can_confirm_replica,
     load_by_member,
     make_plan,
-    may_drop,
+    may_drop_replica,
     next_scan,
     planned_moves,
     violations,
@@ -75,7 +75,7 @@ class Model:
             if answer:
                 confirmed.append(holder)
         wanted = list(self.believed[name])
-        if may_drop(
+        if may_drop_replica(
             own=name, holder_ids=wanted, confirmed=confirmed, replication_factor=self.factor
         ):
             yield
@@ -92,7 +92,7 @@ class Model:
             yield
             is_on_disk = holder in self.on_disk
         yield
-        return confirms_copy(is_marked=is_marked, is_on_disk=is_on_disk, is_named=True)
+        return can_confirm_replica(is_marked=is_marked, is_on_disk=is_on_disk, is_named=True)
 
 
 def fewest_copies(seed, factor, steps=400, **broken):

@@ -35,7 +35,7 @@ def lines(caplog):
             deliveries.log_sent(
                 LANE, dict(enumerate(chosen, 1)), BatchOutcome(**plain | settled), clock.monotonic()
             )
-        requests = [request_ids.request_of(one.event.event_id) for one in chosen]
+        requests = [request_ids.request_id_of_event(one.event.event_id) for one in chosen]
         return requests, [(record.message, record.fields) for record in caplog.records]
 
     return write

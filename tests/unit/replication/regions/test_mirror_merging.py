@@ -20,7 +20,7 @@ def covered(terms):
 
 def test_mirror_terms_not_classed_as_wider_include_no_extra_bucket():
     for former, wanted in product(TERMS, TERMS):
-        assert core.gives_more(former, wanted) or covered(wanted) <= covered(former)
+        assert core.may_widen_terms(former, wanted) or covered(wanted) <= covered(former)
 
 
 def test_intersection_of_mirror_terms_includes_only_buckets_in_both():
@@ -34,7 +34,7 @@ def offered(state, offer_id, **terms):
 
 
 def accepted(state):
-    return core.accepted(state, US, 10)
+    return core.accept_offer(state, US, 10)
 
 
 def exchanged(origin, standby):
@@ -62,7 +62,11 @@ def test_accepting_withdrawn_mirror_offer_reverts_to_previous_terms(states):
 
     origin, standby = exchanged(origin.without_offer(), accepted(standby))
 
-    assert core.terms_of(standby.mirror) == core.terms_of(origin.mirror) == make_terms(["app*"])
+    assert (
+        core.comparable_terms(standby.mirror)
+        == core.comparable_terms(origin.mirror)
+        == make_terms(["app*"])
+    )
 
 
 def test_concurrent_bucket_exclusions_from_mirror_are_both_kept(states):

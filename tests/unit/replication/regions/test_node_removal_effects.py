@@ -2,13 +2,13 @@
 
 from replication.log.core.body_placement import Load, Move
 from replication.regions.outages.core.outage_effects import Outage
-from replication.regions.outages.core.removal_effects import Facts, Step, effects
+from replication.regions.outages.core.removal_effects import Facts, Step, predict_effects
 
 GIB = 2**30
 
 
 def preview_lines(step, facts):
-    return [(effect.tone, effect.text) for effect in effects(step, facts)]
+    return [(effect.tone, effect.text) for effect in predict_effects(step, facts)]
 
 
 def test_leave_preview_reports_lost_redundancy_worst_first():

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError, ConnectTimeoutError, ParamValidatio
 from cluster.errors import PeerUnreachable
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
-from replication.log.sending.link_breakers import outcome_of
+from replication.log.sending.link_breakers import classify_error
 from replication.regions.core.region_checks import Verdict, clock_check, worst_verdict
 from replication.regions.s3_endpoints.errors import classify, translate_errors
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of
@@ -42,7 +42,7 @@ def answer(status, code, message="", **headers):
 def test_s3_error_codes_map_to_link_outcomes(status, code, outcome):
     error = classify(answer(status, code), "http://far")
     assert isinstance(error, DestinationRefused)
-    assert outcome_of(error) is outcome
+    assert classify_error(error) is outcome
 
 
 @pytest.mark.parametrize(

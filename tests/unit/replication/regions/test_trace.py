@@ -11,7 +11,7 @@ from replication.regions.tracing.core.key_locations import (
     KeyReport,
     ServedKind,
     ServedVersion,
-    verdict,
+    describe_locations,
 )
 from replication.regions.tracing.core.trace_summary import explain_rules
 from rs3gw.common import hlc
@@ -35,7 +35,7 @@ RESTS = DeliveryStatus(
 def verdict_text(members=THREE, west=None, leg=None, problem=""):
     regions = [KeyReport(name="eu-west-1", served=west, problem=problem)]
     legs = {} if leg is None else {"eu-west-1": leg}
-    return verdict(members, regions, known=[NEW, OLD, OLDEST], legs=legs, now_ms=NOW_MS)
+    return describe_locations(members, regions, known=[NEW, OLD, OLDEST], legs=legs, now_ms=NOW_MS)
 
 
 def test_trace_summary_names_pending_change_and_its_reason():
@@ -88,7 +88,7 @@ def test_trace_summary_uses_delivery_state_for_unresponsive_region():
         "eu-west-1 does not answer; the newest version was delivered there."
     )
     stranger = KeyReport(name="minio", problem="of another make", can_answer=False)
-    said = verdict(THREE, [stranger], known=[NEW], legs={"minio": RESTS}, now_ms=NOW_MS)
+    said = describe_locations(THREE, [stranger], known=[NEW], legs={"minio": RESTS}, now_ms=NOW_MS)
     assert "minio cannot be asked; the newest version has waited for 12 s" in said
 
 
@@ -98,7 +98,7 @@ def test_trace_summary_names_lagging_and_unresponsive_members():
         KeyReport(name="node-2", served=OLD),
         KeyReport(name="node-3", problem="silent"),
     ]
-    said = verdict(members, [], known=[NEW], legs={}, now_ms=NOW_MS)
+    said = describe_locations(members, [], known=[NEW], legs={}, now_ms=NOW_MS)
     assert said == (
         "On 1 of 3 nodes. node-2 has not received it yet. node-3 does not answer. "
         "No rule sends it to another region."

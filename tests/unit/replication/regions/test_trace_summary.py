@@ -10,7 +10,7 @@ from replication.regions.tracing.core.key_locations import (
     ServedKind,
     ServedVersion,
 )
-from replication.regions.tracing.core.timeline import is_readable, steps
+from replication.regions.tracing.core.timeline import build_timeline, is_readable
 from replication.regions.tracing.core.trace_summary import summarise
 
 OLD = ServedVersion(actor=256, seq=1, hlc=1 << 16, version_id="v1", kind=ServedKind.OBJECT)
@@ -142,7 +142,7 @@ def test_timeline_lists_rule_checks_failures_and_next_attempt():
         since_ms=1_797_503_400_000,
         delivery=7,
     )
-    found = steps([event(served=OLD), event(failed)], [rule()], NEW.dot)
+    found = build_timeline([event(served=OLD), event(failed)], [rule()], NEW.dot)
     assert [step.what for step in found] == [
         "Written in us-east-1",
         "Written in us-east-1",

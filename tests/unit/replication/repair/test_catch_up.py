@@ -11,7 +11,7 @@ from replication.repair.core.catch_up_state import (
     CatchUp,
     count_changes,
     missing_ranges,
-    still_missing,
+    remaining_missing_ranges,
 )
 
 WRITER = 7
@@ -39,7 +39,7 @@ def test_missing_changes_are_those_held_by_enough_peers_but_not_locally(
 
     assert numbers_in(lack) == wanted
     assert count_changes(lack) == len(wanted)
-    assert numbers_in(still_missing(lack, applied(*own, *arrived))) == wanted - arrived
+    assert numbers_in(remaining_missing_ranges(lack, applied(*own, *arrived))) == wanted - arrived
 
 
 def test_up_to_date_node_finishes_catch_up_after_first_response():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.core.peer_health import PeerHealth, reading_order
+from cluster.core.peer_health import PeerHealth, order_for_reading
 from cluster.core.placement import Member
 from replication.log.core.body_placement import (
     BodyAction,
@@ -11,7 +11,7 @@ from replication.log.core.body_placement import (
     Plan,
     decide_body_action,
     make_plan,
-    may_drop,
+    may_drop_replica,
     next_scan,
     parse_weight,
     pause_seconds,
@@ -120,7 +120,9 @@ def test_healing_verdict_depends_on_holders_and_stored_size(holders, stored, ver
     ],
 )
 def test_copy_is_dropped_only_after_enough_holders_confirm(holders, confirmed, factor, may):
-    found = may_drop(own="me", holder_ids=holders, confirmed=confirmed, replication_factor=factor)
+    found = may_drop_replica(
+        own="me", holder_ids=holders, confirmed=confirmed, replication_factor=factor
+    )
     assert found is may
 
 
@@ -150,7 +152,7 @@ def test_reads_try_holders_first_and_recently_failed_peers_last():
         "ill": PeerHealth(failures=3, failed_at=NOW - 1),
         "healed": PeerHealth(failures=1, failed_at=NOW - 5),
     }
-    order = reading_order(
+    order = order_for_reading(
         ["ill", "stranger", "slow", "quick", "healed"],
         preferred=["ill", "slow", "quick", "healed"],
         known=known,

@@ -136,10 +136,10 @@ def test_copy_job_saves_its_cursor_when_interrupted(regions, west, old, finish, 
     monkeypatch.setattr(compare_and_copy, "PAGE_ROWS", 2)
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     job = CopyJob.objects.get(name="backfill:out")
-    turns.run_turn(job, seconds_max=0)
+    turns.run_time_slice(job, seconds_max=0)
     assert (job.state, job.done_objects) == ("running", 0)
     monkeypatch.setattr(turns.Turn, "should_continue", once())
-    turns.run_turn(job)
+    turns.run_time_slice(job)
     assert (job.state, job.cursor_key, job.done_objects) == ("running", "k0", 1)
     monkeypatch.undo()
 

@@ -97,7 +97,7 @@ def test_new_rule_does_not_parse_the_others_again(west):
     add_rule(west, "photos")
     assert cost_of(lambda: region_routes.region_route(WEST))[1] == 1
     BucketReplicationConfig.objects.filter(name="photos").update(is_enabled=False)
-    assert "photos" not in rule_index.rules_to(WEST).by_bucket
+    assert "photos" not in rule_index.rules_to_region(WEST).by_bucket
 
 
 def test_per_rule_backlog_is_unaffected_by_unrelated_rules(west, monkeypatch):
@@ -147,5 +147,5 @@ def test_region_outage_limits_failed_job_attempts_per_scheduler_round(regions, w
     before = ReplicationEventRecord.objects.count()
     job_scheduler.run_job_round()
     assert ReplicationEventRecord.objects.count() - before == job_scheduler.FAILED_TURNS_MAX
-    titles = [job.title for job in work.open_jobs()]
+    titles = [job.title for job in work.unfinished_jobs()]
     assert titles[work.RULE_JOBS_MAX :] == ["Copy the objects of 3 more rules"]

@@ -197,7 +197,7 @@ def batch_of(event):
 def test_copy_to_new_destination_from_lagging_member_keeps_old_copy(regions, photos):
     with regions.at(WEST):
         second = bucket_writes.create_bucket(name="second")
-        [event] = backfill.batch_of([selectors.find_entry(bucket("first"), "b")]).events
+        [event] = backfill.batch_from_entries([selectors.find_entry(bucket("first"), "b")]).events
         payload = {**event.payload, PLACED: event.payload[PLACED] + 2, "copied": True}
         place = {"bucket": "second", "bucket_incarnation": str(second.incarnation)}
         moved = replace(event, payload=payload, **place)
@@ -248,7 +248,7 @@ def test_reverse_rule_sends_back_edits_of_replicas_but_not_the_replicas(
 
 
 def test_event_with_local_only_placeholder_fields_from_region_is_parked(regions, photos):
-    [event] = backfill.batch_of([selectors.find_entry(bucket(), "b")]).events
+    [event] = backfill.batch_from_entries([selectors.find_entry(bucket(), "b")]).events
     for fields in ({PLACED: STAND_IN + 1}, {ORIGINAL: {}}):
         batch = batch_of(replace(event, payload={**event.payload, **fields}))
         with regions.at(WEST):

@@ -68,7 +68,7 @@ class Sites:
     def settle(self):
         for site in (EAST, WEST) * 5:
             self.work(site)
-            known = main_sites.find(WEST, "photos")
+            known = main_sites.find_decision(WEST, "photos")
             if site == WEST and known and known.phase is Phase.DONE:
                 return
 
@@ -129,7 +129,7 @@ def holding(sites):
 
 
 def phase():
-    return main_sites.find(WEST, "photos").phase
+    return main_sites.find_decision(WEST, "photos").phase
 
 
 def pass_seconds(monkeypatch, seconds):
@@ -301,7 +301,7 @@ def test_failover_skips_and_lists_deleted_buckets(sites, west, force):
     assert put(selectors.get_bucket("taken"), "still-writable")
     with sites.at(WEST):
         assert takeover_plan.build_plan(EAST).notes[0] == "A fail-over leaves out: deleted, taken."
-        assert set(main_sites.decisions_with(EAST)) == {"copies"}
+        assert set(main_sites.decisions_for_region(EAST)) == {"copies"}
         with pytest.raises(ControlError, match="deleted cannot fail over"):
             operator_steps.promote(EAST, buckets=["deleted"], force=True, author="admin")
 

@@ -73,7 +73,7 @@ class Pair:
         assert self.decision().phase is Phase.DONE
 
     def decision(self):
-        return main_sites.of_mirror(mirror_terms.active_with(WEST))
+        return main_sites.mirror_decision(mirror_terms.active_mirror_with(WEST))
 
     def promote(self, site, **options):
         with self.at(site):
@@ -89,10 +89,13 @@ class Pair:
 
 
 def add_rules(other):
-    mirror, region = mirror_terms.active_with(other), ReplicationRegion.objects.get(name=other)
+    mirror, region = (
+        mirror_terms.active_mirror_with(other),
+        ReplicationRegion.objects.get(name=other),
+    )
     sent = set(BucketReplicationConfig.objects.values_list("bucket", flat=True))
     for bucket in selectors.list_buckets("root") if mirror_terms.sends_all_buckets(mirror) else ():
-        if mirror_terms.has_bucket(mirror, bucket) and bucket.name not in sent:
+        if mirror_terms.includes_bucket(mirror, bucket) and bucket.name not in sent:
             rule_writes.save_rule(name=bucket.name, bucket=bucket.name, region=region)
 
 
@@ -142,7 +145,7 @@ def test_active_active_failover_changes_main_region_and_both_stay_writable(regio
     pair = Pair(regions).begin(writes="both")
     pair.promote(WEST)
     pair.finish()
-    assert mirror_terms.main_region(mirror_terms.active_with(WEST)) == WEST
+    assert mirror_terms.main_region(mirror_terms.active_mirror_with(WEST)) == WEST
     assert pair.writable(EAST) == pair.writable(WEST) == {"photos"}
 
 
@@ -150,7 +153,7 @@ def test_mirror_refuses_per_bucket_failover_and_release(pair):
     with pytest.raises(ControlError, match="fails over as a whole"):
         pair.promote(WEST, buckets=["photos"])
     with pytest.raises(ControlError, match='"writes": "both"'):
-        operator_steps.release(WEST, author="admin")
+        operator_steps.release_write_holds(WEST, author="admin")
 
 
 def test_failover_plan_lists_unreplicated_buckets_and_unmirrored_settings(pair, west):
@@ -189,10 +192,10 @@ def test_promoting_second_standby_needs_force_and_reports_conflict(pair):
     for site in OTHER:
         with pair.at(site):
             report_exchange.exchange_reports(OTHER[site])
-            (conflict,) = mirror_reports.conflicts()
+            (conflict,) = mirror_reports.split_brain_warnings()
             assert conflict.startswith(f"{THIRD} and {WEST} have both taken over")
     pair.promote(EAST, force=True)
-    assert (mirror_reports.conflicts(), pair.writable(WEST)) == ([], set())
+    assert (mirror_reports.split_brain_warnings(), pair.writable(WEST)) == ([], set())
 
 
 def test_failover_plan_query_count_is_independent_of_bucket_count(pair):

@@ -69,7 +69,7 @@ def sent():
 
 
 def in_effect():
-    return [rule.name for rule in selectors.rules_of(NAME)]
+    return [rule.name for rule in selectors.bucket_rules(NAME)]
 
 
 @pytest.fixture

@@ -77,7 +77,7 @@ def expire():
 
 
 def waiting():
-    return [change.kind for change in held_changes.waiting()]
+    return [change.kind for change in held_changes.awaiting_approval()]
 
 
 def add_rule(region):
@@ -223,7 +223,7 @@ def test_less_protective_bucket_setting_needs_approval_at_standby(mirrored, kind
     deliver(WEST)
     with mirrored.at(WEST):
         assert (stored(), waiting()) == (protective, [kind])
-        approvals.approve(held_changes.waiting()[0].id, author="olga")
+        approvals.approve(held_changes.awaiting_approval()[0].id, author="olga")
         assert (stored(), held_changes.list_changes()) == (expected, [])
 
 
@@ -232,7 +232,7 @@ def test_setting_change_rejected_at_standby_stays_rejected_after_resync(mirrored
     keep_history(1)
     deliver(WEST)
     with mirrored.at(WEST):
-        approvals.reject(held_changes.waiting()[0].id, author="olga")
+        approvals.reject(held_changes.awaiting_approval()[0].id, author="olga")
     CopyJob.objects.all().delete()
     finish(start_resync(WEST, author="").name)
     with mirrored.at(WEST):
@@ -257,7 +257,7 @@ def test_approval_applies_only_to_the_change_that_was_shown(mirrored, admin_clie
         assert admin_client.post(f"/api/held-changes/{shown['id']}/approve/").status_code == 400
         assert "30 days to 1 day." in admin_client.get("/admin/held-changes/").text
         assert "wait for approval: photos" in admin_client.get("/admin/").text
-        decision = {"id": held_changes.waiting()[0].id, "approve": ""}
+        decision = {"id": held_changes.awaiting_approval()[0].id, "approve": ""}
         admin_client.post("/admin/held-changes/decide/", decision)
         assert history_days() == 1
 
@@ -320,7 +320,7 @@ def test_inherited_lifecycle_rule_needs_approval_beyond_delete_guard_limit(mirro
         expire()
         expire()
         assert (len(texts("photos")), waiting()) == (4, ["lifecycle"])
-        approvals.approve(held_changes.waiting()[0].id, author="olga")
+        approvals.approve(held_changes.awaiting_approval()[0].id, author="olga")
         expire()
         assert (texts("photos"), waiting()) == ({}, [])
 
@@ -358,7 +358,7 @@ def test_copy_of_deleted_bucket_stays_until_its_removal_is_approved(mirrored):
         expire()
         assert texts("photos").keys() == {"old"}
         fail_over(EAST, main=EAST)
-        approvals.approve(held_changes.waiting()[0].id, author="olga")
+        approvals.approve(held_changes.awaiting_approval()[0].id, author="olga")
         object_writes.delete_object(bucket=photos(), key="old")
         approvals.approve(held_changes.list_changes()[0].id, author="olga")
         assert (find_bucket("photos"), held_changes.list_changes()) == (None, [])
@@ -368,7 +368,7 @@ def test_recreated_mirrored_bucket_drops_old_settings_but_keeps_old_replicas(mir
     write("quota", '{"quota_bytes": 200}')
     delete_original_but_not_its_object()
     with mirrored.at(WEST):
-        approvals.approve(held_changes.waiting()[0].id, author="olga")
+        approvals.approve(held_changes.awaiting_approval()[0].id, author="olga")
     bucket_writes.create_bucket(name="photos")
     write("lifecycle", EXPIRE)
     put(photos(), "new")

@@ -66,7 +66,7 @@ def work():
     """Do what the worker does in a round."""
     resending.recheck_refused_buckets()
     for job in CopyJob.objects.filter(state="running"):
-        turns.run_turn(job)
+        turns.run_time_slice(job)
     send()
 
 
@@ -196,7 +196,7 @@ def test_large_objects_of_a_refused_bucket_are_not_sent(regions, archive, settin
     send()
 
     assert WANTED_BODIES.path not in regions.requests
-    assert failures.parked()[0].cause == "not_allowed"
+    assert failures.parked_failures()[0].cause == "not_allowed"
 
 
 def test_job_over_all_buckets_skips_refused_bucket(regions, archive, photos, finish):
@@ -357,7 +357,7 @@ def test_former_owners_paused_copy_job_does_not_block_failover(west, archive):
     put(archive, "a")
     controls.pause(CopyJob.objects.get(), author="")
     pass_archive_to_carol(archive, west)
-    turns.run_turn(CopyJob.objects.get(state="running"))
+    turns.run_time_slice(CopyJob.objects.get(state="running"))
     assert not lag_reports.region_reports(WEST)["archive"].is_copying
 
 

@@ -16,7 +16,7 @@ from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes
 from replication.models import CopyJob, ReplicationEventRecord
 from replication.regions.rules import rule_writes
-from replication.repair.anti_entropy.index_queries import control_root
+from replication.repair.anti_entropy.index_queries import control_state_checksum
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as configuration
 from rs3gw.config.core.document import BadConfiguration
@@ -383,7 +383,7 @@ def test_node_scoped_setting_is_not_replicated_or_compared(photos, monkeypatch):
 
     def shared_state():
         registers = backfill.control_snapshot()["registers"]
-        return ReplicationEventRecord.objects.count(), control_root(2**63 - 1), registers
+        return ReplicationEventRecord.objects.count(), control_state_checksum(2**63 - 1), registers
 
     before = shared_state()
     for count in (5, 6):

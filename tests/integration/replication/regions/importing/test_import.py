@@ -161,7 +161,7 @@ def test_import_can_be_paused_resumed_and_cancelled(origin):
     controls.resume(job, author="ann")
     origin.client.delete_object(Bucket=origin.name, Key="k")
     origin.client.delete_bucket(Bucket=origin.name)
-    turns.run_turn(job)
+    turns.run_time_slice(job)
     job.refresh_from_db()
     assert "has no bucket" in job.last_error
     with pytest.raises(ControlError, match="here is being imported"):

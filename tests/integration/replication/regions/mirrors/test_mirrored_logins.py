@@ -218,8 +218,8 @@ def test_login_changes_after_failover_reach_origin_and_third_region(mirrored, ne
         with region.entered():
             assert logs_in("olga", "first") and logs_in("vera", "later")
             assert users.get_user("acme").quota and users.get_user("app").groups == ["readers"]
-            assert groups_and_policies.attachments_of("read")
-            assert access_keys.secret_of(access_keys.find_key(key.access_key_id)) == secret
+            assert groups_and_policies.policy_attachments("read")
+            assert access_keys.decrypt_secret(access_keys.find_key(key.access_key_id)) == secret
             assert registers.read("session_end", "user/app")
             sealed = targets.get("hook").sealed_token
             assert secretbox.unseal(sealed, purpose="notification-target") == b"bearer"

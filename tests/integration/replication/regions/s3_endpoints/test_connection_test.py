@@ -10,7 +10,7 @@ from django.urls import reverse
 
 from replication.models import RegionTest, ReplicationRegion
 from replication.regions.connections import region_writes
-from replication.regions.connections.connecting import run_region_test, verdict_of
+from replication.regions.connections.connecting import overall_verdict, run_region_test
 from replication.regions.core.region_checks import Verdict
 
 PASSWORD = "open sesame 42"
@@ -49,7 +49,7 @@ def test_region_without_rules_is_tested_in_temporary_bucket(node, server):
 
     far = Far(server)
     before = len(far.client.list_buckets()["Buckets"])
-    assert verdict_of(run_region_test(far.save())) is not Verdict.FAILED
+    assert overall_verdict(run_region_test(far.save())) is not Verdict.FAILED
     assert len(far.client.list_buckets()["Buckets"]) == before
 
 
@@ -143,5 +143,5 @@ def test_admin_creates_and_updates_s3_region(operator, server):
 def test_connection_test_supports_rs3gw_regions(node):
     near = region_writes.save_region(name="near", endpoints=["127.0.0.1:9"], pairing_key="k" * 40)
     test = run_region_test(near)
-    assert verdict_of(test) is Verdict.FAILED
+    assert overall_verdict(test) is Verdict.FAILED
     assert test.checks[0]["name"] == "endpoint"

@@ -290,7 +290,7 @@ def test_removals_over_safety_limit_wait_for_release(copied, settings):
     ReplicationEventRecord.objects.all().delete()
     edit(copied, ReplicationFilter.prefix("a"), OnDeselect.REMOVE)
     job = CopyJob.objects.get(name=f"leave:out:far:{copied.bucket.name}")
-    turns.run_turn(job)
+    turns.run_time_slice(job)
     assert "more deletes than the safety limit" in job.last_error
     assert (job.state, texts(copied)) == ("running", ALL)
     held_deletes.release_deletes(DeleteHold.objects.get(), author="olga")

@@ -10,7 +10,7 @@ from django.core.management import CommandError, call_command
 
 from cluster import selectors
 from cluster.models import Node
-from replication.jobs.turns import run_turn
+from replication.jobs.turns import run_time_slice
 from replication.log import bodies, body_holders
 from replication.log.writes import object_writes
 from replication.models import DamagedBody, DropMark, HealingItem, HealingJob, JobState
@@ -136,7 +136,7 @@ def test_standalone_node_raises_and_reports_lost_body(region, put):
 
 def run_scrub():
     job = healing_jobs.start_scrub("test")
-    run_turn(job)
+    run_time_slice(job)
     job.refresh_from_db()
     return job
 
@@ -159,7 +159,7 @@ def test_scrub_quarantines_only_corrupt_files_and_rows(region, put):
         assert b"".join(bodies.read_body_range(sha256, len(data), 0, len(data))) == data
         assert b"".join(bodies.open_body(entry)) == data
     assert DamagedBody.objects.filter(repaired_at__isnull=True).count() == 0
-    assert body_health.counts()["damaged"].bodies == 3
+    assert body_health.healing_counts()["damaged"].bodies == 3
     assert body_health.last_scrub_at() > 0
 
 
@@ -170,7 +170,7 @@ def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):
     seen = []
     read_file = body_upkeep.verify_file
     monkeypatch.setattr(body_upkeep, "verify_file", lambda sha: seen.append(sha) or read_file(sha))
-    run_turn(job)
+    run_time_slice(job)
     assert seen == names[2:]
 
 
@@ -236,7 +236,7 @@ def test_console_shows_and_controls_healing_jobs(region, put, client):
     client.force_login(operator)
     region.add("node-2")
     put("a")
-    job = healing_jobs.start_walk("audit", "test", body_holders.current_plan())
+    job = healing_jobs.start_body_scan("audit", "test", body_holders.current_plan())
     page = client.get("/admin/replication/healingjob/").content.decode()
     assert "<progress" in page
     asked = {"action": "pause", "_selected_action": [job.pk]}

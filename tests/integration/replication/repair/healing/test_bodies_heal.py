@@ -4,7 +4,7 @@ import pytest
 
 from cluster.services.hooks import node_state_changed
 from replication.jobs import controls
-from replication.jobs.turns import Turn, run_turn
+from replication.jobs.turns import Turn, run_time_slice
 from replication.log import bodies, body_holders
 from replication.log.core.body_placement import BodyAction
 from replication.log.errors import ControlError
@@ -31,8 +31,8 @@ def place_bodies(monkeypatch, *, others=()):
 
 
 def run(kind=JobKind.AUDIT):
-    job = healing_jobs.start_walk(kind, "test", body_holders.current_plan())
-    run_turn(job, seconds_max=10)
+    job = healing_jobs.start_body_scan(kind, "test", body_holders.current_plan())
+    run_time_slice(job, seconds_max=10)
     job.refresh_from_db()
     return job
 
@@ -83,7 +83,7 @@ def test_body_with_wrong_hash_is_never_installed(region, put, monkeypatch):
     assert "do not match the hash" in item.last_error
     honest.take((sha256, data))
     HealingItem.objects.update(next_attempt_at=clock.utcnow())
-    run_turn(HealingJob.objects.get())
+    run_time_slice(HealingJob.objects.get())
     assert blobs.file_path(sha256).read_bytes() == data
     assert list(blobs.incoming_directory().iterdir()) == []
 
@@ -264,7 +264,7 @@ def test_job_can_be_paused_resumed_from_checkpoint_and_cancelled(region, put):
         put(f"{number}")
     walk_rows, body_checks.PAGE_ROWS = body_checks.PAGE_ROWS, 1
     try:
-        job = healing_jobs.start_walk(JobKind.AUDIT, "test", body_holders.current_plan())
+        job = healing_jobs.start_body_scan(JobKind.AUDIT, "test", body_holders.current_plan())
         turn = Turn.take(job)
         assert Turn.take(job) is None
         assert body_checks._check_page(turn, is_urgent=False)
@@ -277,7 +277,7 @@ def test_job_can_be_paused_resumed_from_checkpoint_and_cancelled(region, put):
             controls.pause(job, author="olga")
         controls.resume(job, author="olga")
         assert job.done_bodies == 1
-        run_turn(job)
+        run_time_slice(job)
         job.refresh_from_db()
         assert (job.state, job.done_bodies) == (JobState.DONE, 3)
         with pytest.raises(ControlError, match="done"):
@@ -305,9 +305,9 @@ def test_heal_round_returns_whether_to_continue_immediately(region, put):
     assert not healing_jobs.heal_round()
     region.add("node-3")
     assert healing_jobs.heal_round()
-    job = healing_jobs.start_walk(JobKind.AUDIT, "test", body_holders.current_plan())
-    assert run_turn(job, seconds_max=0)
-    assert not run_turn(job)
+    job = healing_jobs.start_body_scan(JobKind.AUDIT, "test", body_holders.current_plan())
+    assert run_time_slice(job, seconds_max=0)
+    assert not run_time_slice(job)
 
 
 def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
