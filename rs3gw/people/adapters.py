@@ -14,7 +14,7 @@ from django.urls import reverse
 
 from rs3gw.common.trusting_session import session_with_extra_cas
 from rs3gw.people import services
-from rs3gw.people.core.roles import role_from_claims
+from rs3gw.people.core.sso_group_roles import role_from_claims
 
 
 class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]

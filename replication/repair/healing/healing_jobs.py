@@ -11,10 +11,11 @@ from cluster.core.node import Lifecycle
 from replication.jobs.controls import start_local
 from replication.jobs.turns import run_jobs
 from replication.log.body_holders import current_plan
-from replication.log.core.body_placement import LastScan, Plan, next_scan
+from replication.log.core.body_placement import Plan
 from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
+from replication.repair.core.healing_schedule import LastScan, next_scan
 from replication.repair.healing import body_checks, scrub, transfers
 from rs3gw.common import clock, process_state
 from rs3gw.common.background_tasks.declarations import Queue

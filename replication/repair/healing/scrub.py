@@ -14,10 +14,10 @@ from django.db.models.functions import Length
 
 from replication.jobs.turns import Turn
 from replication.log.bodies import queue_for_healing
-from replication.log.core.body_placement import pause_seconds
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
+from replication.repair.core.healing_schedule import pause_seconds
 from replication.repair.healing import body_requests, transfers
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot

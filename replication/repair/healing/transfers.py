@@ -19,7 +19,7 @@ from cluster.transport import PeerError
 from replication.jobs.turns import Turn
 from replication.log import bodies, moved_bodies
 from replication.log.body_holders import holder_ids
-from replication.log.core.body_placement import may_drop_replica, retry_seconds
+from replication.log.core.body_placement import may_drop_replica
 from replication.log.sending.throttling import TransferInterrupted
 from replication.models import (
     DamagedBody,
@@ -30,6 +30,7 @@ from replication.models import (
     ItemKind,
     StorageClass,
 )
+from replication.repair.core.healing_schedule import retry_seconds
 from replication.repair.healing import body_requests
 from replication.repair.healing.body_requests import EMPTY_INVENTORY, Body, BodyInventory
 from rs3gw.common import clock, identity

@@ -3,9 +3,8 @@
 The permissions are Django's, and the same in the REST API and on the admin's pages.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from enum import StrEnum
-from typing import Any
 
 APPS = frozenset({"alerts", "cluster", "console", "notifications", "replication", "storage", "s3"})
 # Only admins change these models: they grant rights, or access to data.
@@ -61,18 +60,3 @@ def permissions_of(role: Role, permissions: Iterable[str]) -> frozenset[str]:
 # Confirming a restored node decides who is a member, as a join token does.
 CONFIRM_NODE = "cluster.change_jointoken"
 ADMIN_ONLY = "auth.change_permission"
-
-
-def role_from_claims(
-    claims: Mapping[str, Any], claim: str, roles: Mapping[str, Role]
-) -> Role | None:
-    """Return the highest role of a person's groups, None if none has a role.
-
-    `claim` names the claim with the groups. The group `*` in `roles` means everybody.
-    """
-    claimed = claims.get(claim, [])
-    groups = {claimed} if isinstance(claimed, str) else set()
-    if isinstance(claimed, list):
-        groups = {name for name in claimed if isinstance(name, str)}
-    granted = {roles[name] for name in {*groups, "*"} if name in roles}
-    return next((role for role in reversed(Role) if role in granted), None)

@@ -13,7 +13,6 @@ from hypothesis import strategies as st
 
 from cluster.core.placement import SHARDS
 from replication.log.core.body_placement import (
-    LastScan,
     Load,
     NodeView,
     Plan,
@@ -21,12 +20,12 @@ from replication.log.core.body_placement import (
     load_by_member,
     make_plan,
     may_drop_replica,
-    next_scan,
     planned_moves,
     violations,
     with_weight,
     without_member,
 )
+from replication.repair.core.healing_schedule import LastScan, next_scan
 
 NAMES = [f"node-{number}" for number in range(6)]
 HOUR = 3600.0

@@ -6,17 +6,19 @@ from cluster.core.peer_health import PeerHealth, order_for_reading
 from cluster.core.placement import Member
 from replication.log.core.body_placement import (
     BodyAction,
-    LastScan,
     NodeView,
     Plan,
     decide_body_action,
     make_plan,
     may_drop_replica,
-    next_scan,
     parse_weight,
+    violations,
+)
+from replication.repair.core.healing_schedule import (
+    LastScan,
+    next_scan,
     pause_seconds,
     retry_seconds,
-    violations,
 )
 
 AFTER = 1800.0
