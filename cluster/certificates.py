@@ -16,10 +16,10 @@ from django.conf import settings
 from django.core.signals import setting_changed
 from django.dispatch import receiver
 
-from cluster.authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
+from cluster.certificate_authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
 from cluster.core import certificate_names
 from cluster.file_reload import ReloadingValue
-from rs3gw.common import clock, identity, process_state, trust
+from rs3gw.common import clock, identity, process_state, trusted_authorities
 from rs3gw.common.errors import SettingError
 
 PROTOCOL = "http/1.1"
@@ -74,7 +74,7 @@ def region_tls_context() -> ReloadingValue[ssl.SSLContext]:
     path = settings.RS3GW_REGION_CA
 
     def make() -> ssl.SSLContext:
-        context = trust.client_ssl_context()
+        context = trusted_authorities.client_ssl_context()
         if path:
             _load_trusted_cas(context, Path(path), REGION_SETTING)
         return context

@@ -11,7 +11,6 @@ from django.dispatch import receiver
 
 from cluster import conf, signing_keys
 from cluster.core import region_wide_settings
-from cluster.core.electorate import Electorate
 from cluster.core.membership import MemberRecord, Membership, NodeAttributes, Status
 from cluster.core.node import (
     LABEL_FEATURES,
@@ -26,8 +25,9 @@ from cluster.core.node import (
     health_of,
 )
 from cluster.core.removed_nodes import Removal, Removals
+from cluster.core.voting_sets import Electorate
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
-from rs3gw.common import clock, confirmation, database, identity, process_state, shared_state
+from rs3gw.common import clock, database, identity, node_confirmation, process_state, shared_state
 from rs3gw.common.prepared_query import prepared
 
 SNAPSHOT_SECONDS = 0.5
@@ -93,7 +93,7 @@ class Snapshot:
         if self.is_apart:
             return (
                 f"{own.node_id} was restored or copied, and has not joined its region. Nothing was "
-                f"stored. {confirmation.HOW_TO_CONFIRM}"
+                f"stored. {node_confirmation.HOW_TO_CONFIRM}"
             )
         if own.is_member and self._is_joining:
             return (
@@ -130,7 +130,7 @@ class _Cache:
         now = clock.monotonic()
         version = self._version[0]
         snapshot = self._snapshot if version == self._read_version else None
-        if snapshot is not None and snapshot.is_apart and confirmation.is_confirmed():
+        if snapshot is not None and snapshot.is_apart and node_confirmation.is_confirmed():
             # No task may mistake this node for the only member.
             snapshot = None
         if snapshot is not None and 0 <= now - snapshot.read_at < SNAPSHOT_SECONDS:
@@ -369,7 +369,7 @@ def _read_snapshot(now: float) -> Snapshot:
 
 
 def _is_isolated() -> bool:
-    mark = confirmation.unconfirmed_mark()
+    mark = node_confirmation.unconfirmed_mark()
     return conf.is_enabled() and mark is not None and bool(mark.obstacle)
 
 

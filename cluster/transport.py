@@ -22,7 +22,7 @@ from cluster.core import protocol_versions as protocol
 from cluster.core.node import NodeInfo
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
-from rs3gw.common import clock, confirmation, database, identity, process_state
+from rs3gw.common import clock, database, identity, node_confirmation, process_state
 from rs3gw.common.errors import SettingError
 from rs3gw.common.logs import request_ids
 from rs3gw.common.slots import Slot
@@ -233,8 +233,10 @@ class PeerClient:
         self._return_to_pool(connection, response)
 
     def _require_confirmed(self, path: str) -> None:
-        if not (self._is_harmless or confirmation.is_confirmed() or path.startswith(READ_PATHS)):
-            raise PeerUnreachable(confirmation.NOTHING_SENT)
+        if not (
+            self._is_harmless or node_confirmation.is_confirmed() or path.startswith(READ_PATHS)
+        ):
+            raise PeerUnreachable(node_confirmation.NOTHING_SENT)
 
     def _exchange(self, call: _Call) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
         """Send a request over a pooled connection, or over a new one if that is stale."""

@@ -11,8 +11,8 @@ class ReplicationConfig(AppConfig):
     def ready(self) -> None:
         from replication.regions import rule_owners
         from replication.regions.grants import earlier_rules
-        from replication.repair.anti_entropy import triggers
+        from replication.repair.anti_entropy import database_triggers
 
-        post_migrate.connect(triggers.install, sender=self)
+        post_migrate.connect(database_triggers.install, sender=self)
         post_migrate.connect(rule_owners.after_migration, sender=self)
         post_migrate.connect(earlier_rules.after_migration, sender=self)

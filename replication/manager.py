@@ -13,7 +13,7 @@ from replication.log.writes import bandwidth_limits
 from replication.log.writes.bandwidth_limits import NodeBandwidth
 from replication.models import BucketReplicationConfig as Rule
 from replication.models import ReplicationRegion
-from replication.regions import destinations
+from replication.regions import reserved_destinations
 from replication.regions.conflicts import resolving
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
@@ -50,7 +50,7 @@ class AdvancedReplicationManager:
                 f"the source is {config.source_region.id}."
             )
         for destination in config.destination_regions:
-            if refusal := destinations.refusal_reason(destination.id, bucket):
+            if refusal := reserved_destinations.refusal_reason(destination.id, bucket):
                 raise ControlError(refusal)
         _set_conflict_resolution(bucket, config, author)
         rules = []

@@ -8,9 +8,9 @@ from replication.regions import peer_views as regions
 from replication.regions import share_comparison
 from replication.regions.copying import mirror_digests
 from replication.regions.failover import peer_views as failover
-from replication.regions.gate import permission
+from replication.regions.gate import permission_queries
 from replication.regions.mirrors import progress, state_exchange
-from replication.regions.serving import allowed_buckets, read_answers
+from replication.regions.read_through import allowed_buckets, read_answers
 from replication.regions.sync_status import freshness, region_watch
 from replication.repair import peer_views as repair
 
@@ -24,7 +24,7 @@ urlpatterns = [
     *routes(repair.entries_by_writer, repair.read_registers, repair.merge_registers),
     *routes(regions.check_invitation, regions.pair, regions.next_key, regions.shares),
     *routes(regions.copies, regions.strategy, regions.space, regions.rules, regions.links),
-    *routes(regions.canary, regions.trace, permission.handle_permission_request),
+    *routes(regions.canary, regions.trace, permission_queries.handle_permission_request),
     *routes(state_exchange.handle_state, progress.handle_report),
     *routes(region_watch.handle_probe),
     *routes(share_comparison.handle_summary_request, share_comparison.handle_resend_request),

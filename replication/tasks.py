@@ -11,7 +11,7 @@ from replication.log.sending import clock_skew_retries, drain, lanes, large_tran
 from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL
 from replication.log.writes import multipart_uploads
 from replication.repair import eviction, log_and_tombstone_cleanup
-from replication.repair.anti_entropy import comparison_jobs, gaps, index_sums
+from replication.repair.anti_entropy import comparison_jobs, index_sums, missing_events
 from replication.repair.healing.healing_jobs import heal_round, scrub_round
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
@@ -98,7 +98,7 @@ def finish_uploads(**_: object) -> None:
 )
 def close_gaps(**_: object) -> None:
     """Fetch changes that a failed node sent to other nodes but not to this one."""
-    gaps.close_gaps()
+    missing_events.close_gaps()
 
 
 @background_task(

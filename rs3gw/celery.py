@@ -20,7 +20,7 @@ from django.utils.functional import SimpleLazyObject
 from kombu import Queue as BrokerQueue
 from kombu.transport import TRANSPORT_ALIASES
 
-from rs3gw.common import trust
+from rs3gw.common import trusted_authorities
 from rs3gw.common.background_tasks import declarations, message_threads, run_records
 from rs3gw.common.background_tasks.declarations import Declaration, Queue
 from rs3gw.common.database import release_connections
@@ -73,7 +73,7 @@ def _set_up_django(application: Celery) -> None:
 
 def _configuration() -> dict[str, object]:
     return {
-        "broker_url": trust.redis_url(settings.CELERY_BROKER_URL),
+        "broker_url": trusted_authorities.redis_url(settings.CELERY_BROKER_URL),
         "broker_connection_retry_on_startup": True,
         "broker_connection_max_retries": None,
         "broker_connection_timeout": BROKER_TIMEOUT_SECONDS,

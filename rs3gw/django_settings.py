@@ -115,11 +115,11 @@ AUTH_PASSWORD_VALIDATORS = [
 CSRF_FAILURE_VIEW = "rs3gw.console.refused_form.csrf_failure"
 LOGIN_URL = "admin:login"
 LOGIN_REDIRECT_URL = "admin:index"
-ACCOUNT_ADAPTER = "rs3gw.people.adapters.AccountAdapter"
+ACCOUNT_ADAPTER = "rs3gw.people.sso_and_mfa_adapters.AccountAdapter"
 ACCOUNT_EMAIL_VERIFICATION = "none"
 ACCOUNT_LOGIN_METHODS = {"username"}
 ACCOUNT_SIGNUP_FIELDS = ["username*", "password1*"]
-MFA_ADAPTER = "rs3gw.people.adapters.SecondFactorAdapter"
+MFA_ADAPTER = "rs3gw.people.sso_and_mfa_adapters.SecondFactorAdapter"
 MFA_ALLOW_UNVERIFIED_EMAIL = True
 MFA_FORMS = {
     "authenticate": "rs3gw.people.one_time_codes.AuthenticateForm",
@@ -129,7 +129,7 @@ MFA_SUPPORTED_TYPES = ["totp", "recovery_codes"]
 MFA_TOTP_ISSUER = "rs3gw"
 # One step of 30 seconds either way, for phones whose clock is off.
 MFA_TOTP_TOLERANCE = 1
-SOCIALACCOUNT_ADAPTER = "rs3gw.people.adapters.SignOnAdapter"
+SOCIALACCOUNT_ADAPTER = "rs3gw.people.sso_and_mfa_adapters.SignOnAdapter"
 SOCIALACCOUNT_OPENID_CONNECT_URL_PREFIX = ""
 
 
@@ -197,11 +197,11 @@ CONTENT_SECURITY_POLICY = {
 
 REST_FRAMEWORK = {
     "DEFAULT_AUTHENTICATION_CLASSES": [
-        "rs3gw.people.access.TokenAuthentication",
+        "rs3gw.people.api_authentication.TokenAuthentication",
         "rest_framework.authentication.SessionAuthentication",
-        "rs3gw.people.access.PasswordAuthentication",
+        "rs3gw.people.api_authentication.PasswordAuthentication",
     ],
-    "DEFAULT_PERMISSION_CLASSES": ["rs3gw.people.access.RolePermission"],
+    "DEFAULT_PERMISSION_CLASSES": ["rs3gw.people.api_authentication.RolePermission"],
     "DEFAULT_SCHEMA_CLASS": "drf_spectacular.openapi.AutoSchema",
     "DEFAULT_PAGINATION_CLASS": "rs3gw.common.rest.pagination.BoundedPagination",
     "EXCEPTION_HANDLER": "rs3gw.common.rest.api_errors.handle",

@@ -11,7 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote
 
-from rs3gw.common import trust
+from rs3gw.common import trusted_authorities
 from rs3gw.common.environment import env_file, generated_key, urls
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.common.environment.broker_url import broker_url
@@ -37,7 +37,7 @@ from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.environment.offline_commands import is_offline
 from rs3gw.common.errors import SettingError
 from rs3gw.common.installation import HOME, IS_INSTALLED
-from rs3gw.common.web.forwarded import THIS_MACHINE, parse_networks
+from rs3gw.common.web.proxy_headers import THIS_MACHINE, parse_networks
 from rs3gw.django_settings import *  # noqa: F403  (Django reads them here)
 from rs3gw.django_settings import logging_config, oidc_provider_settings
 from rs3gw.people.core.roles import Role
@@ -157,7 +157,7 @@ RS3GW_CLUSTER_TLS_DIR = envstr("RS3GW_CLUSTER_TLS_DIR", str(RS3GW_DATA_DIR / "tl
 RS3GW_REGION_CA = envstr("RS3GW_REGION_CA")
 RS3GW_CA_BUNDLE = envstr("RS3GW_CA_BUNDLE")
 if RS3GW_CA_BUNDLE:
-    trust.check()
+    trusted_authorities.check()
 RS3GW_HEARTBEAT_INTERVAL_SECONDS = envduration(
     "RS3GW_HEARTBEAT_INTERVAL", 5, minimum=0.1, maximum=300
 )

@@ -26,8 +26,8 @@ from replication import member_changes
 from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, kinds
-from replication.log import moved_bodies, notification_hooks, region_hooks, registers
-from replication.log.receiving import applier, backfill
+from replication.log import notification_hooks, region_hooks, registers, tiered_bodies
+from replication.log.receiving import applier, copy_on_join
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.models import Comparison, CopyKind, JobKind
@@ -62,7 +62,7 @@ from replication.regions.sending import region_routes
 from replication.regions.standby import held_changes, outgoing_settings
 from replication.regions.sync_status import region_watch, version_status
 from replication.repair import eviction, index_repair, returned_members, writer_ids
-from replication.repair.anti_entropy import comparison_jobs, gaps
+from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import body_checks, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.monitoring import prometheus_metrics
@@ -80,8 +80,7 @@ from rs3gw.people import services as people
 from rs3gw.s3 import arriving_changes, quota_checks
 from rs3gw.s3.accounts import access_keys, groups_and_policies, last_use, sessions, users
 from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
-from rs3gw.s3.tiers import classes
-from rs3gw.s3.tiers import job as tier_job
+from rs3gw.s3.tiers import classes, transition_job
 from rs3gw.s3.tiers import reading as tier_reading
 from rs3gw.shared_people import arriving_people, people_registers, token_registers, used_codes
 from rs3gw.storage import quota_usage
@@ -103,17 +102,17 @@ def connect() -> None:
 
 
 def _connect_membership() -> None:
-    hooks.copy_from.connect(backfill.copy_from)
-    hooks.catch_up_from.connect(gaps.fetch_missing)
+    hooks.copy_from.connect(copy_on_join.copy_from)
+    hooks.catch_up_from.connect(missing_events.fetch_missing)
     hooks.review_old_data.connect(returned_members.reconcile_after_eviction)
     hooks.is_old_copy.connect(writer_ids.is_local_data_rolled_back)
     hooks.renew_writer_id.connect(member_changes.renew_writer_id)
-    hooks.may_shrink.connect(gaps.is_handed_over)
+    hooks.may_shrink.connect(missing_events.is_handed_over)
     hooks.node_state_changed.connect(member_changes.on_state_changed)
     hooks.on_leaving.extend(
         [
             drain.flush_member_lanes,
-            gaps.wait_for_handover,
+            missing_events.wait_for_handover,
             leave_handover.drain_and_wait,
             queue_sync.hand_over_queues,
         ]
@@ -191,7 +190,7 @@ def _connect_s3() -> None:
     rule_draft.s3_call.connect(_aws_command_for_rule)
     grant_rows.account_of.connect(users.account_of)
     quota_usage.account_quotas.connect(quota_checks.account_quotas)
-    moved_bodies.read.connect(tier_reading.read_moved_body)
+    tiered_bodies.read.connect(tier_reading.read_moved_body)
     scrub.check_moved.connect(tier_reading.scrub)
 
 
@@ -269,7 +268,7 @@ def _define_jobs() -> None:
         JobKind.REPAIR: JobHandler(work=body_checks.fetch_known_missing),
         JobKind.DRAIN: JobHandler(work=leave_handover.run_drain_job),
         JobKind.SCRUB: JobHandler(work=scrub.run_scrub),
-        JobKind.TIERS: JobHandler(work=tier_job.work),
+        JobKind.TIERS: JobHandler(work=transition_job.work),
         Comparison.kind: JobHandler(work=comparison_jobs.compare, ends_on_error=True),
     }
     kinds.update(region_jobs | node_jobs)

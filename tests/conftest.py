@@ -53,10 +53,10 @@ def _fresh_node(request):
     yield
     if not {"db", "transactional_db"} & set(request.fixturenames):
         return
-    from rs3gw.common import confirmation, data_location, process_state
+    from rs3gw.common import data_location, node_confirmation, process_state
 
     process_state.reset()
-    for name in (confirmation.FILE_NAME, data_location.FILE_NAME):
+    for name in (node_confirmation.FILE_NAME, data_location.FILE_NAME):
         (DATA_DIR / name).unlink(missing_ok=True)
     for name in ("blobs", "trash", "incoming", "s3-unneeded", "s3-deleting"):
         shutil.rmtree(DATA_DIR / name, ignore_errors=True)

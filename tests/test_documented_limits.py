@@ -34,7 +34,7 @@ CONSTANTS = {
         "rs3gw.s3.objects.delete.RUN_SECONDS_MAX"
     ),
     "keys in one page of a listing": "rs3gw.s3.objects.list_operations.KEYS_MAX",
-    "XML document": "rs3gw.s3.body.DOCUMENT_BYTES_MAX",
+    "XML document": "rs3gw.s3.request_body.DOCUMENT_BYTES_MAX",
     "document of CompleteMultipartUpload": "rs3gw.s3.objects.multipart.COMPLETE_BYTES_MAX",
     "policy": "rs3gw.s3.core.policies.policy_parser.POLICY_BYTES_MAX",
     "grants in an access control list": "rs3gw.s3.core.policies.acl.GRANTS_MAX",
@@ -55,8 +55,8 @@ CONSTANTS = {
     "API tokens of a person": "rs3gw.people.services.TOKENS_MAX",
     "nesting depth of a rule's filter": "replication.core.filters.DEPTH_MAX",
     "body of a request, except objects": "cluster.peer.auth.BODY_BYTES_MAX",
-    "events of a batch": "replication.log.core.envelope.EVENTS_MAX",
-    "size of a batch, uncompressed": "replication.log.core.envelope.DECODED_BYTES_MAX",
+    "events of a batch": "replication.log.core.batch_encoding.EVENTS_MAX",
+    "size of a batch, uncompressed": "replication.log.core.batch_encoding.DECODED_BYTES_MAX",
     "nodes in a gossip message": "cluster.core.membership.RECORDS_MAX",
     "join tokens": "cluster.core.token_states.TOKENS_MAX",
 }

@@ -7,7 +7,7 @@ the others have it. So the node copies N - W + 1 others: at least one of them ha
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from cluster.core.electorate import majority
+from cluster.core.voting_sets import majority
 
 NAMES_CHARS_MAX = 250
 

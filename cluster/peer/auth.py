@@ -20,7 +20,7 @@ from cluster.core import certificate_names, protocol_versions
 from cluster.core.node import Lifecycle
 from cluster.core.removed_nodes import Removal
 from cluster.request_signing import NonceCache, PeerRequest, body_sha256
-from rs3gw.common import clock, confirmation, shared_state
+from rs3gw.common import clock, node_confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
 
@@ -113,8 +113,8 @@ def signed(
             try:
                 peer = _verify(request, scopes)
                 _require_certificate(request, peer)
-                if needs_confirmation and not confirmation.is_confirmed():
-                    return error_response(503, confirmation.NodeUnconfirmed(UNCONFIRMED))
+                if needs_confirmation and not node_confirmation.is_confirmed():
+                    return error_response(503, node_confirmation.NodeUnconfirmed(UNCONFIRMED))
                 removal = _sender_removal_record(peer)
                 if removal is not None:
                     return _removed_response(removal)

@@ -31,7 +31,7 @@ from cluster.rpc.membership_endpoints import (
 from cluster.services import hooks, last_seen, member_table, probing, token_votes, worker_signs
 from cluster.services.errors import ClusterConflict, NodeIdTaken, require_enabled
 from cluster.services.token_votes import VOTE, VoteAnswer, VoteRequest
-from rs3gw.common import confirmation, identity
+from rs3gw.common import identity, node_confirmation
 from rs3gw.common.errors import Rs3gwError
 
 PROBED_MAX = 8
@@ -148,9 +148,12 @@ def receive_vote(caller: Caller, request: VoteRequest) -> VoteAnswer:
 @require_GET
 def ping(request: HttpRequest) -> HttpResponse:
     """Return this node's identity; paired regions also use it to test an endpoint."""
-    answer, mark = NodeIdentity(node_id=identity.load().node_id), confirmation.unconfirmed_mark()
+    answer, mark = (
+        NodeIdentity(node_id=identity.load().node_id),
+        node_confirmation.unconfirmed_mark(),
+    )
     if mark is None:
         return JsonResponse(answer)
     # Senders must choose another endpoint, and members must not consider the original alive.
-    refusal = {"code": confirmation.NodeUnconfirmed.code, "message": UNCONFIRMED}
+    refusal = {"code": node_confirmation.NodeUnconfirmed.code, "message": UNCONFIRMED}
     return JsonResponse({**answer, "unconfirmed": mark.token, **refusal}, status=503)

@@ -13,9 +13,9 @@ from django.conf import settings
 from django.db import transaction
 
 from cluster import conf, selectors
-from cluster.core.electorate import Electorate, is_change_acknowledged
 from cluster.core.gossip import GossipReply, build_follow_up, build_request, choose_peers
 from cluster.core.node import NOT_ACTIVE_YET, Lifecycle, NodeInfo
+from cluster.core.voting_sets import Electorate, is_change_acknowledged
 from cluster.models import Node
 from cluster.rpc import call_many, start_calls
 from cluster.rpc.membership_endpoints import GOSSIP, HEARTBEAT, Heartbeat, HeartbeatAnswer
@@ -34,7 +34,7 @@ from cluster.services import (
 from cluster.services.joining import advance_startup, join, other_seeds, start
 from cluster.services.worker_memory import WorkerMemory, worker_memory
 from cluster.transport import PeerClient
-from rs3gw.common import confirmation
+from rs3gw.common import node_confirmation
 
 logger = logging.getLogger(__name__)
 HEARTBEAT_WAIT_SECONDS_MAX = 2.0
@@ -139,7 +139,7 @@ def gossip_tick(now: float, rng: random.Random) -> None:
     """Continue joining, gossip with a few peers, and update the liveness of silent ones."""
     if not conf.is_enabled():
         return
-    if not confirmation.is_confirmed():
+    if not node_confirmation.is_confirmed():
         readmission.request_confirmation()
         return
     memory, before = worker_memory(), selectors.read_fresh_snapshot()

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Sequence
 
-from cluster.core.electorate import Electorate
 from cluster.core.node import NodeInfo
+from cluster.core.voting_sets import Electorate
 from cluster.services.leave_progress import LeaveProgress
 from rs3gw.common.slots import Slot
 

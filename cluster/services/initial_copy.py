@@ -12,8 +12,8 @@ from django.conf import settings
 from cluster import selectors
 from cluster.core.copy_sources import PendingSources, pending_sources
 from cluster.core.discovery import copy_sources
-from cluster.core.electorate import joining_ids_from_header, member_sets_from_header
 from cluster.core.node import LABEL_AWAITS, LABEL_COUNTED, LABEL_SET, SAME_DISK, Lifecycle, NodeInfo
+from cluster.core.voting_sets import joining_ids_from_header, member_sets_from_header
 from cluster.rpc.membership_endpoints import HEARTBEAT, Heartbeat
 from cluster.selectors import Snapshot
 from cluster.services import broadcast, hooks, member_table

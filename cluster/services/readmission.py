@@ -15,7 +15,7 @@ from cluster.rpc.membership_endpoints import GOSSIP, PING, NodeIdentity
 from cluster.services.joining import other_seeds
 from cluster.services.probing import PING_TIMEOUT_SECONDS
 from cluster.transport import PeerClient, PeerError, PeerRefused
-from rs3gw.common import confirmation, identity
+from rs3gw.common import identity, node_confirmation
 
 TIMEOUT_SECONDS = 2.0
 # No table has this digest, so the response holds the whole table. Incarnation 0 is no sign of life.
@@ -32,25 +32,25 @@ OBSTACLES = {
 
 def request_confirmation() -> None:
     """Confirm this node if its region accepts it; else record why not."""
-    mark, snapshot = confirmation.unconfirmed_mark(), selectors.read_fresh_snapshot()
+    mark, snapshot = node_confirmation.unconfirmed_mark(), selectors.read_fresh_snapshot()
     rows = [row for row in snapshot.rows.values() if not row.is_self]
     addresses = {row.address for row in rows if row.state != Lifecycle.LEFT}
     addresses.update(other_seeds(snapshot))
     if mark is None or not addresses:
         return
-    if refusal := confirmation.why_not_confirmable():
-        confirmation.record_blocking_reason(refusal, needs_person=mark.needs_person)
+    if refusal := node_confirmation.why_not_confirmable():
+        node_confirmation.record_blocking_reason(refusal, needs_person=mark.needs_person)
         return
     verdict = Verdict.ORIGINAL_RUNS if mark.needs_person else _poll_for_verdict(addresses, mark)
     if verdict == Verdict.ACCEPTED:
-        confirmation.confirm(by="the other nodes of its region")
+        node_confirmation.confirm(by="the other nodes of its region")
     else:
         # Once the original was seen, a restart of it must not let this node take its place.
         needs_person = verdict == Verdict.ORIGINAL_RUNS
-        confirmation.record_blocking_reason(OBSTACLES[verdict], needs_person=needs_person)
+        node_confirmation.record_blocking_reason(OBSTACLES[verdict], needs_person=needs_person)
 
 
-def _poll_for_verdict(addresses: set[str], mark: confirmation.Mark) -> Verdict:
+def _poll_for_verdict(addresses: set[str], mark: node_confirmation.Mark) -> Verdict:
     own_id = identity.load().node_id
     clients = [PeerClient(address, is_harmless=True) for address in addresses]
     replies = call_many(
@@ -79,7 +79,7 @@ def identify_node_at(address: str) -> Occupant:
         return Occupant.NONE
     if answer.get("node_id") != identity.load().node_id:
         return Occupant.NONE
-    mark = confirmation.unconfirmed_mark()
+    mark = node_confirmation.unconfirmed_mark()
     is_own = mark is not None and answer.get("unconfirmed") == mark.token
     return Occupant.THIS_NODE if is_own else Occupant.ORIGINAL
 

@@ -22,7 +22,7 @@ from cluster.core.token_states import (
     is_token_id,
 )
 from cluster.models import JoinToken as Row
-from cluster.services import handover, join_tokens, member_table, token_votes
+from cluster.services import join_tokens, member_table, secret_handover, token_votes
 from cluster.services.errors import NodeIdTaken, RetryLater, TokenRefused
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
@@ -79,7 +79,7 @@ def _parse_candidate(sender: str, data: object) -> tuple[Candidate, str]:
     if not isinstance(data, dict) or not isinstance(data.get("public_key"), str):
         raise MalformedMessage
     public_key = data["public_key"]
-    if len(public_key) != handover.KEY_HEX_CHARS:
+    if len(public_key) != secret_handover.KEY_HEX_CHARS:
         raise MalformedMessage("public_key must be 64 hexadecimal digits.")
     if data.get("region") != settings.RS3GW_REGION:
         raise TokenRefused(
@@ -153,7 +153,7 @@ def _grant_response(token: JoinToken, candidate: Candidate, public_key: str) -> 
         "signing_secret": conf.keys.signing(),
         "settings": conf.shared_settings(),
     }
-    sealed = handover.seal(
+    sealed = secret_handover.seal(
         json.dumps(secrets).encode(), public_key=public_key, token_key=key_for(token.token_id)
     )
     return {

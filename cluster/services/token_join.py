@@ -19,7 +19,7 @@ from cluster.errors import BrokenAnswer
 from cluster.models import Node
 from cluster.rpc import call
 from cluster.rpc.membership_endpoints import INTRODUCE
-from cluster.services import handover, join_tokens
+from cluster.services import join_tokens, secret_handover
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerClient, PeerError, PeerRefused
 from rs3gw.common import clock, identity
@@ -51,7 +51,7 @@ class _JoinCredentials:
 
     @property
     def fingerprint(self) -> str:
-        public_key = handover.public_key_of(self.private_key)
+        public_key = secret_handover.public_key_of(self.private_key)
         return fingerprint_of(sha256(public_key.encode()).hexdigest())
 
 
@@ -110,7 +110,7 @@ def _load_or_create_credentials(token_id: str, token_key: str) -> _JoinCredentia
     except (OSError, ValueError, LookupError, TypeError):
         private_key = ""
     if not private_key:
-        private_key = handover.new_private_key()
+        private_key = secret_handover.new_private_key()
         write_durably(path, json.dumps({"token_id": token_id, "private_key": private_key}))
     return _JoinCredentials(token_id=token_id, token_key=token_key, private_key=private_key)
 
@@ -166,7 +166,7 @@ def _try_seeds(
 
 def _send_join_request(ticket: _JoinCredentials, seed: str) -> dict[str, object]:
     body = {
-        "public_key": handover.public_key_of(ticket.private_key),
+        "public_key": secret_handover.public_key_of(ticket.private_key),
         "address": settings.RS3GW_CLUSTER_ADVERTISE_ADDR,
         "version": settings.RS3GW_VERSION,
         "region": settings.RS3GW_REGION,
@@ -189,9 +189,9 @@ def _decrypt_grant(
     answer: dict[str, object], ticket: _JoinCredentials, seeds: Sequence[str]
 ) -> Grant:
     """Decrypt a response; raises `TokenRefused` if its sender does not know the token."""
-    sealed = handover.Sealed(str(answer.get("public_key")), str(answer["sealed"]))
+    sealed = secret_handover.Sealed(str(answer.get("public_key")), str(answer["sealed"]))
     try:
-        plaintext = handover.unseal(
+        plaintext = secret_handover.unseal(
             sealed, private_key=ticket.private_key, token_key=ticket.token_key
         )
         fields = json.loads(plaintext)

@@ -14,7 +14,7 @@ from django.views.decorators.http import require_POST
 
 from replication.core.events import EventKind
 from replication.core.failure_causes import Page
-from replication.core.own_region import local_only_reason
+from replication.core.local_only_changes import local_only_reason
 from replication.log.sending import operator_actions
 from replication.log.status import failures, recent_events
 from replication.log.status.failures import Failure

@@ -13,7 +13,7 @@ from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from replication.core.own_region import local_only_reason
+from replication.core.local_only_changes import local_only_reason
 from replication.log.sending import operator_actions
 from replication.log.status import selectors
 from replication.models import (

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from replication.core.digest import hash_of
+from replication.core.index_digest import hash_of
 
 
 class DesiredState(StrEnum):

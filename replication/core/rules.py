@@ -12,7 +12,7 @@ from typing import Any, TypedDict
 
 from replication.core.events import ATTRIBUTE_KINDS, MIRRORED, EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties, ReplicationFilter
-from replication.core.own_region import local_only_reason
+from replication.core.local_only_changes import local_only_reason
 from rs3gw.common import hlc
 
 PRIORITY_MAX = 2**31 - 1

@@ -12,7 +12,7 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.core.peer_health import order_for_reading
 from cluster.rpc import recent_failures
-from replication.log import body_holders, moved_bodies
+from replication.log import body_holders, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, identity
@@ -239,7 +239,7 @@ def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Itera
             sent += len(chunk)
             yield chunk
     except BodyMissing:
-        for chunk in moved_bodies.read(sha256, size_bytes, start + sent, length - sent):
+        for chunk in tiered_bodies.read(sha256, size_bytes, start + sent, length - sent):
             sent += len(chunk)
             yield chunk
         if sent == length:

@@ -9,7 +9,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, Liveness
 from cluster.selectors import Snapshot
 from replication.log.core.body_placement import NodeView, Plan, make_plan, parse_weight, violations
-from replication.log.core.consistency_levels import write_targets
+from replication.log.core.consistency_and_quorum_sizes import write_targets
 from rs3gw.common import clock
 
 _latest: tuple[Snapshot, Plan] | None = None

@@ -18,7 +18,7 @@ from cluster.rpc import (
     query_of,
     text_of,
 )
-from replication.log.core.envelope import decode_results, encode_results
+from replication.log.core.batch_encoding import decode_results, encode_results
 
 BATCH_CONTENT_TYPE = "application/x-rs3gw-batch"
 FRAMES_CONTENT_TYPE = "application/x-rs3gw-frames"

@@ -17,18 +17,18 @@ from django.http.response import HttpResponseBase
 from prometheus_client import Counter
 
 from cluster import selectors as cluster_selectors
-from cluster.core.electorate import Electorate
+from cluster.core.voting_sets import Electorate
 from cluster.peer.auth import SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from replication.log import bodies, region_hooks
-from replication.log.core import frames
-from replication.log.core.envelope import (
+from replication.log.core import encrypted_streams
+from replication.log.core.batch_encoding import (
     DECODED_BYTES_MAX,
     MalformedBatch,
     decode_batch,
     encode_results,
 )
-from replication.log.core.frames import BrokenStream, LinkKey
+from replication.log.core.encrypted_streams import BrokenStream, LinkKey
 from replication.log.member_endpoints import (
     END_UPLOAD,
     EVENTS,
@@ -159,7 +159,9 @@ def _decode_batch_frames(body: bytes, region: str) -> bytes:
         MalformedBatch: It is larger than a batch can be.
     """
     decoded = bytearray()
-    for chunk in frames.decode([body], about=event_transport.ABOUT_EVENTS, keys=_link_keys(region)):
+    for chunk in encrypted_streams.decode(
+        [body], about=event_transport.ABOUT_EVENTS, keys=_link_keys(region)
+    ):
         decoded += chunk
         if len(decoded) > DECODED_BYTES_MAX:
             raise MalformedBatch(f"the batch exceeds {DECODED_BYTES_MAX} bytes")
@@ -214,7 +216,9 @@ def _receive_blob(request: SignedRequest, sha256: str) -> HttpResponse:
     chunks: Iterator[bytes] = iter(partial(stream.read, READ_BYTES), b"")
     if request.content_type == event_transport.CONTENT_TYPE:
         about = event_transport.body_stream_label(sha256, start or 0)
-        chunks = frames.decode(chunks, about=about, keys=_link_keys(sender_of(request).region))
+        chunks = encrypted_streams.decode(
+            chunks, about=about, keys=_link_keys(sender_of(request).region)
+        )
     try:
         if start is None:
             return _receive_whole_blob(sha256, chunks)

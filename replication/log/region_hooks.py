@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from replication.core.events import ReplicationEvent
-from replication.log.core.envelope import Batch, ItemResult
+from replication.log.core.batch_encoding import Batch, ItemResult
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket
 

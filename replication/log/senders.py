@@ -8,10 +8,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from replication.core.digest import Item
 from replication.core.events import ReplicationEvent
+from replication.core.index_digest import Item
 from replication.core.rules import Rule
-from replication.log.core.envelope import ItemResult
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.event_log import LogEntry
 from replication.models import Delivery
 
@@ -60,7 +60,7 @@ class Sender(Protocol):
     def send(self, parcels: Sequence[OutgoingEvent]) -> tuple[int, list[ItemResult]]:
         """Send events with their bodies; return the bytes sent and the result of each event.
 
-        Bodies go through `throttling.throttle_chunks`, which keeps them within the bandwidth limits.
+        Bodies go through `throttling.throttle_chunks`, which applies the bandwidth limits.
 
         Raises:
             PeerError: The destination did not accept them; they may have been applied.

@@ -2,7 +2,7 @@
 
 from django.db import models
 
-from replication.core.schedule import Limit, parse_schedule
+from replication.core.bandwidth_schedule import Limit, parse_schedule
 
 
 class LimitScope(models.TextChoices):

@@ -258,7 +258,7 @@ NODE_LAG = Endpoint(
     "GET", "/_cluster/lag/node", request=query_of(LagQuery), answer=_LAGS, timeout_seconds=2.0
 )
 
-# These are encrypted: call and serve them through `serving.region_requests`.
+# These are encrypted: call and serve them through `read_through.region_requests`.
 OFFER = Endpoint(
     "POST",
     "/_cluster/read/offer",

@@ -12,6 +12,7 @@ from replication.regions import mirror_terms, pairing_keys, share_agreements
 from replication.regions.core import share_differences, shares
 from replication.regions.core.share_differences import CLASS_SCOPE, KINDS, Difference, Summary
 from replication.regions.core.shares import PERSON_SCOPE, TARGET_SCOPE, TOKEN_SCOPE
+from replication.regions.read_through.region_requests import call_region, serve_encrypted
 from replication.regions.region_endpoints import (
     RESEND_SETTINGS,
     SETTING_SUMMARIES,
@@ -19,7 +20,6 @@ from replication.regions.region_endpoints import (
     SettingSummaries,
 )
 from replication.regions.secrets_between_regions import convert_secrets
-from replication.regions.serving.region_requests import call_region, serve_encrypted
 from rs3gw.common.crypto import secretbox
 
 __all__ = ["Difference"]

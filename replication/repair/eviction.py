@@ -20,7 +20,7 @@ from cluster.services import joining
 from cluster.services.errors import ClusterConflict
 from cluster.services.member_table import REMOVED_WHILE_DOWN
 from replication.core.events import ReplicationEvent
-from replication.log import bucket_owners, entries, event_log
+from replication.log import bucket_owners, entry_conversion, event_log
 from replication.log.core.applied_by_all import may_evict
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.errors import ControlError
@@ -287,11 +287,13 @@ def accept_quarantined(row: QuarantinedVersion, *, author: str) -> None:
         stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         _record_outcome(row, QuarantineOutcome.ACCEPTED, author)
         bucket = _target_bucket(row)
-        entry = entries.entry_from_event(event, bucket)
+        entry = entry_conversion.entry_from_event(event, bucket)
         own = identity.load().node_id
         entry = replace(entry, origin_node=own, origin_region=settings.RS3GW_REGION)
         stored = versions.write_entry(entry, stamp=stamp, inline=None)
-        written = entries.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
+        written = entry_conversion.event_from_entry(
+            stored, bucket, origin_region=settings.RS3GW_REGION
+        )
         event_log.append(written, shard=shard, position=position)
         return written
 

@@ -19,9 +19,9 @@ from django.db import DatabaseError
 
 from cluster import selectors as cluster_selectors
 from cluster.rpc import call_many
-from replication.log.core.envelope import Batch, decode_batch
+from replication.log.core.batch_encoding import Batch, decode_batch
 from replication.log.member_endpoints import ENTRIES_BY_DOT, Dots, KeyRequest
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.sending import link_breakers
 from replication.log.writes.quorum_reads import DIFFERING_VERSIONS
 from replication.models import DamagedBody
@@ -79,17 +79,17 @@ def unrepaired_row_ids() -> list[int]:
 
 
 def merge_with_repair(batch: Batch) -> None:
-    """Merge remote entries like `backfill.merge_entries`, and repair damaged rows in their way.
+    """Merge remote entries like `copy_on_join.merge_entries`, and repair damaged rows in their way.
 
     Raises:
         EntryDamaged: One cannot be repaired now.
     """
     try:
-        backfill.merge_entries(batch)
+        copy_on_join.merge_entries(batch)
     except EntryDamaged as error:
         if not repair_rows(error.row_id):
             raise
-        backfill.merge_entries(batch)
+        copy_on_join.merge_entries(batch)
 
 
 def repair_dots(dots: Sequence[tuple[int, int]]) -> None:
@@ -194,7 +194,7 @@ def _replace(row_ids: Sequence[int], bucket_id: int, key: str, batches: Iterable
     if is_valid_text(key):
         versions.update_latest_flag(bucket_id, key, rows.read_siblings(bucket_id, key))
     for batch in batches:
-        backfill.merge_page(batch)
+        copy_on_join.merge_page(batch)
 
 
 def _quarantine(row: database.Row) -> None:

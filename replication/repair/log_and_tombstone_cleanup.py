@@ -56,7 +56,7 @@ from replication.repair.anti_entropy import index_sums
 from rs3gw.common import clock, database, hlc, process_state
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import commit, conflict_strategies, conflicts, rows, versions
-from rs3gw.storage.core.placing import STAND_IN, decided_hlc
+from rs3gw.storage.core.copy_wanted import STAND_IN, decided_hlc
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import (

@@ -7,8 +7,8 @@ from uuid import UUID
 
 from cluster import selectors as cluster_selectors
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
+from replication.log.core.batch_encoding import decode_batch
 from replication.log.core.body_placement import can_confirm_replica
-from replication.log.core.envelope import decode_batch
 from replication.log.member_endpoints import (
     CLAIM_KEY,
     DIGEST,
@@ -37,7 +37,7 @@ from replication.log.member_endpoints import (
     Versions,
     WriterQuery,
 )
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.status import member_progress, selectors
 from replication.log.writes import quorum_reads
 from replication.log.writes.quorum_reads import claims
@@ -85,7 +85,7 @@ def digest(_: Caller, request: dict[str, Any]) -> dict[str, Any]:
 @serve(ENTRIES_BY_WRITER)
 def entries_by_writer(_: Caller, query: WriterQuery) -> bytes:
     """Return a page of one writer's changes that are still in the index."""
-    return backfill.encode_writer_page(query["actor"], query["after_seq"], query["after"])
+    return copy_on_join.encode_writer_page(query["actor"], query["after_seq"], query["after"])
 
 
 @serve(HELD_BODIES)
@@ -149,12 +149,12 @@ def frontier(caller: Caller, query: FrontierQuery) -> dict[str, Any]:
 
 @serve(ENTRY_PAGE)
 def entry_page(_: Caller, query: PageQuery) -> bytes:
-    return backfill.encode_page(query.get("after", 0))
+    return copy_on_join.encode_page(query.get("after", 0))
 
 
 @serve(ENTRIES_BY_DOT)
 def entries_by_dot(_: Caller, request: Dots) -> bytes:
-    return backfill.encode_entries_by_dot(request["dots"][:DOTS_PER_BATCH])
+    return copy_on_join.encode_entries_by_dot(request["dots"][:DOTS_PER_BATCH])
 
 
 def _merge_batch(caller: Caller, batch: bytes) -> None:
@@ -178,14 +178,14 @@ def known_versions(_: Caller, request: Versions) -> KnownVersions:
 @serve(READ_REGISTERS)
 def read_registers(_: Caller, query: RegisterQuery) -> ControlSnapshot:
     """Return registers and buckets; with `bucket`, only those about buckets of that name."""
-    return backfill.control_snapshot(query.get("bucket", ""))
+    return copy_on_join.control_snapshot(query.get("bucket", ""))
 
 
 @serve(MERGE_REGISTERS)
 def merge_registers(caller: Caller, snapshot: ControlSnapshot) -> None:
     _reject_if_evicted(caller)
     with reject_parse_errors():
-        backfill.merge_control_snapshot(snapshot)
+        copy_on_join.merge_control_snapshot(snapshot)
 
 
 @serve(READ_KEY)

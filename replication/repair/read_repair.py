@@ -15,11 +15,11 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, NodeInfo
 from cluster.rpc import call_many
 from cluster.rpc.body_formats import PARSE_ERRORS
-from replication.log.core.consistency_levels import ReadMode
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
+from replication.log.core.consistency_and_quorum_sizes import ReadMode
 from replication.log.errors import ReadRefused
 from replication.log.member_endpoints import READ_REGISTERS, ControlSnapshot, RegisterQuery
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.sending import link_breakers
 from replication.log.status.selectors import frontiers
 from replication.log.writes import bucket_consistency, quorum_reads
@@ -97,7 +97,7 @@ def fetch_key_if_behind(bucket: Bucket, key: str) -> bool:
 
 def _merge_key_entries(batch: Batch) -> bool:
     if batch.events:
-        backfill.merge_entries(batch)
+        copy_on_join.merge_entries(batch)
     return bool(batch.events)
 
 
@@ -124,7 +124,7 @@ def _merge_bucket_snapshot(snapshot: ControlSnapshot) -> bool:
     """Merge what a member knows of a bucket; return whether it knows any."""
     try:
         if snapshot["buckets"]:
-            backfill.merge_control_snapshot(snapshot)
+            copy_on_join.merge_control_snapshot(snapshot)
         return bool(snapshot["buckets"])
     except PARSE_ERRORS as error:
         logger.warning("a member sent an unreadable answer about a bucket: %r", error)

@@ -18,7 +18,7 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call
-from replication.log import bucket_state, entries, event_log
+from replication.log import bucket_state, entry_conversion, event_log
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.member_endpoints import KNOWN_VERSIONS, Versions
 from replication.log.status import member_progress, selectors
@@ -249,7 +249,7 @@ def _rewrite_as_new_change(entry: Entry, bucket: Bucket) -> None:
     own = identity.load().node_id
     fresh = replace(entry, row_id=None, origin_node=own, origin_region=settings.RS3GW_REGION)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None)
-    event = entries.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
+    event = entry_conversion.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
     event_log.append(event, shard=shard, position=position)
 
 
@@ -269,7 +269,7 @@ def _remove_from_index(entry: Entry) -> None:
 
 
 def _quarantine(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
-    event = entries.event_from_entry(
+    event = entry_conversion.event_from_entry(
         entry,
         bucket,
         origin_region=settings.RS3GW_REGION,
@@ -291,7 +291,7 @@ def _quarantine(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
     )
     KeptBody.objects.bulk_create(
         KeptBody(sha256=sha256, holder=quarantine_holder_name(row))
-        for sha256, _ in entries.event_bodies(event)
+        for sha256, _ in entry_conversion.event_bodies(event)
     )
 
 
@@ -308,7 +308,7 @@ def _drop_unsent_events(
     Changes that it had passed on for a remote region go too: all of them were reviewed.
     """
     waiting = ReplicationEventRecord.objects.filter(
-        pk__lte=notice.own_log_id, kind__in=[str(kind) for kind in entries.KEY_KINDS]
+        pk__lte=notice.own_log_id, kind__in=[str(kind) for kind in entry_conversion.KEY_KINDS]
     )
     events = list(waiting.values_list("pk", "actor", "seq"))
     dropped = [row for row in events if (row[1], row[2]) not in sent]

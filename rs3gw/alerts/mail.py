@@ -21,11 +21,11 @@ from cluster import conf
 from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.writes.register_writes import delete_register, put_register
-from replication.regions import addresses
+from replication.regions import address_checks
 from rs3gw.alerts.alert_registers import MAIL_SCOPE, PURPOSE
 from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered
 from rs3gw.alerts.mail_backend import SomeRecipientsRefused
-from rs3gw.common import confirmation, identity
+from rs3gw.common import identity, node_confirmation
 from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.mail_server import MailServer
@@ -122,8 +122,8 @@ def send(to: Sequence[str], subject: str, body: str, headers: dict[str, str]) ->
 def _send(
     server: MailServer, to: Sequence[str], subject: str, body: str, headers: dict[str, str]
 ) -> None:
-    if not confirmation.is_confirmed():
-        raise ChannelError(confirmation.NOTHING_SENT)
+    if not node_confirmation.is_confirmed():
+        raise ChannelError(node_confirmation.NOTHING_SENT)
     connection = get_connection(
         host=server.host,
         port=server.port,
@@ -183,7 +183,7 @@ def _format_smtp_reply(code: int, text: str | bytes) -> str:
 
 def _require_allowed_address(server: MailServer) -> MailServer:
     try:
-        addresses.resolve_and_check_host(server.host, server.port, called=server.host)
+        address_checks.resolve_and_check_host(server.host, server.port, called=server.host)
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
     return server

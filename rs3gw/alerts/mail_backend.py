@@ -1,4 +1,4 @@
-"""Django's SMTP backend, with the CAs of `trust`, that reports every refused recipient."""
+"""Django's SMTP backend, with our trusted CAs, that reports every refused recipient."""
 
 import smtplib
 import ssl
@@ -7,7 +7,7 @@ from typing import Any
 
 from django.core.mail.backends import smtp
 
-from rs3gw.common import trust
+from rs3gw.common import trusted_authorities
 
 
 class SomeRecipientsRefused(smtplib.SMTPRecipientsRefused):
@@ -33,4 +33,4 @@ class EmailBackend(smtp.EmailBackend):
 
     @cached_property
     def ssl_context(self) -> ssl.SSLContext:
-        return trust.client_ssl_context()
+        return trusted_authorities.client_ssl_context()

@@ -19,7 +19,7 @@ from replication.regions.sync_status import region_watch
 from replication.repair.healing import body_health
 from rs3gw.alerts import mail
 from rs3gw.alerts.core.decisions import Key
-from rs3gw.alerts.core.episodes import GAP_SECONDS, Span
+from rs3gw.alerts.core.firing_periods import GAP_SECONDS, Span
 from rs3gw.alerts.core.measures import MEASURES, round_down
 from rs3gw.alerts.models import (
     ABOUT_CHARS_MAX,

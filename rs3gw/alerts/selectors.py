@@ -11,7 +11,7 @@ from rs3gw.alerts import mail, measuring
 from rs3gw.alerts.core.alert_message import alert_text
 from rs3gw.alerts.core.alert_rules import DEFAULTS, TONES, Rule, make_rule
 from rs3gw.alerts.core.decisions import AlertState
-from rs3gw.alerts.core.episodes import firing_episodes
+from rs3gw.alerts.core.firing_periods import firing_episodes
 from rs3gw.alerts.core.measures import MEASURES, format_value
 from rs3gw.alerts.errors import NoSuchAlert
 from rs3gw.alerts.models import (

@@ -10,7 +10,7 @@ from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 
 from replication.log.writes.register_writes import delete_register
-from rs3gw.alerts import alert_registers, selectors, sending
+from rs3gw.alerts import alert_delivery, alert_registers, selectors
 from rs3gw.alerts.core.alert_rules import NAME_ERROR, NAME_PATTERN, Rule, validate_rule
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
@@ -151,4 +151,4 @@ def delete_channel(name: str, *, author: str) -> None:
 
 
 def test_channel(name: str) -> None:
-    sending.send_test(selectors.get_channel(name))
+    alert_delivery.send_test(selectors.get_channel(name))

@@ -4,9 +4,9 @@ import logging
 from collections.abc import Mapping
 
 from cluster import selectors as cluster
-from rs3gw.alerts import alert_registers, mail, measuring, selectors, sending
+from rs3gw.alerts import alert_delivery, alert_registers, mail, measuring, selectors
 from rs3gw.alerts.core.decisions import EvaluationInput, Key, evaluate_rules
-from rs3gw.alerts.core.episodes import CLEAR_DELAY_SECONDS, GAP_SECONDS
+from rs3gw.alerts.core.firing_periods import CLEAR_DELAY_SECONDS, GAP_SECONDS
 from rs3gw.common import clock, identity
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import Every, background_task
@@ -52,7 +52,7 @@ def _evaluate(values: Mapping[Key, float]) -> None:
     for step in evaluate_rules(facts, now):
         if step.notification is not None:
             rule = rules[step.state.rule]
-            sending.enqueue(
+            alert_delivery.enqueue(
                 rule, step, selectors.channels_for_rule(rule, selectors.channels()), now
             )
         try:
@@ -65,7 +65,7 @@ def _evaluate(values: Mapping[Key, float]) -> None:
 @background_task("rs3gw.alerts.tasks.send", Every(15.0, "send-alerts"))
 def send(**_: object) -> None:
     """Send waiting alerts to their channels."""
-    run_steps(_evaluate_if_measuring_hangs, lambda: sending.send_pending(clock.now()))
+    run_steps(_evaluate_if_measuring_hangs, lambda: alert_delivery.send_pending(clock.now()))
 
 
 def _evaluate_if_measuring_hangs() -> None:

@@ -10,10 +10,10 @@ from urllib.parse import urlsplit
 
 from django.conf import settings
 
-from replication.regions import addresses
+from replication.regions import address_checks
 from rs3gw.alerts.core.alert_message import signature
 from rs3gw.alerts.errors import ChannelError
-from rs3gw.common import clock, confirmation, trust
+from rs3gw.common import clock, node_confirmation, trusted_authorities
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import Rs3gwError
 
@@ -57,9 +57,9 @@ def post(url: str, secret: str, body: bytes) -> None:
 @contextmanager
 def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HTTPConnection]:
     """Connect to the address that was checked: the name may resolve to another one by now."""
-    confirmation.require_confirmed()
-    context = trust.client_ssl_context() if is_secure else None
-    sock = connect_to_any(addresses.resolve_and_check_host(host, port, called=host), port)
+    node_confirmation.require_confirmed()
+    context = trusted_authorities.client_ssl_context() if is_secure else None
+    sock = connect_to_any(address_checks.resolve_and_check_host(host, port, called=host), port)
     connection = http.client.HTTPConnection(host, port)
     if context:
         sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)

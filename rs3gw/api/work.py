@@ -8,8 +8,8 @@ from rest_framework.views import APIView
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Serializer, operation
-from rs3gw.console import work
-from rs3gw.console.work import WorkState
+from rs3gw.console import running_work
+from rs3gw.console.running_work import WorkState
 
 
 class WorkSerializer(Serializer):
@@ -42,7 +42,9 @@ class WorkListView(APIView):
     def get(self, request: Request) -> Response:
         """Return open jobs, then those that ended last."""
         return Response(
-            WorkSerializer([*work.unfinished_jobs(), *work.ended_jobs()], many=True).data
+            WorkSerializer(
+                [*running_work.unfinished_jobs(), *running_work.ended_jobs()], many=True
+            ).data
         )
 
 
@@ -53,4 +55,4 @@ class WorkActionView(APIView):
     @operation("work_steer", answer=WorkSerializer)
     def post(self, request: Request, work_id: str, action: str) -> object:
         """Run one of the job's `actions`: `pause`, `resume`, `finish` or `cancel`."""
-        return work.apply_job_action(work_id, action, user=request.user)
+        return running_work.apply_job_action(work_id, action, user=request.user)

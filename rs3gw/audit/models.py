@@ -3,7 +3,7 @@
 from django.db import models
 
 from rs3gw.audit.core import descriptions
-from rs3gw.audit.core.chain import BEGINNING
+from rs3gw.audit.core.hmac_chain import BEGINNING
 
 
 class AuditChain(models.Model):

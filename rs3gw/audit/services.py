@@ -8,8 +8,8 @@ from typing import Any
 from django.db import transaction
 from django.db.models import F
 
-from rs3gw.audit.core.chain import ChainLink, chain_ends_hmac, entry_hmac, find_broken_link
 from rs3gw.audit.core.difference import differences
+from rs3gw.audit.core.hmac_chain import ChainLink, chain_ends_hmac, entry_hmac, find_broken_link
 from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox

@@ -16,8 +16,8 @@ from replication.log.status import selectors as replication
 from replication.models import CopyJob, DestinationKind, ReplicationEventRecord, StorageClass
 from replication.models.jobs import OPEN_STATES
 from replication.repair import writer_ids
-from rs3gw.common import clock, confirmation, identity
-from rs3gw.common.confirmation import CannotConfirm, Mark
+from rs3gw.common import clock, identity, node_confirmation
+from rs3gw.common.node_confirmation import CannotConfirm, Mark
 from rs3gw.notifications.models import Notification
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.lifecycle.version_groups import history_expiry_rules, lifecycle_rules
@@ -66,7 +66,7 @@ class Status:
 
 
 def status() -> Status:
-    mark, node_id = confirmation.unconfirmed_mark(), identity.load().node_id
+    mark, node_id = node_confirmation.unconfirmed_mark(), identity.load().node_id
     if mark is None:
         return Status(node_id=node_id, is_confirmed=True)
     effects = _preview_confirmation(mark)
@@ -76,7 +76,7 @@ def status() -> Status:
         cause=mark.cause,
         reason=mark.reason,
         since=_unconfirmed_since(mark),
-        obstacle=confirmation.why_not_confirmable() or mark.obstacle,
+        obstacle=node_confirmation.why_not_confirmable() or mark.obstacle,
         original_runs_at=_probe_original_node(mark),
         effects=effects,
         summary=list(_describe_effects(effects)),
@@ -89,10 +89,10 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
     Raises:
         CannotConfirm: The original still answers, or a setting forbids it.
     """
-    mark = confirmation.unconfirmed_mark()
+    mark = node_confirmation.unconfirmed_mark()
     if mark is None:
         return
-    if refusal := confirmation.why_not_confirmable():
+    if refusal := node_confirmation.why_not_confirmable():
         raise CannotConfirm(refusal)
     if not is_forced and (address := _probe_original_node(mark)):
         raise CannotConfirm(
@@ -100,7 +100,7 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
             "delete each other's copies."
         )
     renew_shared_writer_id()
-    confirmation.confirm(by=author)
+    node_confirmation.confirm(by=author)
     for tier in StorageClass.objects.all():
         classes.confirm_restore(tier)
 
@@ -110,13 +110,13 @@ def renew_shared_writer_id() -> None:
 
     A node that has other members asks them when it joins whether it needs overview.
     """
-    mark = confirmation.unconfirmed_mark()
+    mark = node_confirmation.unconfirmed_mark()
     if mark is None or mark.shared_actor != identity.load().actor:
         return
     others = [row for row in cluster.read_fresh_snapshot().rows.values() if not row.is_self]
     if all(row.state == Lifecycle.LEFT for row in others):
         writer_ids.renew_writer_id()
-        confirmation.save(replace(mark, shared_actor=0), is_update=True)
+        node_confirmation.save(replace(mark, shared_actor=0), is_update=True)
 
 
 def _unconfirmed_since(mark: Mark) -> datetime:

@@ -13,10 +13,17 @@ from django.core.management import call_command
 from django.db import DatabaseError, transaction
 
 from replication.repair import writer_ids
-from rs3gw.backup import keys, tables
-from rs3gw.backup.core.records import BackupDamaged, BackupError, Consumer, Totals, Writer, read
-from rs3gw.backup.keys import BackupKey
-from rs3gw.common import clock, confirmation, data_location, identity, ids
+from rs3gw.backup import backup_encryption, tables
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.core.backup_format import (
+    BackupDamaged,
+    BackupError,
+    Consumer,
+    Totals,
+    Writer,
+    read,
+)
+from rs3gw.common import clock, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
@@ -69,7 +76,7 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool
                 yield from _tiered_body_records(writer)
         yield writer.end()
 
-    for chunk in keys.seal(records(), key):
+    for chunk in backup_encryption.seal(records(), key):
         file.write(chunk)
     file.flush()
     return Summary(manifest, writer.totals)
@@ -178,9 +185,9 @@ def write_secrets(secrets: Mapping[str, str], directory: Path) -> list[Path]:
 
 
 def _read_backup(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary:
-    head = file.read(keys.HEAD_BYTES)
+    head = file.read(backup_encryption.HEAD_BYTES)
     try:
-        totals = read(keys.unseal(head, _chunks(file), key), consumer)
+        totals = read(backup_encryption.unseal(head, _chunks(file), key), consumer)
     except BackupDamaged as error:
         raise BackupError(f"The backup is damaged: {error}. Use another one.") from None
     manifest = {name: value for name, value in consumer.manifest.items() if name != "secrets"}
@@ -278,12 +285,12 @@ def _upgrade(node_id: str) -> None:
 @contextmanager
 def _mark_node_unconfirmed() -> Iterator[None]:
     """Mark this node before its data changes; an error undoes the mark, a crash does not."""
-    before = confirmation.unconfirmed_mark()
-    confirmation.mark_unconfirmed()
+    before = node_confirmation.unconfirmed_mark()
+    node_confirmation.mark_unconfirmed()
     try:
         yield
     except Exception:
-        confirmation.save(before)
+        node_confirmation.save(before)
         raise
 
 

@@ -16,7 +16,7 @@ from django.core.management.color import no_style
 from django.db import connection, models, transaction
 from django.db.migrations.executor import MigrationExecutor
 
-from rs3gw.backup.core.records import ROWS_BYTES, BackupDamaged, Writer
+from rs3gw.backup.core.backup_format import ROWS_BYTES, BackupDamaged, Writer
 
 CHUNK_ROWS = 1000
 Model = type[models.Model]

@@ -8,7 +8,7 @@ import ssl
 from collections.abc import Iterator
 from http.client import BadStatusLine, IncompleteRead, LineTooLong
 
-from rs3gw.common import trust
+from rs3gw.common import trusted_authorities
 from rs3gw.common.errors import Rs3gwError
 
 TEXT_CHARS_MAX = 300
@@ -75,7 +75,7 @@ def _certificate_reason(error: BaseException) -> str:
     if getattr(error, "verify_code", 0) in _UNKNOWN_ISSUER:
         return (
             "the certificate is from an unknown authority. To trust a private authority, add it "
-            f"to the file of {trust.SETTING}"
+            f"to the file of {trusted_authorities.SETTING}"
         )
     return f"the certificate is not accepted ({detail})"
 

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import confirmation, identity
+from rs3gw.common import identity, node_confirmation
 from rs3gw.common.private_file import locked_directory, write_durably
 
 logger = logging.getLogger(__name__)
@@ -61,7 +61,9 @@ def detect_copy() -> None:
         return
     if reason := _evidence_of_copy(former, now):
         actor = identity.load().actor
-        confirmation.mark_unconfirmed(confirmation.Cause.COPIED, reason, shared_actor=actor)
+        node_confirmation.mark_unconfirmed(
+            node_confirmation.Cause.COPIED, reason, shared_actor=actor
+        )
     record()
 
 

@@ -1,4 +1,4 @@
-"""Sessions of `requests` that also trust the authorities of `trust`."""
+"""Sessions of `requests` that also trust the CAs of `trusted_authorities`."""
 
 import ssl
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 import requests
 from requests.adapters import HTTPAdapter
 
-from rs3gw.common import trust
+from rs3gw.common import trusted_authorities
 
 
 class _Adapter(HTTPAdapter):
@@ -14,13 +14,15 @@ class _Adapter(HTTPAdapter):
         """Give a pool our context; `requests` adds its own authorities to it."""
         super().cert_verify(conn, url, verify, cert)  # type: ignore[no-untyped-call]
         if not hasattr(conn, "trusting_context"):
-            conn.trusting_context = trust.add_extra_cas(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+            conn.trusting_context = trusted_authorities.add_extra_cas(
+                ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            )
             conn.conn_kw["ssl_context"] = conn.trusting_context
 
 
 def session_with_extra_cas(session: requests.Session | None = None) -> requests.Session:
     """Return the session, or a new one, with the operator's authorities added."""
     session = session or requests.Session()
-    if trust.has_extra_cas():
+    if trusted_authorities.has_extra_cas():
         session.mount("https://", _Adapter())
     return session

@@ -18,7 +18,7 @@ from rs3gw.common.rest.api_paths import api_path
 from rs3gw.config import services
 from rs3gw.config.core.plan import Action, Plan
 from rs3gw.config.yaml_text import write_yaml
-from rs3gw.people.access import has_permission
+from rs3gw.people.api_authentication import has_permission
 
 
 class YamlRenderer(BaseRenderer):

@@ -6,7 +6,7 @@ from rs3gw.console import (  # noqa: F401
     navigation,
     nodes,
     overview_buttons,
+    running_work,
     search,
     task_page,
-    work,
 )

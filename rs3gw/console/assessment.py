@@ -27,12 +27,12 @@ from replication.regions.sync_status import canaries, region_watch, remote_copie
 from replication.regions.sync_status.region_watch import WatchReport
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.alerts import selectors as alerts
-from rs3gw.common import clock, confirmation, identity, shared_state
+from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskStatus
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button, retry_parked
-from rs3gw.console import refusals, region_findings, work
+from rs3gw.console import refusals, region_findings, running_work
 from rs3gw.console.core.headline_and_findings import (
     TONES_WORST_FIRST,
     Finding,
@@ -42,9 +42,9 @@ from rs3gw.console.core.headline_and_findings import (
     list_problems,
     overview_headline,
 )
-from rs3gw.console.risks import risk_findings, unconfirmed_node_finding
+from rs3gw.console.running_work import JobSummary
 from rs3gw.console.task_findings import task_findings
-from rs3gw.console.work import JobSummary
+from rs3gw.console.warning_findings import risk_findings, unconfirmed_node_finding
 from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts
 from rs3gw.monitoring.link_and_node_states import link_facts, node_facts, reported_links
 
@@ -100,7 +100,7 @@ def assess() -> Assessment:
         for link in _with_rule_bandwidth_limit(links)
     ]
     links.sort(key=_worst_first)
-    regions, jobs = list(ReplicationRegion.objects.all()), work.unfinished_jobs()
+    regions, jobs = list(ReplicationRegion.objects.all()), running_work.unfinished_jobs()
     copies = _remote_copy_summary(watch)
     warnings = [
         *(region_findings.missing_copy_findings(copies) if regions else ()),
@@ -207,7 +207,7 @@ def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
     # An unconfirmed node records no samples.
     is_down = (
         (is_idle or expects_worker)
-        and confirmation.is_confirmed()
+        and node_confirmation.is_confirmed()
         and task_states.is_scheduler_stopped(tasks)
     )
     worked_at = clock.utcnow() - uptime if sample is None else sample.at

@@ -12,7 +12,7 @@ from django.conf import settings
 from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 
-from replication.core.schedule_text import format_window
+from replication.core.bandwidth_schedule_text import format_window
 from replication.log.writes import member_backlog
 from replication.models import BandwidthLimit, Register
 from rs3gw.common import clock

@@ -13,9 +13,9 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
 from cluster import conf, selectors
-from cluster.core.electorate import majority
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.core.placement import SHARDS
+from cluster.core.voting_sets import majority
 from cluster.models import PeerView
 from cluster.services import (
     disk_space,

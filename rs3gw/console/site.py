@@ -10,7 +10,7 @@ from django.contrib import admin
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import URLPattern, URLResolver, path, reverse
 
-from rs3gw.common import confirmation, identity
+from rs3gw.common import identity, node_confirmation
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.web.pages import registered
 from rs3gw.console import navigation, overview
@@ -27,11 +27,13 @@ def node_name() -> str:
 
 def _unconfirmed_banner(request: HttpRequest) -> dict[str, object] | None:
     """Return the contents of the banner of a restored or copied node."""
-    mark = confirmation.unconfirmed_mark()
+    mark = node_confirmation.unconfirmed_mark()
     if mark is None:
         return None
-    is_confirmable = not confirmation.why_not_confirmable() and request.user.has_perm(CONFIRM_NODE)
-    return {"text": f"{mark.reason} {confirmation.EFFECT}", "is_confirmable": is_confirmable}
+    is_confirmable = not node_confirmation.why_not_confirmable() and request.user.has_perm(
+        CONFIRM_NODE
+    )
+    return {"text": f"{mark.reason} {node_confirmation.EFFECT}", "is_confirmable": is_confirmable}
 
 
 class Rs3gwAdminSite(admin.AdminSite):

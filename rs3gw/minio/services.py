@@ -10,7 +10,7 @@ from replication.log.errors import ControlError, EventRefused
 from replication.models import ReplicationRegion
 from replication.regions import region_rows
 from replication.regions.connections import region_writes
-from replication.regions.destinations import minio_connections
+from replication.regions.reserved_destinations import minio_connections
 from rs3gw.minio.bucket_import import import_buckets
 from rs3gw.minio.core import exports
 from rs3gw.minio.core.notification_rules import target_names

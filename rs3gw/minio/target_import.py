@@ -10,7 +10,7 @@ from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.core.server_config import KINDS, ServerConfig
 from rs3gw.minio.import_report import Item, Report, Result, Skipped
 from rs3gw.minio.import_request import ImportRequest
-from rs3gw.notifications import clients, status, targets
+from rs3gw.notifications import status, targets, webhook_and_broker_clients
 from rs3gw.notifications.core import target_settings
 from rs3gw.notifications.models import NotificationTarget
 
@@ -105,6 +105,6 @@ def _validate_target(name: str, before: Mapping[str, Any], changes: Mapping[str,
         name, {field: changes.get(field, before[field]) for field in before}
     )
     kind = target_settings.kind_from_url(fields["endpoint"])
-    clients.require_library(kind)
+    webhook_and_broker_clients.require_library(kind)
     if changes.get("token"):
         target_settings.check_token(changes["token"], kind)

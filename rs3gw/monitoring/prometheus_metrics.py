@@ -17,7 +17,7 @@ from replication.models import StorageClass
 from replication.regions.failover import drills
 from replication.repair.healing import body_health
 from rs3gw.alerts.measuring import failing_channels
-from rs3gw.common import confirmation
+from rs3gw.common import node_confirmation
 from rs3gw.common.slots import Slot
 from rs3gw.monitoring import process_metrics, task_metrics
 from rs3gw.monitoring.link_and_node_states import link_facts
@@ -127,7 +127,7 @@ def _cluster_metrics() -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_node_unconfirmed",
         "1 while this node was restored or copied and is not confirmed.",
-        float(not confirmation.is_confirmed()),
+        float(not node_confirmation.is_confirmed()),
     )
     nodes = _gauge_family("rs3gw_cluster_nodes_total", "Nodes of the region by state.", "state")
     for state, count in cluster.node_counts().items():

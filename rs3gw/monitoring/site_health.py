@@ -14,7 +14,7 @@ from replication.log.errors import WriteRefused
 from replication.log.writes import bucket_consistency
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.sync_status import freshness
-from rs3gw.common import confirmation
+from rs3gw.common import node_confirmation
 from rs3gw.common.cache import cached
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation, serializer_of
@@ -48,7 +48,7 @@ def _bucket_health(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     lags = freshness.lags_by_bucket(bucket.name for bucket in buckets)
     full = [] if disk_reserve.has_free_space() else ["The disk of this node is full."]
     # It is not notified of a fail-over, so load balancers must not send it writes.
-    unconfirmed = [] if confirmation.is_confirmed() else ["This node is unconfirmed."]
+    unconfirmed = [] if node_confirmation.is_confirmed() else ["This node is unconfirmed."]
     healths = []
     for bucket in buckets:
         sources = lags[bucket.name]

@@ -18,7 +18,7 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.log.notification_hooks import NOTIFY
 from replication.regions import mirror_terms
 from replication.regions.standby.notifying_region import should_notify_locally
@@ -137,13 +137,13 @@ def queue_event(
         earliest = max(earliest, hlc.pack(clock.now_ms()))
     is_moved, entry = event.kind == EventKind.PUT_OBJECT_TIER, None
     size_bytes, etag = event.payload.get("size"), event.payload.get("etag")
-    if event.kind in entries.ATTRIBUTE_NAMES:
+    if event.kind in entry_conversion.ATTRIBUTE_NAMES:
         entry = _changed_version(event)
         # The change of a copy may arrive before the version itself.
         size_bytes = entry.size_bytes if entry else event.payload.get("was", {}).get("size", 0)
         etag = entry.etag if entry else ""
     elif event.kind == EventKind.PUT_OBJECT and any(one.is_minio for one in matches.values()):
-        entry = entries.entry_from_event(event, bucket)
+        entry = entry_conversion.entry_from_event(event, bucket)
     facts = EventFacts(
         name=name,
         owner=bucket.owner,

@@ -19,11 +19,11 @@ from cluster import selectors as cluster
 from rs3gw.common import clock, database, hlc, identity, process_state, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
-from rs3gw.notifications import clients, queue, queue_sync, recovery
+from rs3gw.notifications import queue, queue_sync, recovery, webhook_and_broker_clients
 from rs3gw.notifications.core.event_messages import EventFacts, Message, event_message
-from rs3gw.notifications.core.holding import HoldPeriod
 from rs3gw.notifications.core.minio_messages import minio_message
 from rs3gw.notifications.core.target_settings import S3, TARGETS_MAX
+from rs3gw.notifications.core.wait_for_replicas import HoldPeriod
 from rs3gw.notifications.models import NotificationTarget
 
 logger = logging.getLogger(__name__)
@@ -99,7 +99,7 @@ def deliver_to_target(name: str) -> None:
         return
     try:
         _send_pending_batches(target, region.head)
-    except clients.TargetFailed as error:
+    except webhook_and_broker_clients.TargetFailed as error:
         failures = row.values_list("failures", flat=True).first() or 0
         if not failures:
             logger.warning("the target %s does not accept events: %s", name, error.message)
@@ -126,7 +126,7 @@ def _send_pending_batches(target: NotificationTarget, seen: list[queue.Item]) ->
             ready, seen = list(takewhile(set(seen).__contains__, sendable)), region.head
             database.release_connections()
             if ready and not region.senders:
-                send = send or stack.enter_context(clients.connect(target))
+                send = send or stack.enter_context(webhook_and_broker_clients.connect(target))
                 _send_batch(target, ready, send, region)
             elif region.senders or len(sendable) < queue.HEAD_ROWS:
                 clock.sleep(IDLE_SLEEP_SECONDS)
@@ -151,7 +151,7 @@ def _sendable_items(name: str, region: queue_sync.RegionQueue) -> list[queue.Ite
 def _send_batch(
     target: NotificationTarget,
     items: list[queue.Item],
-    send: clients.Send,
+    send: webhook_and_broker_clients.Send,
     region: queue_sync.RegionQueue,
 ) -> None:
     ends_at, sent = clock.monotonic() + BATCH_SECONDS, []

@@ -11,7 +11,7 @@ from functools import partial
 from django.db.models import F, Max, Min
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import bucket_state, entries, event_log
+from replication.log import bucket_state, entry_conversion, event_log
 from replication.log.status import member_progress
 from replication.log.writes import bucket_writes
 from replication.models import RegisterRevision, ReplicationEventRecord
@@ -168,7 +168,7 @@ def _causes_notifications(event: ReplicationEvent) -> bool:
         return bool(TierMark.from_json(event.payload["value"]).uid)
     is_exact_import = MODIFIED_MS in event.payload.get("headers", {}).get("imported", {})
     is_import = is_exact_import and capture.cause_of(event, capture.Cause()) != capture.REPLICATION
-    return event.kind in entries.KEY_KINDS and not is_import
+    return event.kind in entry_conversion.KEY_KINDS and not is_import
 
 
 def _queue_missed_notifications(
@@ -198,6 +198,6 @@ def _possible_event_names(event: ReplicationEvent) -> list[tuple[str, capture.Ca
     if event.kind == EventKind.PUT_OBJECT:
         completed = ["ObjectCreated:CompleteMultipartUpload"] if "parts" in event.payload else []
         names = [*completed, *_CREATIONS]
-    elif event.kind in entries.OBJECT_KINDS:
+    elif event.kind in entry_conversion.OBJECT_KINDS:
         names.append(capture.event_name(event, capture.LIFECYCLE))
     return [(name, cause) for name in names]

@@ -12,7 +12,14 @@ from replication.regions.core.shares import TARGET_SCOPE
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.notifications import clients, queue, queue_sync, recovery, shared_targets, status
+from rs3gw.notifications import (
+    queue,
+    queue_sync,
+    recovery,
+    shared_targets,
+    status,
+    webhook_and_broker_clients,
+)
 from rs3gw.notifications.core import target_settings
 from rs3gw.notifications.core.event_messages import test_message
 from rs3gw.notifications.core.minio_messages import minio_test_message
@@ -55,7 +62,7 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
         name, {field: changes.get(field, before[field]) for field in before}
     )
     kind = target_settings.kind_from_url(fields["endpoint"])
-    clients.require_library(kind)
+    webhook_and_broker_clients.require_library(kind)
     for account in {*fields["accounts"]} - {
         *before["accounts"],
         "root",
@@ -173,7 +180,7 @@ def send_test(target: NotificationTarget, bucket: str = "") -> None:
     MinIO's consumers expect no test when a `bucket` gets a rule, so they only get a connection.
     """
     request_id, node = secrets.token_hex(8).upper(), identity.load().node_id
-    with clients.connect(target) as send:
+    with webhook_and_broker_clients.connect(target) as send:
         if target.message_format == target_settings.S3:
             send(test_message(bucket, request_id=request_id, node=node, now_ms=clock.now_ms()))
         elif not bucket:

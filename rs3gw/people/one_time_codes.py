@@ -11,7 +11,7 @@ from django.contrib.auth.models import User
 
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
-from rs3gw.people.core.time_steps import matching_time_step
+from rs3gw.people.core.one_time_code_steps import matching_time_step
 
 # Records for all nodes that a person has used the code of a time step; False if it was used before.
 claim_time_step: Slot[[User, int], bool] = Slot()

@@ -9,7 +9,7 @@ from urllib.error import HTTPError, URLError
 from urllib.parse import urlencode, urlsplit
 from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
-from rs3gw.common import clock, trust
+from rs3gw.common import clock, trusted_authorities
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import Rs3gwError
 
@@ -114,9 +114,9 @@ class Client:
 
 def _tls_context(ca_file: str) -> ssl.SSLContext:
     if not ca_file:
-        return trust.client_ssl_context()
+        return trusted_authorities.client_ssl_context()
     try:
-        return trust.add_extra_cas(ssl.create_default_context(cafile=ca_file))
+        return trusted_authorities.add_extra_cas(ssl.create_default_context(cafile=ca_file))
     except OSError as error:
         raise RemoteError(f"The CA file {ca_file} cannot be used: {error}") from None
 

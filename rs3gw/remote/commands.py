@@ -22,8 +22,8 @@ from rs3gw.common.private_file import write_durably
 from rs3gw.common.text_files import BOM, UnreadableFile, decode_text, read_text
 from rs3gw.remote import printing
 from rs3gw.remote.client import Client, RemoteError
+from rs3gw.remote.command_aliases import NO_VALUE, SubcommandGroup, Switch, SwitchCommand
 from rs3gw.remote.operations import COMPLETION_VARIABLE, OPERATIONS, OPTIONS, URL, Operation
-from rs3gw.remote.spelling import NO_VALUE, SubcommandGroup, Switch, SwitchCommand
 
 ROWS = 1000
 LABEL_CHARS_MAX = 100

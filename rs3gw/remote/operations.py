@@ -272,7 +272,9 @@ OPERATIONS: Sequence[Operation] = (
         "imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers.",
         columns="bucket region state phase percent differing last_error advice",
     ),
-    *_post_operations("imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes and finish."}),
+    *_post_operations(
+        "imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes and finish."}
+    ),
     *(
         Operation(
             f"imports {command}", "POST", f"/api/minio/{path}/", help,

@@ -5,11 +5,11 @@ from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
 from rs3gw.common import clock
-from rs3gw.common.web import forwarded
+from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import authentication, authorization
 from rs3gw.s3.accounts import access_keys, cached_users, sessions, users
 from rs3gw.s3.buckets import policies_and_acls
-from rs3gw.s3.core import name_checks, routes
+from rs3gw.s3.core import name_checks, operation_routing
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import action_names, condition_keys
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, required_actions
@@ -167,7 +167,7 @@ def _build_request(attempt: Attempt, action: str) -> S3Request:
     request.operation = "CopyObject" if is_copy else operation
     request.target = _build_target(attempt, action)
     scheme = "https" if attempt.is_secure else "http"
-    request.client = forwarded.Client(_parse_address(attempt.source_ip), scheme, "")
+    request.client = proxy_headers.Client(_parse_address(attempt.source_ip), scheme, "")
     request.document = b"", RequestDocument()
     if operation in _LISTINGS:
         request.query = {"prefix": attempt.key}
@@ -180,17 +180,17 @@ def _build_request(attempt: Attempt, action: str) -> S3Request:
     return request
 
 
-def _build_target(attempt: Attempt, action: str) -> routes.Target:
+def _build_target(attempt: Attempt, action: str) -> operation_routing.Target:
     if action == "s3:ListAllMyBuckets":
-        return routes.Target("", "")
+        return operation_routing.Target("", "")
     if not attempt.bucket:
         raise _invalid_argument(f"{action} needs a bucket.")
     if all(one.scope != "object" for one in action_names.matching_actions(action)):
-        return routes.Target(attempt.bucket, "")
+        return operation_routing.Target(attempt.bucket, "")
     if not attempt.key:
         raise _invalid_argument(f"{action} needs the key of an object.")
     name_checks.check_key(attempt.key)
-    return routes.Target(attempt.bucket, attempt.key)
+    return operation_routing.Target(attempt.bucket, attempt.key)
 
 
 def _parse_address(given: str) -> str:

@@ -11,10 +11,10 @@ from django.conf import settings
 
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
-from rs3gw.s3 import hosts
+from rs3gw.s3 import virtual_hosts
 from rs3gw.s3.accounts import cached_users, last_use, sessions
 from rs3gw.s3.accounts.access_keys import PURPOSE
-from rs3gw.s3.core import chunked_bodies, routes, signature_v2, signature_v4
+from rs3gw.s3.core import chunked_bodies, operation_routing, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, decode_header_utf8
 
@@ -132,7 +132,7 @@ def _mismatch_advice(
         text = signature_v4.string_to_sign(claim.amz_date, claim.scope, other)
         return signature_v4.signatures_match(signature_v4.sign(signing_key, text), claim.signature)
 
-    return hosts.signature_advice(request.headers, is_signed_for)
+    return virtual_hosts.signature_advice(request.headers, is_signed_for)
 
 
 def _authenticate_url_v2(request: S3Request) -> Identity:
@@ -143,7 +143,7 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
     key = require_usable_key(claim.access_key_id, token)
     signature_v2.check_time(claim, clock.now())
     _reject_unsigned_parts_v2(request)
-    own_bucket = hosts.bucket_from_host(request.headers.get("host", ""))
+    own_bucket = virtual_hosts.bucket_from_host(request.headers.get("host", ""))
     headers = {**request.headers_of_url, **request.headers, **({TOKEN: token} if token else {})}
     texts = signature_v2.strings_to_sign(
         method=request.method,
@@ -166,7 +166,7 @@ def _authenticate_url_v2(request: S3Request) -> Identity:
 
 def _reject_unsigned_parts_v2(request: S3Request) -> None:
     """Refuse parameters and chunks that a signature of version 2 does not cover."""
-    loose = routes.SUB_RESOURCES & request.query.keys() - signature_v2.SIGNED_PARAMETERS
+    loose = operation_routing.SUB_RESOURCES & request.query.keys() - signature_v2.SIGNED_PARAMETERS
     if loose:
         # Anyone with the URL could add such a parameter and call another operation.
         names = ", ".join(sorted(loose))
@@ -244,7 +244,7 @@ def _check_signature(expected: str, given: str) -> None:
 
 
 def _signature_mismatch(
-    details: Mapping[str, str] | None = None, advice: str = hosts.CHECK_KEY
+    details: Mapping[str, str] | None = None, advice: str = virtual_hosts.CHECK_KEY
 ) -> S3Error:
     return S3Error(
         "SignatureDoesNotMatch",

@@ -13,7 +13,7 @@ from typing import TypeVar, cast
 from replication.log.core.backpressure import BackpressureLimits, limits_from_json
 from replication.log.status import selectors
 from replication.log.writes import bucket_writes, member_backlog
-from replication.regions.serving import allowed_buckets
+from replication.regions.read_through import allowed_buckets
 from rs3gw.common import process_state
 from rs3gw.s3.core.cors_rules import CorsRule
 from rs3gw.s3.core.cors_rules import from_json as cors_from_json

@@ -19,12 +19,12 @@ from django.http import HttpResponse
 
 from rs3gw.common.crypto import keyring
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import put_setting
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.secure_transport import is_secure
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import HeaderTarget, xml_response
 from rs3gw.storage.core.encrypted_bodies import KEY_BYTES
 from rs3gw.storage.models import Bucket

@@ -8,9 +8,8 @@ from django.conf import settings
 
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
-from rs3gw.common.web import forwarded
+from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import bucket_settings, encryption
-from rs3gw.s3.body import read_document
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.request_facts import (
     DOCUMENT_OPERATIONS,
@@ -19,7 +18,8 @@ from rs3gw.s3.core.policies.request_facts import (
     parse_document,
 )
 from rs3gw.s3.request import S3Request
-from rs3gw.storage import uploads
+from rs3gw.s3.request_body import read_document
+from rs3gw.storage import multipart_parts
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
 
@@ -55,7 +55,7 @@ def request_facts(
 def _tls_version(request: S3Request) -> str:
     protocol: str = request.environ.get("SSL_PROTOCOL", "")
     # The version that a proxy speaks to this node says nothing about its client.
-    if not protocol or request.client != forwarded.resolve_client(request.environ, ()):
+    if not protocol or request.client != proxy_headers.resolve_client(request.environ, ()):
         return ""
     return protocol.removeprefix("TLSv")
 
@@ -89,7 +89,7 @@ def _upload_headers(request: S3Request) -> Mapping[str, str]:
     upload = find_upload(request)
     if upload is None:
         return {}
-    headers = uploads.stored_conditions(upload.headers)
+    headers = multipart_parts.stored_conditions(upload.headers)
     # An earlier release did not keep this header, and every part repeats it.
     if upload.headers.get("encryption", {}).get("alg") == encryption.CUSTOMER_KIND:
         headers[f"{encryption.CUSTOMER}algorithm"] = encryption.AES256

@@ -15,7 +15,7 @@ from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import S3User
 from rs3gw.s3.request import S3Request
-from rs3gw.storage import selectors, uploads, usage
+from rs3gw.storage import multipart_parts, selectors, usage
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
 from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.quota_usage import QuotaUsage
@@ -75,7 +75,7 @@ def check_new_upload(bucket: Bucket, key: str) -> None:
 def check_part(bucket: Bucket, upload: MultipartUpload, number: int, size_bytes: int) -> None:
     """Refuse a part that does not fit; see `check_write`. It replaces the part with its number."""
     if _has_quota(bucket):
-        growth = size_bytes - uploads.bytes_of_parts(upload=upload, number=number)
+        growth = size_bytes - multipart_parts.bytes_of_parts(upload=upload, number=number)
         for held, _ in _check_quotas(bucket, upload.key, Amount(1, growth), upload):
             # The object that the upload will replace is still there, and the new one is not.
             held.amount += Amount(0, growth)
@@ -86,7 +86,7 @@ def check_completion(bucket: Bucket, upload: MultipartUpload, size_bytes: int) -
     if _has_quota(bucket):
         # The figures must include every part that is subtracted here.
         invalidate_usage(bucket)
-        check_write(bucket, upload.key, size_bytes - uploads.bytes_of_parts(upload=upload))
+        check_write(bucket, upload.key, size_bytes - multipart_parts.bytes_of_parts(upload=upload))
 
 
 def invalidate_usage(bucket: Bucket) -> None:
@@ -116,7 +116,7 @@ def _check_quotas(
             held = _cached_usage(label, buckets, is_exact=True)
             added -= _replaced_amount(bucket, key)
             # Users know the size of their file, not that of the part that was refused.
-            received = uploads.bytes_of_parts(upload=upload) if upload else None
+            received = multipart_parts.bytes_of_parts(upload=upload) if upload else None
             if problem := quota.problem(held.amount, added, received_bytes=received):
                 advice = _quota_advice(buckets(), received or 0)
                 raise S3Error("QuotaExceeded", f"{label} {problem}. {advice}")
@@ -125,7 +125,7 @@ def _check_quotas(
 
 
 def _quota_advice(buckets: Sequence[int], received_bytes: int) -> str:
-    size_bytes = uploads.bytes_of_parts(upload__bucket__in=buckets) - received_bytes
+    size_bytes = multipart_parts.bytes_of_parts(upload__bucket__in=buckets) - received_bytes
     if size_bytes > 0:
         return (
             f"Unfinished multipart uploads take {format_bytes(size_bytes)}. Abort uploads, delete "

@@ -11,14 +11,14 @@ from django.conf import settings
 from django.http import HttpRequest
 from django.utils.functional import cached_property
 
-from replication.regions.importing import read_through
-from replication.regions.serving import remote_reads
+from replication.regions.importing import fetch_on_read
+from replication.regions.read_through import remote_reads
 from replication.repair import read_repair
 from rs3gw.common.cache import cached
-from rs3gw.common.web import forwarded
-from rs3gw.s3 import bucket_settings, hosts
+from rs3gw.common.web import proxy_headers
+from rs3gw.s3 import bucket_settings, virtual_hosts
 from rs3gw.s3.bucket_settings import BucketSettings
-from rs3gw.s3.core import routes, signature_v2, signature_v4
+from rs3gw.s3.core import operation_routing, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import AccessQuery, Rights
 from rs3gw.s3.core.policies.request_facts import RequestDocument
@@ -192,20 +192,24 @@ class S3Request:
     def as_put(self, bucket: Bucket, key: str, headers: Mapping[str, str]) -> "S3Request":
         """Return the equivalent PutObject for a file in this request's body."""
         put = S3Request("PUT", "", "", headers, self.environ, self.request_id)
-        put.caller, put.bucket, put.target = self.caller, bucket, routes.Target(bucket.name, key)
+        put.caller, put.bucket, put.target = (
+            self.caller,
+            bucket,
+            operation_routing.Target(bucket.name, key),
+        )
         put.outer = self
         return put
 
     @cached_property
-    def target(self) -> routes.Target:
+    def target(self) -> operation_routing.Target:
         host = self.headers.get("host", "")
-        domain = hosts.virtual_host_domain(host) if settings.RS3GW_S3_DOMAIN else ""
-        return routes.parse_target(self.raw_path, host, domain)
+        domain = virtual_hosts.virtual_host_domain(host) if settings.RS3GW_S3_DOMAIN else ""
+        return operation_routing.parse_target(self.raw_path, host, domain)
 
     @cached_property
     def operation(self) -> str:
         headers, query = self.headers, self.query
-        return routes.resolve_operation(
+        return operation_routing.resolve_operation(
             self.method,
             self.target,
             query,
@@ -248,15 +252,19 @@ class S3Request:
         if entry is None and not self.is_behind and read_repair.fetch_missing_key(bucket, key):
             entry = selectors.find_version(bucket, key, version_id)
         if entry is None or entry.headers.imported:
-            entry = read_through.find_at_source(
+            entry = fetch_on_read.find_at_source(
                 bucket,
                 key,
-                is_stored=self.method not in routes.READS,
+                is_stored=self.method not in operation_routing.READS,
                 version_id=version_id,
                 held=entry,
             )
         is_missing = entry is None or (entry.is_delete_marker and version_id is None)
-        if is_missing and self.method in routes.READS and self.settings.read_through_from:
+        if (
+            is_missing
+            and self.method in operation_routing.READS
+            and self.settings.read_through_from
+        ):
             entry, self.served_from, silent = remote_reads.find_remote_version(
                 self.settings.read_through_from, bucket, key, version_id
             )
@@ -294,16 +302,16 @@ class S3Request:
         return entry
 
     @cached_property
-    def client(self) -> forwarded.Client:
+    def client(self) -> proxy_headers.Client:
         """The client's address, scheme and host, as trusted proxies report them."""
-        return forwarded.resolve_client(self.environ, settings.RS3GW_TRUSTED_PROXIES)
+        return proxy_headers.resolve_client(self.environ, settings.RS3GW_TRUSTED_PROXIES)
 
     def url_of(self, key: str) -> str:
         """Return the URL of an object of this bucket, as the client can reach it."""
         client, bucket = self.client, self.target.bucket
         path = (
             quote(key)
-            if hosts.bucket_from_host(client.host) == bucket
+            if virtual_hosts.bucket_from_host(client.host) == bucket
             else f"{bucket}/{quote(key)}"
         )
         own = f"{self.environ.get('SERVER_NAME', '')}:{self.environ.get('SERVER_PORT', '')}"

@@ -7,8 +7,8 @@ from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.notifications import capture
 from rs3gw.s3 import traffic
-from rs3gw.s3.lifecycle import run
-from rs3gw.s3.tiers import job
+from rs3gw.s3.lifecycle import expiry_run
+from rs3gw.s3.tiers import transition_job
 
 
 @background_task(
@@ -23,11 +23,11 @@ def expire_objects(**_: object) -> None:
 
 def _delete_expired() -> None:
     with capture.caused_by(lambda: capture.LIFECYCLE):
-        run.run()
+        expiry_run.run()
 
 
 def _start_transitions() -> None:
-    if moving := job.start():
+    if moving := transition_job.start():
         turns.run_time_slice(moving)
 
 

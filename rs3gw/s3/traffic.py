@@ -23,12 +23,12 @@ from rs3gw.s3 import (
     request_counters,
 )
 from rs3gw.s3.access_log_lines import SETTING
-from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import put_json_setting
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket

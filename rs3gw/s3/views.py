@@ -26,7 +26,7 @@ from rs3gw.s3 import (
     request_counters,
     traffic,
 )
-from rs3gw.s3.core import known_headers, name_checks, routes, signature_v4
+from rs3gw.s3.core import known_headers, name_checks, operation_routing, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
 from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import history_reads
@@ -117,7 +117,7 @@ def _repair_and_retry(request: S3Request, operation: str, damage: EntryDamaged) 
 
 
 def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:  # noqa: C901
-    is_read, key = request.method in routes.READS, request.target.key
+    is_read, key = request.method in operation_routing.READS, request.target.key
     # Before anything else: access keys and policies too may have changed while this node was down.
     if is_read and not catch_up.wait_until_caught_up() and not key:
         raise S3Error("ServiceUnavailable", catch_up.NOT_CAUGHT_UP)

@@ -24,7 +24,7 @@ from rs3gw.common import clock
 from rs3gw.common.database import release_connections, thread_connection
 from rs3gw.common.logs import request_ids, request_log
 from rs3gw.s3.core.errors import error_xml
-from rs3gw.s3.hosts import bucket_from_host
+from rs3gw.s3.virtual_hosts import bucket_from_host
 from rs3gw.server.http_limits import Request, WsgiApp
 from rs3gw.server.request_admission import Admission, AdmissionConfig
 from rs3gw.storage.errors import NotSynced

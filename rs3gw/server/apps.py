@@ -20,13 +20,13 @@ class ServerConfig(AppConfig):
         """Connect the packages, load the Celery application and register the system checks."""
         import rs3gw.celery
         from rs3gw import wiring
-        from rs3gw.server import background, resealing
+        from rs3gw.server import background, secret_key_change
 
         wiring.connect()
         assert rs3gw.celery.app
         background.connect_celery_signals()
         connection_created.connect(postgresql_session.configure)
-        register(resealing.check, Tags.database)
+        register(secret_key_change.check, Tags.database)
         register(check_unknown_settings, "server")
         # This is the last app. The garbage collector need not scan what is loaded by now.
         gc.freeze()

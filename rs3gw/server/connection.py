@@ -8,8 +8,6 @@ from http import HTTPStatus
 from typing import Any
 
 from rs3gw.common import clock
-from rs3gw.server.channel import RECEIVE_BYTES_MAX, Channel, HandshakeError, IncompleteRecordError
-from rs3gw.server.exchange import Exchange
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.http_limits import (
     BadRequestError,
@@ -19,8 +17,10 @@ from rs3gw.server.http_limits import (
     ServerLimits,
     WsgiApp,
 )
-from rs3gw.server.parser import RequestParser
+from rs3gw.server.http_parser import RequestParser
 from rs3gw.server.request_admission import Admission, Outcome
+from rs3gw.server.socket_io import RECEIVE_BYTES_MAX, Channel, HandshakeError, IncompleteRecordError
+from rs3gw.server.wsgi_exchange import Exchange
 
 logger = logging.getLogger(__name__)
 HEAD_RECEIVE_BYTES = 32 * 1024

@@ -12,7 +12,7 @@ from django.contrib.auth.hashers import make_password
 from cluster import conf as cluster_conf
 from cluster.models import Node
 from cluster.services import joining
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.sending import lanes
 from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
@@ -21,7 +21,13 @@ from rs3gw.common.errors import SealError, SettingError
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import database_checks, migrating, resealing, token_startup, unconfirmed_start
+from rs3gw.server import (
+    database_checks,
+    migrating,
+    secret_key_change,
+    token_startup,
+    unconfirmed_start,
+)
 from rs3gw.storage import clock_shards, s3_bodies
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
@@ -169,7 +175,7 @@ def _region_keys_message() -> str:
     region = settings.RS3GW_REGION
     known = dict(AccessKey.objects.values_list("access_key_id", "is_enabled"))
     if not known:
-        registers = backfill.fetch_registers(accounts_users.KEY_SCOPE, seeds)
+        registers = copy_on_join.fetch_registers(accounts_users.KEY_SCOPE, seeds)
         known = {name: bool(value and value["is_enabled"]) for name, value in registers.items()}
     if known:
         usable = [name for name, is_enabled in known.items() if is_enabled]
@@ -203,7 +209,7 @@ def check(*, has_tables: bool = False) -> None:
     if not has_tables:
         migrating.check()
     keyring.check()
-    for problem in resealing.check(["default"]):
+    for problem in secret_key_change.check(["default"]):
         logger.warning("%s %s", problem.msg, problem.hint)
     clock_shards.init_clock()
     unconfirmed_start.prepare()

@@ -15,12 +15,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from rs3gw.common import clock, shared_state
-from rs3gw.server.channel import Channel
 from rs3gw.server.connection import Connection, ListenerState, NextStep
-from rs3gw.server.exchange import base_environ
 from rs3gw.server.http_limits import ServerLimits, WsgiApp
 from rs3gw.server.request_admission import Admission
+from rs3gw.server.socket_io import Channel
 from rs3gw.server.tls import Encryption
+from rs3gw.server.wsgi_exchange import base_environ
 
 logger = logging.getLogger(__name__)
 BACKLOG = 1024

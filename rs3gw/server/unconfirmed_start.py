@@ -10,8 +10,8 @@ from cluster import conf as cluster_conf
 from cluster.core.readmission_votes import Occupant
 from cluster.services import member_table, readmission
 from rs3gw.backup import confirming
-from rs3gw.common import confirmation, data_location, identity
-from rs3gw.common.confirmation import Cause
+from rs3gw.common import data_location, identity, node_confirmation
+from rs3gw.common.node_confirmation import Cause
 
 logger = logging.getLogger(__name__)
 
@@ -20,13 +20,13 @@ def detect_restore_or_copy() -> None:
     """Mark this node as unconfirmed if there is a reason; call it before any task runs."""
     data_location.detect_copy()
     row, actor = member_table.own_row(), identity.load().actor
-    if not confirmation.has_unconfirmed_mark():
+    if not node_confirmation.has_unconfirmed_mark():
         if settings.RS3GW_STAY_UNCONFIRMED:
             reason = "It was started with RS3GW_STAY_UNCONFIRMED."
-            confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=actor)
+            node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=actor)
         elif row is not None and row.actor not in {0, actor} and not data_location.is_recorded():
             # An earlier release has restored it, and it has not run since.
-            confirmation.mark_unconfirmed()
+            node_confirmation.mark_unconfirmed()
     data_location.record()
 
 
@@ -35,22 +35,22 @@ def prepare() -> None:
     detect_restore_or_copy()
     row = member_table.own_row()
     former_address = "" if row is None else str(row.address)
-    if confirmation.is_confirmed() and _original_still_answers_at(former_address):
+    if node_confirmation.is_confirmed() and _original_still_answers_at(former_address):
         reason = f"A node with the same name and data runs at {former_address}."
-        confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
-    mark = confirmation.unconfirmed_mark()
+        node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=identity.load().actor)
+    mark = node_confirmation.unconfirmed_mark()
     if mark is None:
         return
     # The members are asked again, and the node's row gets its new address in a moment.
     address = mark.original_address or former_address
-    confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
+    node_confirmation.save(replace(mark, obstacle="", original_address=address), is_update=True)
     if _has_own_database():
         confirming.renew_shared_writer_id()
     logger.warning(
         "this node is unconfirmed. %s %s %s",
         mark.reason,
-        confirmation.EFFECT,
-        confirmation.why_not_confirmable() or confirmation.HOW_TO_CONFIRM,
+        node_confirmation.EFFECT,
+        node_confirmation.why_not_confirmable() or node_confirmation.HOW_TO_CONFIRM,
     )
 
 

@@ -9,8 +9,8 @@ from django.db.models import Count, Max, Q, Sum
 
 from rs3gw.common import clock
 from rs3gw.storage import usage
+from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.core.objects import NULL_VERSION
-from rs3gw.storage.core.placing import STAND_IN
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
 SEARCH_SECONDS_MAX = 2.0

@@ -14,7 +14,7 @@ from django.dispatch import receiver
 
 from rs3gw.common import cache
 from rs3gw.storage.core.capabilities import Capabilities
-from rs3gw.storage.core.placing import HERE
+from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.core.quotas import HasQuota
 from rs3gw.storage.fields import KeyField
 

@@ -29,8 +29,8 @@ from rs3gw.common.database import (
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
+from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, ResolvedConflict
-from rs3gw.storage.core.placing import STAND_IN
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 
 from django.conf import settings
 
-from rs3gw.common import clock, confirmation, identity, process_state
+from rs3gw.common import clock, identity, node_confirmation, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage.errors import BodyStoreRefused, StoredBodyMismatch
@@ -67,7 +67,7 @@ def _open_endpoint(config: BodyEndpoint) -> "S3Endpoint":
         )
         logger.error(reason)
         raise BodyStoreRefused(reason)
-    if owner != own_id and confirmation.is_confirmed():
+    if owner != own_id and node_confirmation.is_confirmed():
         store.claim(own_id)
     return store
 
@@ -79,7 +79,7 @@ def upload(sha256: str, file: Path) -> bool:
         BodyStoreDown: The endpoint has not confirmed it.
     """
     store = endpoint()
-    if store is None or _deleting_marker(sha256).exists() or not confirmation.is_confirmed():
+    if store is None or _deleting_marker(sha256).exists() or not node_confirmation.is_confirmed():
         return False
     try:
         store.put(sha256, file)
@@ -153,7 +153,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
 def quarantine(sha256: str, target: Path) -> bool:
     """Move a damaged body to a file; return False if it is intact after all, or gone."""
     store, mark = endpoint(), _deleting_marker(sha256)
-    if store is None or mark.exists() or not confirmation.is_confirmed():
+    if store is None or mark.exists() or not node_confirmation.is_confirmed():
         return False
     # From now on, a new copy stays a local file. Check whether one arrived before.
     _touch(mark)

@@ -19,9 +19,9 @@ from django.conf import settings
 from django.db.models import Count, F, Min, Q, Sum
 
 from rs3gw.common import clock, database, process_state
-from rs3gw.storage import commit, uploads
+from rs3gw.storage import commit, multipart_parts
+from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.core.key_order import successor
-from rs3gw.storage.core.placing import STAND_IN
 from rs3gw.storage.core.quotas import Amount
 from rs3gw.storage.core.version_origins import Origins
 from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
@@ -184,7 +184,7 @@ def current_usage(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
     if is_exact:
         _recount(buckets)
     counted = {usage.bucket_id: usage for usage in BucketUsage.objects.filter(bucket__in=buckets)}
-    total = Amount(0, uploads.bytes_of_parts(upload__bucket__in=buckets))
+    total = Amount(0, multipart_parts.bytes_of_parts(upload__bucket__in=buckets))
     for bucket_id in buckets:
         usage = counted.get(bucket_id)
         if usage is None or not usage.counted_to_id:

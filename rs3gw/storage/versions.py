@@ -16,8 +16,8 @@ from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import commit, conflict_strategies, conflicts, rows, version_attributes
 from rs3gw.storage.clock_shards import shard_of
 from rs3gw.storage.conflicts import KeyChange
+from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, ResolvedConflict
-from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import (
     NO_DOT,
     ConcurrentWinner,

@@ -24,7 +24,7 @@ from pathlib import Path
 from cluster.conf import cluster_id_of
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core.envelope import Batch, decode_results, encode_batch
+from replication.log.core.batch_encoding import Batch, decode_results, encode_batch
 from rs3gw.common import hlc
 from tests.chaos.lab.shim import Shim, build
 from tests.crash.audit import Audit

@@ -12,7 +12,7 @@ import pytest
 from rest_framework.exceptions import ParseError
 
 from cluster.core import gossip, token_states
-from replication.log.core import envelope, frames
+from replication.log.core import batch_encoding, encrypted_streams
 from replication.log.writes import session_tokens
 from replication.regions.core import pairing_tokens
 from rs3gw.common.errors import Rs3gwError
@@ -32,7 +32,7 @@ from rs3gw.s3.lifecycle.core import lifecycle_xml
 from rs3gw.s3.objects.core import archives, form_data, form_policy
 from rs3gw.s3.replication_rules.core import replication_xml
 from rs3gw.server.http_limits import ServerLimits
-from rs3gw.server.parser import RequestParser
+from rs3gw.server.http_parser import RequestParser
 from tests.fuzz import documents
 from tests.fuzz.mutation import IS_LONG, RUNS, bounded, mutate
 
@@ -43,12 +43,14 @@ POST_POLICY = (
     b'{"expiration":"2036-01-01T00:00:00Z","conditions":[{"bucket":"b"},'
     b'["starts-with","$key","a"],["content-length-range",1,9]]}'
 )
-BATCH = envelope.encode_batch(
-    envelope.Batch(
+BATCH = batch_encoding.encode_batch(
+    batch_encoding.Batch(
         sender_node="a", sender_region="b", cluster_id="c", inline_bodies={"0" * 64: b"body"}
     )
 )
-FRAMES = b"".join(frames.encode([b"plain bytes" * 9], about="x", salt=b"0" * 32, level=1))
+FRAMES = b"".join(
+    encrypted_streams.encode([b"plain bytes" * 9], about="x", salt=b"0" * 32, level=1)
+)
 GOSSIP = json.dumps({"incarnation": 1, "digest": "d", "sections": {"a": 1}, "records": []}).encode()
 HTTP = (
     b"PUT /a?b HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nX-A: 1\r\n\r\nabc"
@@ -200,15 +202,15 @@ BODIES = {
     "http": (read_http, (), HTTP),
     "json": (read_json, (ParseError,), b'{"a": [1, 2.5, "x", null, {"b": true}]}'),
     "yaml": (as_text(read_yaml), S3, b"buckets:\n  photos:\n    owner: root\n    tags: [a, 'b']\n"),
-    "batch": (envelope.decode_batch, (envelope.MalformedBatch,), BATCH),
+    "batch": (batch_encoding.decode_batch, (batch_encoding.MalformedBatch,), BATCH),
     "results": (
-        envelope.decode_results,
-        (envelope.MalformedBatch,),
+        batch_encoding.decode_results,
+        (batch_encoding.MalformedBatch,),
         b'[[77,1,"applied","",5,{"1":2},{}]]',
     ),
     "frames": (
-        lambda data: list(frames.decode([data], about="x", keys=())),
-        (frames.BrokenStream,),
+        lambda data: list(encrypted_streams.decode([data], about="x", keys=())),
+        (encrypted_streams.BrokenStream,),
         FRAMES,
     ),
     "gossip": (as_json(gossip.message_from_json), (Rs3gwError, ValueError, RecursionError), GOSSIP),

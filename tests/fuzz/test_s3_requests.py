@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from replication.log.writes import bucket_writes
 from rs3gw.s3 import authentication, views
 from rs3gw.s3.accounts.core.checks import ROOT
-from rs3gw.s3.core.routes import BUCKET, OBJECT, SUB_RESOURCES
+from rs3gw.s3.core.operation_routing import BUCKET, OBJECT, SUB_RESOURCES
 from tests.fuzz import documents
 from tests.fuzz.mutation import FUZZED, bounded, mutated
 

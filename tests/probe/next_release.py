@@ -30,23 +30,23 @@ def _new_kind(name):
 def _know_a_new_kind():
     """Objects below `archived/` get an event of a new kind."""
     from replication.core.events import EventKind
-    from replication.log import entries
+    from replication.log import entry_conversion
     from replication.log.receiving import applier
     from replication.log.writes import object_writes
 
-    new, bodies_of = _new_kind("archive_object"), entries.event_bodies
+    new, bodies_of = _new_kind("archive_object"), entry_conversion.event_bodies
 
     def entry_event(*args, **options):
-        event = entries.event_from_entry(*args, **options)
+        event = entry_conversion.event_from_entry(*args, **options)
         is_new = event.kind is EventKind.PUT_OBJECT and event.key.startswith(ARCHIVED)
         return replace(event, kind=new) if is_new else event
 
     def event_bodies(event):
         return bodies_of(replace(event, kind=EventKind.PUT_OBJECT) if event.kind is new else event)
 
-    object_writes.event_from_entry, entries.event_bodies = entry_event, event_bodies
-    entries.OBJECT_KINDS |= {new}
-    entries.KEY_KINDS |= {new}
+    object_writes.event_from_entry, entry_conversion.event_bodies = entry_event, event_bodies
+    entry_conversion.OBJECT_KINDS |= {new}
+    entry_conversion.KEY_KINDS |= {new}
     applier._HANDLERS[new] = applier._apply_object
 
 
@@ -57,7 +57,7 @@ def _say_more():
     from cluster.services import gossip_sections
     from replication.core.events import ReplicationEvent
     from replication.log import peer_views
-    from replication.log.core import envelope
+    from replication.log.core import batch_encoding
     from replication.log.sending import event_transport
 
     def with_more(method, more):
@@ -67,7 +67,7 @@ def _say_more():
     GossipMessage.to_json = with_more(GossipMessage.to_json, {"weather": ["rain"]})
     GossipReply.to_json = with_more(GossipReply.to_json, {"weather": ["rain"]})
     gossip_sections["weather"] = (lambda: {"rain": 1}, lambda sender, value: None)
-    metadata, encode_results = conf.configured_labels, envelope.encode_results
+    metadata, encode_results = conf.configured_labels, batch_encoding.encode_results
     conf.configured_labels = lambda: {**metadata(), "weather": "rain"}
 
     def encode_more_results(results):

@@ -8,8 +8,8 @@ import itertools
 import json
 
 from replication.core.events import EventKind, ReplicationEvent
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.bucket_names import group_into_families
-from replication.log.core.envelope import ItemResult
 from tests.simulation.replica import Dot, Replica
 from tests.simulation.world import World
 

@@ -16,6 +16,14 @@ from cluster.core.copy_sources import pending_sources
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.applied_by_all import CommonProgress, collectable_siblings
 from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.core.batch_encoding import (
+    Batch,
+    ItemResult,
+    decode_batch,
+    decode_results,
+    encode_batch,
+    encode_results,
+)
 from replication.log.core.batch_results import (
     RetryPlan,
     SentEvent,
@@ -32,15 +40,7 @@ from replication.log.core.bucket_names import (
     bucket_delete_context,
     group_into_families,
 )
-from replication.log.core.consistency_levels import AckTracker, acks_needed
-from replication.log.core.envelope import (
-    Batch,
-    ItemResult,
-    decode_batch,
-    decode_results,
-    encode_batch,
-    encode_results,
-)
+from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
 from replication.repair.core.rejoin_decisions import choose_action
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import VectorClock
@@ -84,7 +84,7 @@ class Rules:
     settle: Callable = classify_results
     acks_needed: Callable = acks_needed
     awaited: Callable = pending_sources
-    delete_context: Callable = delete_context
+    delete_context: Callable = bucket_delete_context
     is_settled: Callable = CommonProgress.is_settled
     forgettable: Callable = collectable_siblings
     counts: Callable = everyone_counts

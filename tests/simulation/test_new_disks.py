@@ -6,7 +6,7 @@ import pytest
 
 from cluster.core.config import ReplicationMode
 from cluster.core.copy_sources import PendingSources
-from cluster.core.electorate import majority
+from cluster.core.voting_sets import majority
 from replication.log.core.applied_sequences import AppliedRanges
 from tests.simulation import aftermath, workloads
 from tests.simulation.region import Region

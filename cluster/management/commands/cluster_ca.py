@@ -8,7 +8,7 @@ from cryptography import x509
 from django.conf import settings
 from django.core.management.base import CommandError
 
-from cluster import authority
+from cluster import certificate_authority
 from cluster.core import certificate_names
 from cluster.core.config import NODE_ID
 from rs3gw.common import clock, typed_fields
@@ -51,15 +51,15 @@ class Command(ReportCommand):
             raise CommandError(str(error)) from None
 
     def _init(self, directory: Path, options: dict[str, Any]) -> None:
-        if (directory / authority.FILE_NAME).exists():
+        if (directory / certificate_authority.FILE_NAME).exists():
             raise CommandError(
                 f"{directory} already contains a certificate authority. `rotate` replaces it."
             )
-        authority.create(clock.utcnow()).save(directory)
+        certificate_authority.create(clock.utcnow()).save(directory)
         self.stdout.write(
-            f"The authority is in {directory / authority.FILE_NAME}. Anyone who has this file can "
-            "join the cluster. Keep it safe, and do not copy it to any node.\nNow create a "
-            "certificate for each node: rs3gw cluster_ca issue NODE"
+            f"The authority is in {directory / certificate_authority.FILE_NAME}. Anyone who has "
+            "this file can join the cluster. Keep it safe, and do not copy it to any node.\nNow "
+            "create a certificate for each node: rs3gw cluster_ca issue NODE"
         )
 
     def _issue(self, directory: Path, options: dict[str, Any]) -> None:
@@ -67,7 +67,7 @@ class Command(ReportCommand):
         if not NODE_ID.fullmatch(node_id) or not 1 <= days <= DAYS_MAX:
             raise CommandError(f"Enter the name of a node, and 1 to {DAYS_MAX} days.")
         uri = certificate_names.node_uri(options["region"], node_id)
-        issued = authority.load(directory).issue(
+        issued = certificate_authority.load(directory).issue(
             [uri], options["host"], days=days, now=clock.utcnow()
         )
         target = (options["out"] or directory / node_id).resolve()
@@ -79,7 +79,7 @@ class Command(ReportCommand):
         )
 
     def _rotate(self, directory: Path, options: dict[str, Any]) -> None:
-        authority.load(directory).rotated(clock.utcnow()).save(directory)
+        certificate_authority.load(directory).rotated(clock.utcnow()).save(directory)
         self.stdout.write(
             "The new authority is ready. Issue a new certificate for each node and copy it to "
             "that node, in any order. When all nodes have their new certificate, run: rs3gw "
@@ -87,14 +87,14 @@ class Command(ReportCommand):
         )
 
     def _retire(self, directory: Path, options: dict[str, Any]) -> None:
-        authority.load(directory).without_former().save(directory)
+        certificate_authority.load(directory).without_former().save(directory)
         self.stdout.write(
-            f"Copy {directory / authority.TRUST_NAME} to each node. A node that has this file no "
-            "longer trusts the old authority."
+            f"Copy {directory / certificate_authority.TRUST_NAME} to each node. A node that has "
+            "this file no longer trusts the old authority."
         )
 
     def _show(self, directory: Path, options: dict[str, Any]) -> None:
-        current = authority.load(directory)
+        current = certificate_authority.load(directory)
         rows = [_row("authority", current.certificate)]
         if current.former is not None:
             rows.append(_row("former authority", current.former))

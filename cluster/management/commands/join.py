@@ -7,7 +7,7 @@ from django.conf import settings
 from django.core.management.base import CommandError
 
 from cluster.services import joining, token_join
-from rs3gw.common import confirmation
+from rs3gw.common import node_confirmation
 from rs3gw.common.management_command import ReportCommand
 
 
@@ -46,5 +46,5 @@ class Command(ReportCommand):
         self.stdout.write(
             f"{node.node_id} is {node.state}. The worker connects it to the other nodes."
         )
-        if not confirmation.is_confirmed():
-            self.stdout.write(confirmation.NOTHING_SENT)
+        if not node_confirmation.is_confirmed():
+            self.stdout.write(node_confirmation.NOTHING_SENT)

@@ -8,7 +8,7 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
-from replication.core.schedule_text import format_window
+from replication.core.bandwidth_schedule_text import format_window
 from replication.log.admin.schedule_field import ScheduleField
 from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.writes import bandwidth_limits

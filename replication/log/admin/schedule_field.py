@@ -9,8 +9,8 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.template.loader import render_to_string
 from django.utils.safestring import SafeString
 
-from replication.core import schedule_text
-from replication.core.schedule import parse_schedule
+from replication.core import bandwidth_schedule_text
+from replication.core.bandwidth_schedule import parse_schedule
 from rs3gw.common import clock, typed_values
 from rs3gw.common.json_text import NotJson, read_json
 from rs3gw.common.typed_fields import parse_nested_numbers
@@ -45,7 +45,8 @@ class ScheduleField(forms.Field):
 
     def __init__(self) -> None:
         text = (
-            f"{schedule_text.HINT}. One limit per line; where hours overlap, the first one counts."
+            f"{bandwidth_schedule_text.HINT}. One limit per line; where hours overlap, the first "
+            "one counts."
         )
         super().__init__(label="Limits at certain hours", required=False, help_text=text)
 
@@ -55,7 +56,8 @@ class ScheduleField(forms.Field):
         windows = parse_schedule(value or [])
         zone = windows[0].zone if windows else "UTC"
         return ScheduleText(
-            "\n".join(schedule_text.format_window(window, zone) for window in windows), zone
+            "\n".join(bandwidth_schedule_text.format_window(window, zone) for window in windows),
+            zone,
         )
 
     def to_python(self, value: Any) -> list[dict[str, Any]]:
@@ -63,12 +65,12 @@ class ScheduleField(forms.Field):
             if value.text.lstrip().startswith("["):
                 windows = parse_nested_numbers("schedule", read_json(value.text))
                 return [window.to_json() for window in parse_schedule(windows)]
-            return [window.to_json() for window in schedule_text.parse_windows(*value)]
+            return [window.to_json() for window in bandwidth_schedule_text.parse_windows(*value)]
         except NotJson as error:
-            problem = f"This is not valid JSON: {error}. {schedule_text.HINT}"
+            problem = f"This is not valid JSON: {error}. {bandwidth_schedule_text.HINT}"
             raise forms.ValidationError(problem) from None
         except RecursionError:
-            raise forms.ValidationError(schedule_text.HINT) from None
+            raise forms.ValidationError(bandwidth_schedule_text.HINT) from None
         except ValueError as error:
             raise forms.ValidationError(str(error)) from None
 

@@ -4,7 +4,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.core.schedule import RATE_MAX
+from replication.core.bandwidth_schedule import RATE_MAX
 from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.writes import bandwidth_limits
 from replication.log.writes.bandwidth_limits import (

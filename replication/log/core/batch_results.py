@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause, parse_refusal
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.batch_size_and_backoff import ATTEMPTS_MAX, back_off_seconds
-from replication.log.core.envelope import ItemResult
 
 DELIVERED_CODES = frozenset({"applied", "duplicate", "superseded", "stale_bucket"})
 # A part of a body has arrived. The next turn goes on, and this counts as no failure.

@@ -23,11 +23,11 @@ from replication.core.events import (
     ReplicationEvent,
 )
 from replication.core.failure_causes import Cause, reason_text
-from replication.core.own_region import local_only_reason
+from replication.core.local_only_changes import local_only_reason
 from replication.log import (
     bodies,
     bucket_state,
-    entries,
+    entry_conversion,
     event_log,
     notification_hooks,
     region_hooks,
@@ -36,8 +36,8 @@ from replication.log import (
 from replication.log.bucket_state import BucketResolver
 from replication.log.core import clock_skew
 from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
-from replication.log.core.envelope import Batch, ItemResult
 from replication.log.notification_hooks import NOTIFY
 from replication.log.receiving import stand_ins
 from replication.log.region_hooks import Gate
@@ -46,7 +46,7 @@ from rs3gw.common import clock, database, hlc
 from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, commit, rows, version_attributes, versions
-from rs3gw.storage.core.placing import HERE, decided_hlc
+from rs3gw.storage.core.copy_wanted import HERE, decided_hlc
 from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.version_attributes import VersionDot
@@ -198,7 +198,7 @@ def _validate_events(
 
 
 def _check_clock_skew(event: ReplicationEvent) -> ItemResult | None:
-    newest = max(event.hlc, decided_hlc(entries.placement_decision(event)))
+    newest = max(event.hlc, decided_hlc(entry_conversion.placement_decision(event)))
     ahead_ms = hlc.drift_ms(newest, clock.now_ms())
     if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
         return None
@@ -216,7 +216,7 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
 
 def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
     """Return a refusal if a body of an object is broken, or is not here and must be."""
-    for sha256, size_bytes in entries.event_bodies(event):
+    for sha256, size_bytes in entry_conversion.event_bodies(event):
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
             if not rows.matches_hash(sha256, inline):
@@ -269,7 +269,7 @@ def _apply_all(
     if len(events) > 1 and not has_savepoints:
         state.written = _bulk_write_new_keys(events, ranges, state)
     for event in events:
-        is_copy = entries.is_copy(event)
+        is_copy = entry_conversion.is_copy(event)
         is_known = event.seq in new[event.actor] or ranges[event.actor].contains(event.seq)
         is_duplicate = is_known and not is_copy
         if is_duplicate and (event.actor, event.seq) not in state.may_be_elsewhere:
@@ -320,7 +320,7 @@ def _apply_unless_protected(
 ) -> tuple[ItemResult, int | None]:
     """Apply an event, unless the gate refuses it for what its key or its bucket has here."""
     dot = event.actor, event.seq
-    is_checked = event.kind in entries.KEY_KINDS and dot not in state.written
+    is_checked = event.kind in entry_conversion.KEY_KINDS and dot not in state.written
     if state.gate is not None and is_checked and (place := state.places.find(event)):
         checked = state.gate.protect(event, place.bucket)
         if isinstance(checked, ItemResult):
@@ -336,7 +336,7 @@ def _bulk_write_new_keys(
     events: Sequence[ReplicationEvent], ranges: Mapping[int, AppliedRanges], state: _BatchState
 ) -> frozenset[Dot]:
     """Bulk-insert the objects whose keys have no versions on this node."""
-    new = [e for e in events if entries.is_copy(e) or not ranges[e.actor].contains(e.seq)]
+    new = [e for e in events if entry_conversion.is_copy(e) or not ranges[e.actor].contains(e.seq)]
     new = [e for e in new if (e.actor, e.seq) not in state.may_be_elsewhere]
     try:
         return write_new_keys(new, state.places, state.batch.inline_bodies)
@@ -364,13 +364,14 @@ def _duplicate_result(event: ReplicationEvent, state: _BatchState) -> ItemResult
     A writer may wait for it only now, so it learns what readers see instead.
     """
     result = _item_result(event, "duplicate")
-    if event.kind not in entries.OBJECT_KINDS or not state.is_member:
+    if event.kind not in entry_conversion.OBJECT_KINDS or not state.is_member:
         return result
     place = state.places.find(event)
     if place is None:
         return result
     return replace(
-        result, newer=versions.concurrent_winner_of(entries.entry_from_event(event, place.bucket))
+        result,
+        newer=versions.concurrent_winner_of(entry_conversion.entry_from_event(event, place.bucket)),
     )
 
 
@@ -392,10 +393,10 @@ def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int 
         # Each region has its own targets and rules, and its own jobs.
         payload = {k: v for k, v in event.payload.items() if k not in (NOTIFY, REFILLS)}
         event = replace(event, payload=payload)
-    if state.is_member or (entries.is_copy(event) and code != "applied"):
+    if state.is_member or (entry_conversion.is_copy(event) and code != "applied"):
         return code, None
-    is_new_copy = entries.is_copy(event) and event.kind != EventKind.CREATE_BUCKET
-    if is_new_copy or entries.placement_decision(event) != HERE:
+    is_new_copy = entry_conversion.is_copy(event) and event.kind != EventKind.CREATE_BUCKET
+    if is_new_copy or entry_conversion.placement_decision(event) != HERE:
         # The later state or place of a change replaces the earlier one in the log too.
         event_log.remove_event(event)
     elif (event.actor, event.seq) in state.logged:
@@ -415,16 +416,16 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
     place = state.places.find(event)
     if place is None:
         return "stale_bucket"
-    for sha256, _ in entries.event_bodies(event):
+    for sha256, _ in entry_conversion.event_bodies(event):
         inline = state.batch.inline_bodies.get(sha256)
         if inline is not None:
             rows.upsert_inline(sha256, inline)
-    entry = entries.entry_from_event(event, place.bucket)
+    entry = entry_conversion.entry_from_event(event, place.bucket)
     if entry.is_stand_in:
         place.purge_tombstones()
     merged = versions.merge_replica(entry, may_be_elsewhere=state.has_savepoints)
     if "changes" in event.payload:
-        for attribute in entries.changed_attributes(event):
+        for attribute in entry_conversion.changed_attributes(event):
             version_attributes.write(VersionDot(event.actor, event.seq), attribute)
     if merged.newer is not None:
         state.newer[dot] = merged.newer
@@ -435,7 +436,7 @@ def _apply_object(event: ReplicationEvent, state: _BatchState) -> str:
 def _apply_attribute(event: ReplicationEvent, state: _BatchState) -> str:
     if state.places.find(event) is None:
         return "stale_bucket"
-    version, attribute = entries.attribute_from_event(event)
+    version, attribute = entry_conversion.attribute_from_event(event)
     if version_attributes.write(version, attribute):
         return "applied"
     state.newer[event.actor, event.seq] = ConcurrentWinner(
@@ -469,7 +470,7 @@ def _apply_delete_bucket(event: ReplicationEvent, state: _BatchState) -> str:
 def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
     # A job sends the settings that its source has now, however old they are.
     if state.places.find(event) is None and not (
-        entries.is_copy(event) and bucket_state.find_known_bucket(event.bucket_incarnation)
+        entry_conversion.is_copy(event) and bucket_state.find_known_bucket(event.bucket_incarnation)
     ):
         return "stale_bucket"
     name, field = SETTING_NAMES[event.kind]
@@ -478,7 +479,7 @@ def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
     author = str(event.payload.get("author", ""))
     stamp = Stamp(event.actor, event.seq, event.hlc)
     scope = f"bucket:{event.bucket_incarnation}"
-    if entries.is_copy(event) and registers.last_write_hlc(scope, name) >= event.hlc:
+    if entry_conversion.is_copy(event) and registers.last_write_hlc(scope, name) >= event.hlc:
         return "superseded"
     if registers.write(scope, name, value, stamp=stamp, author=author):
         return "applied"
@@ -502,8 +503,8 @@ def _apply_register(event: ReplicationEvent, state: _BatchState) -> str:
 
 
 _HANDLERS: dict[EventKind, Callable[[ReplicationEvent, _BatchState], str]] = {
-    **dict.fromkeys(entries.OBJECT_KINDS, _apply_object),
-    **dict.fromkeys(entries.ATTRIBUTE_NAMES, _apply_attribute),
+    **dict.fromkeys(entry_conversion.OBJECT_KINDS, _apply_object),
+    **dict.fromkeys(entry_conversion.ATTRIBUTE_NAMES, _apply_attribute),
     **dict.fromkeys(SETTING_NAMES, _apply_setting),
     **dict.fromkeys(REGISTER_KINDS, _apply_register),
     EventKind.CREATE_BUCKET: _apply_create_bucket,
@@ -513,7 +514,9 @@ _HANDLERS: dict[EventKind, Callable[[ReplicationEvent, _BatchState], str]] = {
 
 def shard_of(event: ReplicationEvent) -> int:
     """Return the shard of this node's log that orders changes of the event's key or bucket."""
-    return clock_shards.shard_of(event.bucket, event.key if event.kind in entries.KEY_KINDS else "")
+    return clock_shards.shard_of(
+        event.bucket, event.key if event.kind in entry_conversion.KEY_KINDS else ""
+    )
 
 
 def observe_clocks(events: Sequence[ReplicationEvent]) -> None:
@@ -537,7 +540,9 @@ def write_new_keys(
     `events` are at most a few hundred, of any kind; `inline` has their small bodies by hash.
     Return the dots of what was written: the other events have to be merged one by one.
     """
-    wanted = [e for e in events if e.kind in entries.OBJECT_KINDS and "changes" not in e.payload]
+    wanted = [
+        e for e in events if e.kind in entry_conversion.OBJECT_KINDS and "changes" not in e.payload
+    ]
     for event in {event.bucket_incarnation: event for event in wanted}.values():
         # Creating one bucket may move the content of another one of this batch.
         places.find(event)
@@ -549,7 +554,7 @@ def write_new_keys(
             placed.append((event, place.bucket))
     free = versions.keys_without_versions([(bucket.pk, event.key) for event, bucket in placed])
     new_entries = [
-        entries.entry_from_event(event, bucket)
+        entry_conversion.entry_from_event(event, bucket)
         for event, bucket in placed
         if (bucket.pk, event.key) in free
     ]

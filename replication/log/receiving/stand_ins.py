@@ -16,15 +16,15 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from replication.core.events import COPIED, OF_ORIGINAL, ORIGINAL, PLACED, REFILLS, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
-from replication.log import bucket_state, entries, event_log, notification_hooks
+from replication.log import bucket_state, entry_conversion, event_log, notification_hooks
 from replication.log.bucket_state import BucketResolver, ResolvedBucket
-from replication.log.core.envelope import ItemResult
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.notification_hooks import NOTIFY
 from rs3gw.common import clock, database, identity
 from rs3gw.storage import clock_shards, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import Attribute
+from rs3gw.storage.core.copy_wanted import STAND_IN, is_removed
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.placing import STAND_IN, is_removed
 from rs3gw.storage.core.siblings import NO_DOT, Dot, Sibling, Stamp, join
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
@@ -69,14 +69,14 @@ def has_member_only_fields(event: ReplicationEvent) -> bool:
     is_named = ORIGINAL in payload or OF_ORIGINAL in payload
     return (
         is_named
-        or entries.placement_decision(event) >= STAND_IN
+        or entry_conversion.placement_decision(event) >= STAND_IN
         or ORIGINAL in payload.get("headers", ())
     )
 
 
 def candidate_dots(events: Sequence[ReplicationEvent], places: BucketResolver) -> frozenset[Dot]:
     """Return the dots of the events that `apply` must check; a few queries for a whole batch."""
-    of_keys = [event for event in events if event.kind in entries.KEY_KINDS]
+    of_keys = [event for event in events if event.kind in entry_conversion.KEY_KINDS]
     stored = _stored_locations(filter(None, map(_version_dot, of_keys)))
     repeated = Counter((event.actor, event.seq) for event in of_keys)
     found = {dot for dot, count in repeated.items() if count > 1}
@@ -84,9 +84,9 @@ def candidate_dots(events: Sequence[ReplicationEvent], places: BucketResolver) -
     for event in of_keys:
         row, is_object = (
             stored.get(_version_dot(event) or NO_DOT),
-            event.kind in entries.OBJECT_KINDS,
+            event.kind in entry_conversion.OBJECT_KINDS,
         )
-        if row is None and is_object and not entries.is_copy(event):
+        if row is None and is_object and not entry_conversion.is_copy(event):
             continue
         place = places.find(event)
         if place is not None and row is None and is_object:
@@ -102,7 +102,7 @@ def candidate_dots(events: Sequence[ReplicationEvent], places: BucketResolver) -
 
 def _version_dot(event: ReplicationEvent) -> Dot | None:
     """Return the dot of the version that an event is about; None if the event is malformed."""
-    if event.kind in entries.OBJECT_KINDS:
+    if event.kind in entry_conversion.OBJECT_KINDS:
         return event.actor, event.seq
     actor, seq = event.payload.get("of_actor"), event.payload.get("of_seq")
     if isinstance(actor, int) and isinstance(seq, int) and 0 <= actor | seq < 2**63:
@@ -140,14 +140,14 @@ def apply(
         return StandInResult("superseded")
     siblings = rows.read_siblings(bucket.pk, event.key)
     current = next((s for s in siblings if (s.stamp.actor, s.stamp.seq) == dot), None)
-    if event.kind not in entries.OBJECT_KINDS:
+    if event.kind not in entry_conversion.OBJECT_KINDS:
         if current is not None:
             return _change_attribute(event, bucket, current, protect)
         return event if row is None else StandInResult("superseded")
     if current is None and not is_too_late:
         if row is None:
             return event
-        if is_removed(row.placing) and row.placing < entries.placement_decision(event):
+        if is_removed(row.placing) and row.placing < entry_conversion.placement_decision(event):
             return replace(event, payload={**event.payload, MOVES: True})
         if is_removed(row.placing) and PLACED not in event.payload:
             # The log repeats a write whose copy a rule has removed since. A job decides about it.
@@ -162,7 +162,7 @@ def preserve_relocated_copy(event: ReplicationEvent, places: BucketResolver) -> 
 
     That member had not yet received the copy in its former place, or it would have kept it there.
     """
-    placing, dot = entries.placement_decision(event), (event.actor, event.seq)
+    placing, dot = entry_conversion.placement_decision(event), (event.actor, event.seq)
     if MOVES in event.payload or placing >= STAND_IN:
         return None
     row = _stored_locations([dot]).get(dot)
@@ -177,7 +177,7 @@ def preserve_relocated_copy(event: ReplicationEvent, places: BucketResolver) -> 
     bucket = Bucket.objects.get(pk=row.bucket_id)
     siblings = rows.read_siblings(bucket.pk, row.key)
     [entry] = rows.read_entries([one.row_id for one in siblings if one.row_dot == dot])
-    former = entries.event_from_entry(entry, bucket, origin_region=row.origin_region)
+    former = entry_conversion.event_from_entry(entry, bucket, origin_region=row.origin_region)
     own, shard, position = _store_stand_in(
         former, bucket, version_attributes.read(VersionDot(*dot))
     )
@@ -200,7 +200,7 @@ def may_restore_version(event: ReplicationEvent, place: ResolvedBucket) -> bool:
     Any job fills a bucket that was made again. Only a job that refills brings a deleted one back.
     """
     is_wanted = place.bucket.state == BucketState.LIVE or REFILLS in event.payload
-    return entries.is_copy(event) and is_wanted
+    return entry_conversion.is_copy(event) and is_wanted
 
 
 def _write_version(
@@ -211,7 +211,7 @@ def _write_version(
     protect: Protect,
 ) -> StandInResult:
     same = [one for one in siblings if one.version_id == event.version_id]
-    result = join(same, versions.sibling_of(entries.entry_from_event(event, bucket)))
+    result = join(same, versions.sibling_of(entry_conversion.entry_from_event(event, bucket)))
     if result.outcome != "applied":
         return StandInResult(result.outcome)
     if old_members := cluster_selectors.nodes_without(FEATURE):
@@ -219,7 +219,7 @@ def _write_version(
     checked = protect(event, bucket)
     if isinstance(checked, ItemResult):
         return StandInResult(checked.code, checked.reason)
-    for sha256, _ in entries.event_bodies(checked):
+    for sha256, _ in entry_conversion.event_bodies(checked):
         if sha256 in inline:
             rows.upsert_inline(sha256, inline[sha256])
     written = Stamp(event.actor, event.seq, event.hlc)
@@ -227,7 +227,7 @@ def _write_version(
     earlier = [one.row_dot for one in result.dropped if one.stamp == written]
     changes = [change for dot in earlier for change in version_attributes.read(VersionDot(*dot))]
     own, shard, position = _store_stand_in(
-        checked, bucket, [*changes, *entries.changed_attributes(checked)]
+        checked, bucket, [*changes, *entry_conversion.changed_attributes(checked)]
     )
     return _append_to_log(own, checked, bucket, shard, position)
 
@@ -242,7 +242,7 @@ def _store_stand_in(
     for change in changes:
         version_attributes.write(version, change)
     versions.merge_entry(entry, inline=None)
-    own = entries.event_from_entry(
+    own = entry_conversion.event_from_entry(
         entry, bucket, origin_region=settings.RS3GW_REGION, changes=version_attributes.read(version)
     )
     return own, shard, position
@@ -250,7 +250,7 @@ def _store_stand_in(
 
 def _stand_in_entry(event: ReplicationEvent, bucket: Bucket, stamp: Stamp) -> Entry:
     """Return the version of an event under a dot of this node. Time and context stay."""
-    entry = entries.entry_from_event(event, bucket)
+    entry = entry_conversion.entry_from_event(event, bucket)
     return replace(
         entry,
         actor=stamp.actor,
@@ -273,7 +273,9 @@ def _original_reference(event: ReplicationEvent) -> dict[str, int | str]:
 
 def _refuse_until_upgrade(event: ReplicationEvent, old_members: Sequence[str]) -> StandInResult:
     """Refuse a version, because older members would mistake its stand-in for a new write."""
-    if not entries.is_copy(event) or is_removed(entries.placement_decision(event)):
+    if not entry_conversion.is_copy(event) or is_removed(
+        entry_conversion.placement_decision(event)
+    ):
         # A lane goes on. The copy job of the rule reports the version as missing.
         return StandInResult("superseded")
     message = f"it has this version in another place; upgrade {', '.join(old_members)} there"
@@ -288,7 +290,7 @@ def _change_attribute(
         return StandInResult(checked.code, checked.reason)
     actor, seq = stand_in.row_dot
     if not version_attributes.write(
-        VersionDot(actor, seq), entries.attribute_from_event(checked)[1]
+        VersionDot(actor, seq), entry_conversion.attribute_from_event(checked)[1]
     ):
         return StandInResult("superseded")
     shard = clock_shards.shard_of(bucket.name, event.key)

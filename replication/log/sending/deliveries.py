@@ -17,10 +17,10 @@ from cluster import transport as cluster_transport
 from replication.core import failure_causes
 from replication.core.events import ReplicationEvent
 from replication.log.core import batch_results, batch_size_and_backoff, clock_skew
+from replication.log.core.batch_encoding import ItemResult, format_dot_ranges
 from replication.log.core.batch_results import UNFINISHED_CODE, BatchOutcome
 from replication.log.core.batch_size_and_backoff import RampLimits, Window
 from replication.log.core.circuit_breaker import Outcome, Permission
-from replication.log.core.envelope import ItemResult, format_dot_ranges
 from replication.log.event_log import LogEntry
 from replication.log.senders import OutgoingEvent, Retries, Route, Sender
 from replication.log.sending import lanes, link_breakers

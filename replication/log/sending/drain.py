@@ -31,8 +31,8 @@ from cluster import transport as cluster_transport
 from cluster.services import LeaveProgress
 from replication.log import event_log
 from replication.log.core import batch_results
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Permission
-from replication.log.core.envelope import ItemResult
 from replication.log.errors import ControlError
 from replication.log.senders import OutgoingEvent, Retries, Route, Select, Send, Sender
 from replication.log.sending import (

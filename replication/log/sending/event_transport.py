@@ -23,13 +23,13 @@ from cluster.rpc import Peer, PeerGroup, call, call_with_headers
 from cluster.rpc.membership_endpoints import PING
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.log.bodies import BLOB_PATH, is_inline, read_body_range
-from replication.log.core import frames
+from replication.log.core import encrypted_streams
 from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
+from replication.log.core.batch_encoding import Batch, ItemResult, encode_batch
 from replication.log.core.circuit_breaker import Outcome
-from replication.log.core.envelope import Batch, ItemResult, encode_batch
-from replication.log.core.frames import SALT_BYTES, LinkKey
+from replication.log.core.encrypted_streams import SALT_BYTES, LinkKey
 from replication.log.errors import DestinationRefused
 from replication.log.member_endpoints import (
     BATCH_CONTENT_TYPE,
@@ -69,7 +69,7 @@ class StreamEncoding:
 
     def encode(self, chunks: Iterable[bytes], about: str) -> Iterator[bytes]:
         """Yield the encoded stream; its receiver must expect the same `about`."""
-        return frames.encode(
+        return encrypted_streams.encode(
             chunks,
             about=about,
             salt=secrets.token_bytes(SALT_BYTES),
@@ -269,7 +269,7 @@ def pack_batch(
     """
     bodies, unread, large = dict(inline or {}), set(), []
     small_bytes_max = settings.RS3GW_INLINE_BODY_MAX_BYTES
-    for sha256, size_bytes in chain.from_iterable(map(entries.event_bodies, events)):
+    for sha256, size_bytes in chain.from_iterable(map(entry_conversion.event_bodies, events)):
         if size_bytes > small_bytes_max:
             large.append((sha256, size_bytes))
         elif sha256 not in bodies:

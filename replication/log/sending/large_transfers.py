@@ -17,7 +17,7 @@ from django.db.models import F
 from cluster import transport as cluster_transport
 from replication.core.events import EventKind
 from replication.core.rules import Rule
-from replication.log import body_holders, entries, event_log
+from replication.log import body_holders, entry_conversion, event_log
 from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.bandwidth_shares import Traffic
 from replication.log.core.circuit_breaker import BreakerState
@@ -79,7 +79,7 @@ def split_lane_and_streams(
 
 def _choose_stream(lane: Lane, parcel: OutgoingEvent, small_bytes_max: int) -> str:
     # An object that no longer matches its rule is removed there, so no body is sent.
-    wanted = [] if parcel.is_leaving else entries.event_bodies(parcel.event)
+    wanted = [] if parcel.is_leaving else entry_conversion.event_bodies(parcel.event)
     if all(size <= min(small_bytes_max, throttling.BATCH_BYTES_MIN) for _, size in wanted):
         return ""
     if lane.destination_kind == DestinationKind.MEMBER:

@@ -16,7 +16,7 @@ from replication.log.core.bandwidth_shares import (
     Traffic,
     TrafficAccount,
 )
-from rs3gw.common import clock, identity, shared_state, trust
+from rs3gw.common import clock, identity, shared_state, trusted_authorities
 from rs3gw.common.environment.broker_url import PIPES
 
 KEEP_SECONDS = 3600
@@ -45,7 +45,7 @@ def store_for_broker(broker_url: str) -> Store | None:
         return RedisStore(redis.Redis(unix_socket_path=path, socket_timeout=SOCKET_TIMEOUT_SECONDS))
     if not broker_url.startswith("redis"):
         return None
-    first = trust.redis_url(broker_url.partition(";redis")[0])
+    first = trusted_authorities.redis_url(broker_url.partition(";redis")[0])
     return RedisStore(
         redis.Redis.from_url(
             first,

@@ -1,7 +1,7 @@
 """Keeps what is sent to other regions within the bandwidth limits.
 
-A thread that sends begins a `Flow`. Senders pass their bodies through `throttle_chunks`, which waits as the
-limits of that flow ask. Without a flow nothing waits.
+A thread that sends begins a `Flow`. Senders pass their bodies through `throttle_chunks`, which
+waits as the limits of that flow ask. Without a flow nothing waits.
 
 All processes of a node share the state of the limits: in Redis, or in a file if the node has no
 Redis. If that fails, each process counts for itself, so replication goes on.
@@ -16,8 +16,8 @@ from typing import TypeVar
 
 from django.conf import settings
 
+from replication.core.bandwidth_schedule import BadLimit, Limit, parse_schedule
 from replication.core.rules import PriorityClass, Rule
-from replication.core.schedule import BadLimit, Limit, parse_schedule
 from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.core import bandwidth_shares
 from replication.log.core.bandwidth_shares import (

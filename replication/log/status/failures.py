@@ -53,7 +53,7 @@ class Failure:
     Attributes:
         cause: One of `replication.core.failure_causes`.
         kind: `member` or `region`.
-        state: `parked_failures` if they need an operator, `retry` if they are sent again, `waiting` if the
+        state: `parked` if they need an operator, `retry` if they are sent again, `waiting` if the
             whole link fails and they wait in the log.
         since: When the first of them failed or was written.
         next_attempt_at: When one is sent next; None if none will be.

@@ -123,7 +123,7 @@ def _clamp_age_to_rule_start(rule: Rule | None, lane: Lane, unsent: RuleBacklog)
 
 
 def _rule_lookup(region: str) -> Subquery:
-    """Return `_candidate_events_filter` for any rule without a prefix, as a query of the rules' table."""
+    """Return `_candidate_events_filter` for all rules without a prefix, as one subquery."""
     origin = OuterRef("origin_region")
     rules = BucketReplicationConfig.objects.filter(
         Q(Exact(origin, Value(settings.RS3GW_REGION)))

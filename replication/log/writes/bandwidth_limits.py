@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from replication.core.schedule import BadLimit, check_rate, parse_schedule
+from replication.core.bandwidth_schedule import BadLimit, check_rate, parse_schedule
 from replication.log import bucket_owners
 from replication.log.errors import ControlError
 from replication.log.status import selectors
@@ -47,7 +47,7 @@ def save_limit(
         scope: `node` for all of it, `region` for a region, `bucket` for a bucket.
         name: Name of the region or bucket; empty for `node`.
         bytes_per_second: 1024 or more; 0 for no limit.
-        schedule: Limits at certain hours, as `replication.core.schedule.parse_schedule` reads them.
+        schedule: Limits at certain hours, as `bandwidth_schedule.parse_schedule` reads them.
 
     Raises:
         ControlError: The name does not exist, or the limit is invalid.

@@ -10,7 +10,7 @@ from cluster import selectors as cluster_selectors
 from cluster.conf import WRITE_MODES
 from cluster.core.config import ReplicationMode
 from replication.log import bucket_state, registers
-from replication.log.core.consistency_levels import (
+from replication.log.core.consistency_and_quorum_sizes import (
     DEFAULT,
     BadConsistency,
     Consistency,

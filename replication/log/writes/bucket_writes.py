@@ -16,7 +16,7 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Scope
 from replication.log import bucket_state, event_log, notification_hooks, region_hooks, registers
 from replication.log.core.backpressure import limits_from_json
-from replication.log.core.consistency_levels import Consistency
+from replication.log.core.consistency_and_quorum_sizes import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
 from replication.log.writes import bucket_consistency, member_backlog, write_modes
 from replication.log.writes.register_writes import local_event

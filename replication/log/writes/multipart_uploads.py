@@ -34,7 +34,7 @@ from replication.log.member_endpoints import (
 from replication.log.writes.object_writes import Condition, commit_upload
 from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
-from rs3gw.storage import blobs, commit, rows, selectors, uploads
+from rs3gw.storage import blobs, commit, multipart_parts, rows, selectors
 from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
@@ -69,7 +69,7 @@ class MergedUpload:
 
 def describe_upload(upload_id: str) -> UploadDescription | None:
     """Return this node's description of an upload, None if it is unknown here."""
-    ended = uploads.find_ended_upload(upload_id)
+    ended = multipart_parts.find_ended_upload(upload_id)
     if ended is not None:
         state: UploadOutcomeReport = {
             "outcome": ended.outcome,
@@ -171,7 +171,7 @@ def find_upload(bucket: Bucket, key: str, upload_id: str) -> MultipartUpload:
 
 
 def _fetch_upload_row(upload_id: str) -> MultipartUpload:
-    if uploads.find_ended_upload(upload_id) is not None:
+    if multipart_parts.find_ended_upload(upload_id) is not None:
         raise NoSuchUpload
     home = ids.node_of_upload(upload_id)
     others = _other_members()
@@ -199,13 +199,13 @@ def _save_row(record: Json) -> MultipartUpload:
     if bucket is None:
         raise NoSuchUpload
     headers = ObjectHeaders.from_json(record["headers"], record["metadata"], record["tags"])
-    return uploads.adopt_upload(
+    return multipart_parts.adopt_upload(
         bucket=bucket,
-        new=uploads.NewUpload(
+        new=multipart_parts.NewUpload(
             key=record["key"],
             headers=headers,
             owner=record["owner"],
-            conditions=uploads.stored_conditions(record["headers"]),
+            conditions=multipart_parts.stored_conditions(record["headers"]),
             **_checksum_of(record),
         ),
         upload_id=record["upload_id"],
@@ -244,7 +244,7 @@ def gather_uploads(
         _filter_routable(_other_members()), LIST_UPLOADS, query
     ).answers.values():
         for record in answer.get("uploads", []):
-            if record["upload_id"] not in by_id and not uploads.find_ended_upload(
+            if record["upload_id"] not in by_id and not multipart_parts.find_ended_upload(
                 record["upload_id"]
             ):
                 by_id[record["upload_id"]] = _unsaved_row(bucket, record)
@@ -273,7 +273,7 @@ def choose_parts(gathered: MergedUpload, named: Sequence[tuple[int, str]]) -> tu
         InvalidPart, InvalidPartOrder, EntityTooSmall: The list does not match the uploaded parts.
     """
     try:
-        return uploads.select_completion_parts(gathered.parts, named)
+        return multipart_parts.select_completion_parts(gathered.parts, named)
     except InvalidPart:
         if gathered.is_whole:
             raise
@@ -302,7 +302,7 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
 
 def _announce_ended(upload_id: str) -> None:
     """Notify the members that an upload has ended; `replicate_completed_uploads` retries."""
-    ended = uploads.find_ended_upload(upload_id)
+    ended = multipart_parts.find_ended_upload(upload_id)
     if ended is None:
         return
     nodes = [node for node in _other_members() if node.node_id in ended.untold]
@@ -311,20 +311,20 @@ def _announce_ended(upload_id: str) -> None:
     reached = {*replies.answers, *replies.refused_with(HTTPStatus.NOT_FOUND)}
     unreached = [node.node_id for node in nodes if node.node_id not in reached]
     if not ended.is_confirmed or unreached != ended.untold:
-        uploads.mark_outcome_confirmed(upload_id, untold=unreached)
+        multipart_parts.mark_outcome_confirmed(upload_id, untold=unreached)
 
 
 def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> None:
     """Record that an upload has ended on another node."""
     # If it ended differently here at the same time, each node keeps its own outcome.
     with contextlib.suppress(NoSuchUpload):
-        commit.run(lambda: uploads.end_upload(upload_id, UploadOutcome(outcome), result))
+        commit.run(lambda: multipart_parts.end_upload(upload_id, UploadOutcome(outcome), result))
 
 
 def delete_stale_uploads() -> None:
     """Delete old uploads that have ended elsewhere without this node being notified."""
     now = clock.utcnow()
-    uploads.delete_old_outcomes(before=now - ENDED_RETENTION)
+    multipart_parts.delete_old_outcomes(before=now - ENDED_RETENTION)
     by_id = {node.node_id: node for node in _other_members()}
     for upload in MultipartUpload.objects.filter(initiated_at__lt=now - STALE_AFTER).iterator():
         home = by_id.get(ids.node_of_upload(upload.upload_id))
@@ -370,7 +370,7 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     chosen = choose_parts(gathered, completion.parts)
     checksums, checksum_type = completion.checksums(chosen)
     entry = replace(
-        uploads.multipart_entry(upload, chosen),
+        multipart_parts.multipart_entry(upload, chosen),
         checksums=dict(checksums),
         checksum_type=checksum_type,
     )
@@ -378,9 +378,9 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     members = [node.node_id for node in _other_members()]
 
     def end(stored: Entry) -> None:
-        if uploads.find_ended_upload(upload.upload_id) is not None:
+        if multipart_parts.find_ended_upload(upload.upload_id) is not None:
             raise NoSuchUpload
-        uploads.end_upload(
+        multipart_parts.end_upload(
             upload.upload_id,
             UploadOutcome.COMPLETED,
             _completion_result(stored, upload.bucket, completion.parts),
@@ -424,7 +424,7 @@ def previous_completion(
         UploadSettling: Another node completed it, and too few nodes have confirmed it so far.
         WriteRefused, WriteIndeterminate: This node completed it, and too few have confirmed it.
     """
-    here = uploads.find_ended_upload(upload_id)
+    here = multipart_parts.find_ended_upload(upload_id)
     if here is None:
         there = gather_parts(upload_id).ended
         if there is None or not _is_same_completion(
@@ -490,7 +490,9 @@ def abort_upload(*, upload: MultipartUpload) -> None:
         raise NoSuchUpload
     members = [node.node_id for node in _other_members()]
     commit.run(
-        lambda: uploads.end_upload(upload.upload_id, UploadOutcome.ABORTED, {}, untold=members)
+        lambda: multipart_parts.end_upload(
+            upload.upload_id, UploadOutcome.ABORTED, {}, untold=members
+        )
     )
     _announce_ended(upload.upload_id)
 
@@ -498,7 +500,7 @@ def abort_upload(*, upload: MultipartUpload) -> None:
 def replicate_completed_uploads() -> None:
     """Replicate completed objects to enough nodes, and notify members that missed the end."""
     after = 0
-    while pending := uploads.pending_outcomes(after=after, limit=PAGE_ROWS):
+    while pending := multipart_parts.pending_outcomes(after=after, limit=PAGE_ROWS):
         after = pending[-1].pk
         for ended in pending:
             if ended.is_confirmed or _retry_replication(ended):

@@ -13,7 +13,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.core.events import ReplicationEvent
 from replication.log import bodies, bucket_state, event_log, notification_hooks
-from replication.log.entries import attribute_event, event_from_entry
+from replication.log.entry_conversion import attribute_event, event_from_entry
 from replication.log.errors import WritesHeld
 from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import importing_buckets

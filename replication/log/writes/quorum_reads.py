@@ -22,7 +22,7 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many, start_calls
-from replication.log.core.envelope import Batch, decode_batch, encode_batch
+from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch
 from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.member_endpoints import (
     CLAIM_KEY,
@@ -32,7 +32,7 @@ from replication.log.member_endpoints import (
     ClaimRequest,
     KeyRequest,
 )
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.sending import link_breakers
 from replication.log.status.selectors import frontiers
 from replication.log.writes.session_tokens import is_satisfied
@@ -63,7 +63,7 @@ def local_versions(bucket: Bucket, key: str) -> list[Entry]:
 
 def versions_batch(bucket: Bucket, key: str) -> Batch:
     """Return all versions of a key on this node as a batch, the newest first."""
-    return backfill.batch_from_entries(local_versions(bucket, key))
+    return copy_on_join.batch_from_entries(local_versions(bucket, key))
 
 
 def versions_digest(batch: Batch) -> str:
@@ -117,7 +117,7 @@ def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = Non
         return
     for batch in differing.values():
         if batch.events:
-            backfill.merge_entries(batch)
+            copy_on_join.merge_entries(batch)
     _read_repair(bucket, key, differing)
 
 

@@ -17,14 +17,14 @@ from django.db import connection
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
-from cluster.core.electorate import joining_ids_from_header, majority, member_sets_from_header
+from cluster.core.voting_sets import joining_ids_from_header, majority, member_sets_from_header
 from cluster.rpc import recent_failures
 from cluster.rpc.peer_threads import threads
 from replication.core.events import ReplicationEvent
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.log.bodies import BLOB_PATH, is_inline
 from replication.log.core.circuit_breaker import Outcome
-from replication.log.core.consistency_levels import AckTracker
+from replication.log.core.consistency_and_quorum_sizes import AckTracker
 from replication.log.sending import deliveries, event_transport, link_breakers
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids
@@ -262,7 +262,7 @@ class Pusher:
             return self._peers[node_id]
 
     def push(self, write: PendingWrite, node_ids: list[str]) -> None:
-        bodies = entries.event_bodies(write.event)
+        bodies = entry_conversion.event_bodies(write.event)
         large = [(sha256, size) for sha256, size in bodies if not is_inline(size)]
         for node_id in node_ids:
             peer = self.peer(node_id)

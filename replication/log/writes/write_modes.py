@@ -13,8 +13,8 @@ from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.bodies import is_inline
 from replication.log.body_holders import write_target_ids
-from replication.log.core.consistency_levels import AckTracker, acks_needed
-from replication.log.entries import event_bodies
+from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
+from replication.log.entry_conversion import event_bodies
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
 from replication.log.sending import link_breakers
 from replication.log.sending.worker_wakeup import notifier
@@ -120,7 +120,7 @@ def replicate_and_wait(
         restamp: Called if a member shows something newer. Writes the change again with a later time
             and returns the new event, or None if somebody has already changed the key on top of it.
             Without it, such a member counts as a confirmation.
-        pushed: What `start_replication` returned, if the caller has sent several events before it waits.
+        pushed: The result of `start_replication`, if the caller sends several events first.
 
     Raises:
         WriteIndeterminate: Too few members confirmed in time. The change stays, and its lanes

@@ -13,8 +13,8 @@ from django.db.models import Count, Sum
 
 from cluster import selectors as cluster_selectors
 from replication.core import failure_causes
-from replication.core.digest import Cause, Difference
 from replication.core.events import REFILLS
+from replication.core.index_digest import Cause, Difference
 from replication.jobs.turns import Turn
 from replication.log import bucket_state
 from replication.log.bucket_state import SHARD_MASK

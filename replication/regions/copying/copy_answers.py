@@ -11,7 +11,7 @@ from functools import cache
 from typing import Any
 
 from cluster import selectors as cluster_selectors
-from replication.core.digest import Item
+from replication.core.index_digest import Item
 from replication.log import bucket_state
 from replication.log.receiving import stand_ins
 from replication.log.status.selectors import bucket_rules
@@ -25,13 +25,13 @@ from replication.regions.core.copy_comparison import (
     item_from_json,
     item_to_json,
 )
-from replication.regions.gate import destination_buckets, protection
+from replication.regions.gate import destination_buckets, lock_and_history_checks
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import rows, selectors, version_attributes
 from rs3gw.storage.core.attribute_merging import ACL
+from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.placing import is_removed
 from rs3gw.storage.core.siblings import Sibling
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
@@ -101,7 +101,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         item
         for item in sorted(their_writes.keys() - set(items))
         # The source would repeat a delete that is refused here.
-        if not protection.is_locked(their_writes[item])
+        if not lock_and_history_checks.is_locked(their_writes[item])
     ]
     shown = {item for item, entry in their_writes.items() if entry.is_latest}
     misplaced = set() if bucket is None else _items_waiting_for_upgrade(lacking)

@@ -15,14 +15,14 @@ from itertools import groupby
 
 from django.conf import settings
 
-from replication.core.digest import Item
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
+from replication.core.index_digest import Item
 from replication.core.job_state import JobSpec
 from replication.core.rules import OnExit, Rule, last_selection_change_hlc, sort_by_priority
 from replication.jobs.controls import start
 from replication.jobs.turns import Turn
-from replication.log import entries, event_log
+from replication.log import entry_conversion, event_log
 from replication.log.senders import OutgoingEvent, Sender
 from replication.log.sending.worker_wakeup import notifier
 from replication.models import (
@@ -106,7 +106,7 @@ def _write_tombstone(bucket: Bucket, item: Item) -> int | None:
     )
     seen = VectorClock({item.actor: item.seq})
     stored = write_entry(entry, stamp=stamp, inline=None, seen=seen)
-    event = entries.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
+    event = entry_conversion.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
     event_log.append(event, shard=shard, position=position)
     return shard
 
@@ -226,7 +226,7 @@ def _copy_removal_events(copies: _FormerCopies, page: Page) -> Iterator[Outgoing
             decided = last_selection_change_hlc(
                 [*copies.ranked, *copies.former], last_tag_change_hlc(changes)
             )
-            event = entries.event_from_entry(
+            event = entry_conversion.event_from_entry(
                 entry, copies.bucket, origin_region=copies.region_of(entry.actor)
             )
             event = withdrawal_event(event, decided, hides_older=hides_older)
@@ -235,7 +235,7 @@ def _copy_removal_events(copies: _FormerCopies, page: Page) -> Iterator[Outgoing
 
 def _former_rule_that_sent(copies: _FormerCopies, entry: Entry) -> Rule | None:
     """Return the old rule that sent a version no rule sends now; None if its copy may stay."""
-    event = entries.event_from_entry(
+    event = entry_conversion.event_from_entry(
         entry, copies.bucket, origin_region=copies.region_of(entry.actor)
     )
     return choose_former_rule(copies.former, copies.ranked, event, own_region=settings.RS3GW_REGION)

@@ -10,7 +10,7 @@ from enum import Enum, auto
 
 from django.db.models import Q, Sum
 
-from replication.core.digest import Cause
+from replication.core.index_digest import Cause
 from replication.core.rules import Rule
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind, JobState
 from replication.regions.copying.copy_removal import former_rules

@@ -8,9 +8,9 @@ from django.conf import settings
 from replication.core.failure_causes import Cause, explain, parse_refusal, reason_text
 from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES, plan_transfer
-from replication.log.core.envelope import ItemResult
-from replication.log.entries import OBJECT_KINDS
+from replication.log.entry_conversion import OBJECT_KINDS
 from replication.log.senders import OutgoingEvent, Sender
 from replication.log.sending import throttling
 from replication.models import CopyJob, CopyKind, DestinationKind, Lane

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 
 from django.conf import settings
 
-from replication.core.digest import Item
 from replication.core.events import EventKind, ReplicationEvent
+from replication.core.index_digest import Item
 from replication.core.rules import Rule, choose_rule, last_selection_change_hlc
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
 from replication.models import AppliedActor, Register
@@ -20,8 +20,8 @@ from rs3gw.common import database, hlc, identity
 from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
+from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 
@@ -163,7 +163,7 @@ class Selection:
         rule = choose_rule(self.ranked, event, own_region=settings.RS3GW_REGION)
         if rule is None or rule.is_paused or self.only_rule not in {"", rule.name}:
             return None
-        return to_outgoing_event(entries.as_copy(event), rule)
+        return to_outgoing_event(entry_conversion.as_copy(event), rule)
 
 
 def selected_source_events(selection: Selection, page: Page, through_hlc: int) -> list[Original]:
@@ -180,14 +180,14 @@ def selected_source_events(selection: Selection, page: Page, through_hlc: int) -
 def _source_events_for_entry(selection: Selection, page: Page, entry: Entry) -> Iterator[Original]:
     region = selection.region_of(entry.actor)
     changes = page.changes.get((entry.actor, entry.seq), ())
-    event = entries.event_from_entry(entry, selection.bucket, origin_region=region)
+    event = entry_conversion.event_from_entry(entry, selection.bucket, origin_region=region)
     if not entry.is_tombstone:
         event = restoration_event(
             event, last_selection_change_hlc(selection.ranked, last_tag_change_hlc(changes))
         )
     yield from _source_event_if_selected(selection, item_from_entry(entry), event)
     for change in changes:
-        event = entries.attribute_event(
+        event = entry_conversion.attribute_event(
             entry,
             selection.bucket,
             change,

@@ -19,7 +19,7 @@ from replication.regions.copying.local_versions import Selection
 from replication.regions.region_endpoints import BUCKET_DIGESTS, BucketDigests, EqualBuckets
 from replication.regions.sending import region_routes
 from rs3gw.common import database
-from rs3gw.storage.core.placing import is_removed
+from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES
 

@@ -11,7 +11,7 @@ from django.conf import settings
 
 from cluster.errors import PeerError
 from cluster.rpc import call
-from replication.core.digest import Item
+from replication.core.index_digest import Item
 from replication.log.senders import Original, Sender
 from replication.log.sending.event_transport import PeerSender
 from replication.regions.core.copy_comparison import (

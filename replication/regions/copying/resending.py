@@ -19,7 +19,7 @@ from replication.log import bucket_owners
 from replication.log.sending import drain, operator_actions
 from replication.log.status import member_progress, selectors
 from replication.models import CopyKind, Delivery, DeliveryState, DestinationKind, RefusedBucket
-from replication.regions.gate import permission
+from replication.regions.gate import permission_queries
 from replication.regions.refusals import refusal_registers, refused_buckets
 from replication.regions.refusals.core import NO_LONGER_REFUSED, ResendBackoff, describe_refusal
 from rs3gw.common import clock, process_state
@@ -124,7 +124,7 @@ def _fetch_refusal_reason(rule: Rule) -> str | None:
     bucket = find_bucket(rule.bucket)
     if bucket is None:
         return None
-    answer = permission.request_permission(
+    answer = permission_queries.request_permission(
         rule.region, bucket=bucket, destination_bucket=rule.target_bucket
     )
     if answer is None:

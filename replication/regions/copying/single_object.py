@@ -10,7 +10,7 @@ from replication.core.rules import Rule
 from replication.jobs.controls import start
 from replication.jobs.job_registers import delete_job
 from replication.jobs.turns import Turn
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.log.errors import ControlError
 from replication.log.senders import OutgoingEvent, Sender
 from replication.log.status.selectors import bucket_rules
@@ -75,14 +75,14 @@ def copy_object(turn: Turn[CopyJob], sender: Sender) -> None:
 
 
 def _outgoing_event(bucket: Bucket, entry: Entry, region: str) -> OutgoingEvent:
-    event = entries.event_from_entry(
+    event = entry_conversion.event_from_entry(
         entry,
         bucket,
         origin_region=_origin_region(entry),
         changes=version_attributes.read(VersionDot(entry.actor, entry.seq)),
     )
     return local_versions.to_outgoing_event(
-        entries.as_copy(event), _unfiltered_rule(bucket, region)
+        entry_conversion.as_copy(event), _unfiltered_rule(bucket, region)
     )
 
 

@@ -8,7 +8,7 @@ not missing. A key that the source knows never counts as deleted.
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from replication.core.digest import Cause, Difference, Item, Leaf
+from replication.core.index_digest import Cause, Difference, Item, Leaf
 from rs3gw.storage.core.siblings import NULL_VERSION
 
 ATTRIBUTE = "attribute"

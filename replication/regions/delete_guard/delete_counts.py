@@ -12,15 +12,15 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
-from replication.log import bucket_owners, bucket_state, entries, registers
-from replication.log.core.envelope import ItemResult
+from replication.log import bucket_owners, bucket_state, entry_conversion, registers
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.senders import OutgoingEvent, Sender
 from replication.models import DeleteHold, HeldDelete, HoldState, ReplicationEventRecord
 from replication.regions.delete_guard import core
 from replication.regions.delete_guard.core import DeleteCounter, GuardLimits
 from rs3gw.common import clock, hlc, identity
 from rs3gw.storage import commit, selectors
-from rs3gw.storage.core.placing import decided_hlc
+from rs3gw.storage.core.copy_wanted import decided_hlc
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
 logger = logging.getLogger(__name__)
@@ -182,7 +182,7 @@ def _incoming_deletes_of_old_objects(
     dots |= {(original["actor"], original["seq"]) for *_, original in rows if original}
 
     def is_destructive(event: ReplicationEvent) -> bool:
-        if decided_hlc(entries.placement_decision(event)):
+        if decided_hlc(entry_conversion.placement_decision(event)):
             # This removes only the copy, not a later write to its key.
             return (event.actor, event.seq) in dots
         is_marker = event.kind == EventKind.PUT_DELETE_MARKER

@@ -17,8 +17,8 @@ from django.db.models import Max, QuerySet
 from cluster import conf
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
-from replication.log import bucket_owners, entries, event_log, registers
-from replication.log.core.envelope import Batch
+from replication.log import bucket_owners, entry_conversion, event_log, registers
+from replication.log.core.batch_encoding import Batch
 from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.sending.worker_wakeup import notifier
@@ -36,7 +36,7 @@ from replication.regions.delete_guard import core, delete_counts
 from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
 from rs3gw.common import clock, identity
 from rs3gw.storage import clock_shards, commit, rows, selectors, versions
-from rs3gw.storage.core.placing import HERE
+from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
@@ -148,7 +148,7 @@ def _apply_deletes(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None
         sender_region=hold.region,
         cluster_id=conf.cluster_id(),
         # Their dots may already count as applied, because their writer has sent everything.
-        events=tuple(map(entries.as_copy, events)),
+        events=tuple(map(entry_conversion.as_copy, events)),
     )
     sender = applier.Sender(node_id=hold.node_id, region=hold.region)
     for result in applier.apply_batch(batch, sender, is_admitted=True):
@@ -160,7 +160,7 @@ def _rewrite_objects(events: Sequence[ReplicationEvent]) -> set[int]:
     """Rewrite the objects that the deletes would remove; return the shards that grew."""
     shards: set[int] = set()
     for event in events:
-        if entries.placement_decision(event) != HERE:
+        if entry_conversion.placement_decision(event) != HERE:
             # The event would only remove a copy, and the source still has the object.
             continue
         bucket = selectors.find_incarnation(event.bucket_incarnation)
@@ -184,7 +184,9 @@ def _rewrite_object(bucket: Bucket, event: ReplicationEvent) -> bool:
     fresh = replace(entry, row_id=None, origin_node=identity.load().node_id)
     seen = event.context.with_dot(event.actor, event.seq)
     stored = versions.write_entry(fresh, stamp=stamp, inline=None, seen=seen)
-    rewritten = entries.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
+    rewritten = entry_conversion.event_from_entry(
+        stored, bucket, origin_region=settings.RS3GW_REGION
+    )
     event_log.append(rewritten, shard=shard, position=position)
     return True
 

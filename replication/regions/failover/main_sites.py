@@ -19,8 +19,8 @@ from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions import mirror_terms, pairing_keys
 from replication.regions.core.shares import Share
 from replication.regions.failover.core import BucketReport, Decision, Phase, is_mirror_name, parse
+from replication.regions.read_through import allowed_buckets
 from replication.regions.rules import rule_writes
-from replication.regions.serving import allowed_buckets
 
 SCOPE = mirror_terms.DECISION_SCOPE
 # Rules that are off only because another region is the main region.

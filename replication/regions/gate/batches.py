@@ -10,10 +10,10 @@ from django.conf import settings
 
 from replication.core.events import MIRRORED, REGISTER_KINDS, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
-from replication.core.own_region import local_only_reason
-from replication.log import bucket_state, entries
+from replication.core.local_only_changes import local_only_reason
+from replication.log import bucket_state, entry_conversion
+from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
-from replication.log.core.envelope import Batch, ItemResult
 from replication.log.receiving import stand_ins
 from replication.models import RefusalCause
 from replication.regions import mirror_terms, pairing_keys, secrets_between_regions
@@ -21,8 +21,8 @@ from replication.regions.delete_guard import delete_counts
 from replication.regions.gate import (
     change_rights,
     destination_buckets,
+    lock_and_history_checks,
     mirror_changes,
-    protection,
     shared_settings,
 )
 from replication.regions.gate.core.bucket_admission import AdmissionMode, Refused, Source
@@ -80,7 +80,7 @@ class Gate:
         return delete_counts.split_held_deletes(events, self._region)
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
-        checked = protection.check_change(event, bucket)
+        checked = lock_and_history_checks.check_change(event, bucket)
         return self._result(event, checked) if isinstance(checked, Refusal) else checked
 
     def protect_setting(self, event: ReplicationEvent) -> ItemResult | None:
@@ -135,7 +135,7 @@ class Gate:
             return event
         if stand_ins.has_member_only_fields(event):
             raise ValueError("it has fields that stay inside a region")
-        if event.kind not in entries.KEY_KINDS:
+        if event.kind not in entry_conversion.KEY_KINDS:
             return self._check_bucket_change(event)
         if local_only_reason(event.kind, event.payload):
             return Refusal("superseded")
@@ -181,10 +181,10 @@ class Gate:
             event = mirror_changes.with_notified_mark(event)
         checked = change_rights.check_change(event, decision)
         bucket = decision.bucket
-        is_delete = event.kind in entries.TOMBSTONE_KINDS
+        is_delete = event.kind in entry_conversion.TOMBSTONE_KINDS
         if is_delete and bucket and bucket.history and not isinstance(checked, Refusal):
             # `protect` checks this again, but the delete guard is not to count such deletes.
-            refusal = protection.check_replacement(checked, bucket)
+            refusal = lock_and_history_checks.check_replacement(checked, bucket)
             if isinstance(refusal, Refusal) and refusal.code == "superseded":
                 return refusal
         return checked

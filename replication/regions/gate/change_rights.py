@@ -13,7 +13,7 @@ from django.conf import settings
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.setting_table import SETTINGS, Scope
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core.bucket_admission import AdmissionMode
 from replication.regions.gate.core.locks import KEPT_BY, is_extended_by
@@ -26,7 +26,7 @@ from rs3gw.storage.core.attribute_merging import ACL, LEGAL_HOLD, RETENTION
 from rs3gw.storage.core.siblings import NULL_VERSION
 from rs3gw.storage.models import Bucket
 
-_DELETE_KINDS = entries.OBJECT_KINDS - {EventKind.PUT_OBJECT}
+_DELETE_KINDS = entry_conversion.OBJECT_KINDS - {EventKind.PUT_OBJECT}
 _LOCK_KINDS = frozenset({EventKind.PUT_OBJECT_RETENTION, EventKind.PUT_OBJECT_LEGAL_HOLD})
 _LOCK_WITHOUT_DEFAULT = (
     "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"
@@ -40,7 +40,7 @@ def check_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEven
     if admitted.is_copy:
         return _with_default_retention(copy_policies.rename_bucket_in_policy(event), admitted)
     event = replace(event, bucket_incarnation=admitted.incarnation)
-    if event.kind not in entries.KEY_KINDS:
+    if event.kind not in entry_conversion.KEY_KINDS:
         return _check_bucket_change(event, admitted)
     bucket = admitted.bucket
     return event if bucket is None else _check_key_change(event, admitted, bucket)
@@ -75,7 +75,7 @@ def _check_key_change(
     if admitted.is_of_other_account and (missing := _missing_bucket_setting(event, bucket)):
         reason = f"the owner of {bucket.name} must turn on {missing} for this change"
         return Refusal("parked", Cause.NOT_ALLOWED, reason)
-    if event.kind in entries.OBJECT_KINDS:
+    if event.kind in entry_conversion.OBJECT_KINDS:
         return _with_default_retention(_with_local_owner_and_acl(event, admitted, bucket), admitted)
     is_acl = event.kind == EventKind.PUT_OBJECT_ACL
     if is_acl and not _accepts_acl(event.payload.get("value"), admitted, bucket):
@@ -85,7 +85,7 @@ def _check_key_change(
 
 def _missing_bucket_setting(event: ReplicationEvent, bucket: Bucket) -> str:
     """Return the setting that another account's bucket needs, so its owner can delete a change."""
-    if event.kind in entries.TOMBSTONE_KINDS:
+    if event.kind in entry_conversion.TOMBSTONE_KINDS:
         return ""
     if event.version_id != NULL_VERSION and not bucket.versioning:
         return "versioning"
@@ -93,7 +93,8 @@ def _missing_bucket_setting(event: ReplicationEvent, bucket: Bucket) -> str:
         event.kind in _LOCK_KINDS
         or event.payload.get("headers", {}).get("lock")
         or any(
-            change.name in (RETENTION, LEGAL_HOLD) for change in entries.changed_attributes(event)
+            change.name in (RETENTION, LEGAL_HOLD)
+            for change in entry_conversion.changed_attributes(event)
         )
     )
     return "Object Lock" if is_lock and not s3_rules.current_rules().has_object_lock(bucket) else ""

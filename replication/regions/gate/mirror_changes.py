@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from replication.core.events import MIRRORED, NOTIFIED, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
-from replication.core.own_region import is_sent_by_mirror
+from replication.core.local_only_changes import is_sent_by_mirror
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state
 from replication.log.notification_hooks import NOTIFY

@@ -19,7 +19,7 @@ from replication.models import (
     ReplicationGrant,
     Unsent,
 )
-from replication.regions import destinations, grant_rows
+from replication.regions import grant_rows, reserved_destinations
 from replication.regions.core.shares import Share, register_key
 from replication.regions.grants.core import ROOT
 from rs3gw.common import clock
@@ -81,7 +81,7 @@ def find_legacy_rules(**where: str) -> Iterator[LegacyRule]:
             listed_buckets=(target,) if is_endpoint and not has_prefix else (),
             owner=owner,
             status=bucket_owners.ownership_status(bucket, owner),
-            refusal=destinations.refusal_reason(region, target),
+            refusal=reserved_destinations.refusal_reason(region, target),
         )
 
 

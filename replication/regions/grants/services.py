@@ -11,7 +11,7 @@ from replication.models import (
     ReplicationGrant,
     ReplicationRegion,
 )
-from replication.regions import destinations, grant_rows
+from replication.regions import grant_rows, reserved_destinations
 from replication.regions.grants.core import ROOT, is_made_through_s3, validate_patterns
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
@@ -45,7 +45,7 @@ def claimed_buckets(granted: ReplicationGrant) -> list[str]:
 
 def usable_regions(account: str) -> list[str]:
     """Return the regions that an account may name in PutBucketReplication."""
-    regions = ReplicationRegion.objects.exclude(name__in=destinations.minio_connections())
+    regions = ReplicationRegion.objects.exclude(name__in=reserved_destinations.minio_connections())
     if account != ROOT:
         regions = regions.filter(
             name__in=grant_rows.grants().filter(account=account).values("region")
@@ -89,7 +89,7 @@ def grant(
     row = ReplicationRegion.objects.filter(name=region).first() if region.isprintable() else None
     if row is None or not (row.sealed_pairing_key or row.sealed_credentials):
         raise ControlError(f"There is no region {region[:63]!a}. Connect it first.")
-    if region in destinations.minio_connections():
+    if region in reserved_destinations.minio_connections():
         raise ControlError(
             f"{region} is the connection of a MinIO import, and has MinIO's root key. Connect that "
             "MinIO as another region, with a key of its own, and grant that."

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from django.conf import settings
 
-from replication.jobs.pace import RateLimiter
+from replication.jobs.job_throttling import RateLimiter
 from replication.log.errors import EventRefused
 from replication.log.writes import multipart_uploads, object_writes
 from replication.regions.importing.core.import_plan import (
@@ -22,11 +22,11 @@ from replication.regions.importing.core.import_plan import (
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
-from rs3gw.storage import blobs, rows, selectors, uploads
+from rs3gw.storage import blobs, multipart_parts, rows, selectors
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
-from rs3gw.storage.uploads import upload_headers
+from rs3gw.storage.multipart_parts import upload_headers
 
 if TYPE_CHECKING:
     from replication.regions.importing.source_bucket import Source
@@ -184,9 +184,9 @@ def _import_in_parts(
     source_object = source.head(listed.key, listed.version_id)
     if source_object is None or source_object.listed != listed:
         raise EventRefused(f"{listed.key} was changed at its source; the import tries it again")
-    upload = _find_open_upload(bucket, listed) or uploads.create_upload(
+    upload = _find_open_upload(bucket, listed) or multipart_parts.create_upload(
         bucket=bucket,
-        new=uploads.NewUpload(
+        new=multipart_parts.NewUpload(
             key=listed.key, headers=_headers_of(bucket, source_object, save), owner=bucket.owner
         ),
     )
@@ -198,7 +198,7 @@ def _import_in_parts(
         if sizes.get(number) == length:
             continue
         body = blobs.stage(transfer.read(source.read(listed, start, length)), key=key)
-        uploads.put_part(upload=upload, number=number, body=body)
+        multipart_parts.put_part(upload=upload, number=number, body=body)
     parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
     if source_object.has_md5 and not _parts_are_intact(source, listed, parts, transfer):
         multipart_uploads.abort_upload(upload=upload)
@@ -207,7 +207,7 @@ def _import_in_parts(
     if save:
         gathered = multipart_uploads.gather_parts(upload.upload_id)
         chosen = multipart_uploads.choose_parts(gathered, etags)
-        save(source_object, uploads.multipart_entry(upload, chosen), None)
+        save(source_object, multipart_parts.multipart_entry(upload, chosen), None)
         multipart_uploads.abort_upload(upload=upload)
         return listed.size_bytes
     completion = multipart_uploads.Completion(

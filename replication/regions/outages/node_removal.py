@@ -7,8 +7,8 @@ from django.db.models import Max
 
 from cluster import conf
 from cluster import selectors as cluster_selectors
-from cluster.core.electorate import Electorate
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
+from cluster.core.voting_sets import Electorate
 from replication.log.core import body_placement as core
 from replication.log.core.body_placement import Load, Plan
 from replication.log.errors import ControlError

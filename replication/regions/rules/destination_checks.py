@@ -4,7 +4,7 @@ from cluster.rpc import recent_failures
 from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig
 from replication.regions.core.region_checks import Check, Verdict
-from replication.regions.gate import permission
+from replication.regions.gate import permission_queries
 from replication.regions.region_endpoints import PERMISSION
 from rs3gw.common import clock
 from rs3gw.storage.selectors import find_bucket
@@ -38,7 +38,7 @@ def check_region_buckets(region: str) -> list[Check]:
 
 def _check_destination(rule: Rule) -> Check | None:
     bucket, there = find_bucket(rule.bucket), rule.target_bucket
-    answer = bucket and permission.request_permission(
+    answer = bucket and permission_queries.request_permission(
         rule.region, bucket=bucket, destination_bucket=there
     )
     if not answer or (answer.is_allowed and answer.takes_access_settings):

@@ -10,8 +10,8 @@ from cluster import transport as cluster_transport
 from cluster.rpc import call
 from replication.core.filters import ObjectProperties
 from replication.core.rules import Rule, sort_by_priority
-from replication.log import bodies, entries
-from replication.log.entries import entry_properties
+from replication.log import bodies, entry_conversion
+from replication.log.entry_conversion import entry_properties
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
 from replication.models import BucketReplicationConfig, Lane, RegionKind, ReplicationRegion
@@ -166,7 +166,9 @@ def copies_no_longer_selected(edited: Rule, *, seconds_max: float | None = None)
     limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
     own, deadline = settings.RS3GW_REGION, clock.monotonic() + limit_seconds
     for entry in _current_objects(bucket.pk):
-        event = entries.event_from_entry(entry, bucket, origin_region=entry.origin_region or own)
+        event = entry_conversion.event_from_entry(
+            entry, bucket, origin_region=entry.origin_region or own
+        )
         if choose_former_rule(sent_by, ranked, event, own_region=own) is not None:
             result.add(entry_properties(entry))
         if clock.monotonic() > deadline:

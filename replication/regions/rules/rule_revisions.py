@@ -73,7 +73,7 @@ def rule_revisions(rule: BucketReplicationConfig) -> list[RuleRevision]:
 
 
 def options_from_row(row: BucketReplicationConfig) -> dict[str, Any]:
-    """Return a stored rule as `options_from_register` returns its register; `row.region` must be loaded."""
+    """Return a stored rule in the form of `options_from_register`; load `row.region` first."""
     rule = row.to_rule()
     return {**rule.to_json(), "bucket": rule.bucket, "region": rule.region, SINCE: rule.since_hlc}
 

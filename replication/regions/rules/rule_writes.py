@@ -7,9 +7,9 @@ from typing import Unpack
 from django.conf import settings
 from django.db.models import Max, Q
 
+from replication.core.bandwidth_schedule import check_rate, parse_schedule
 from replication.core.job_state import JobSpec
 from replication.core.rules import OnDeselect, Rule, RuleOptions, may_widen_selection
-from replication.core.schedule import check_rate, parse_schedule
 from replication.jobs import controls
 from replication.log import bucket_owners, registers
 from replication.log.core.owner_periods import BucketStatus
@@ -21,12 +21,12 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions import destinations, rule_owners, shared_rows
+from replication.regions import reserved_destinations, rule_owners, shared_rows
 from replication.regions.copying.copy_removal import serialize_rule
 from replication.regions.core.shares import Share, register_key
+from replication.regions.read_through import allowed_buckets
 from replication.regions.rules import mirror_guard, rule_preview
 from replication.regions.sending import region_routes
-from replication.regions.serving import allowed_buckets
 from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import transforming_loop_problem
 from replication.regions.transforms import copy_policies
@@ -107,7 +107,7 @@ def _check_destination(rule: Rule, stored: BucketReplicationConfig | None) -> No
         is_moved = (former.region, former.target_bucket) != (rule.region, rule.target_bucket)
         if not is_moved and not may_widen_selection(former, rule):
             return
-    if refusal := destinations.refusal_reason(rule.region, rule.target_bucket):
+    if refusal := reserved_destinations.refusal_reason(rule.region, rule.target_bucket):
         raise ControlError(refusal)
 
 

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from replication.core.digest import Item
+from replication.core.index_digest import Item
 from rs3gw.storage.core.objects import PartInfo
 
 # Reserved: user metadata of this name is replaced on the way.

@@ -12,7 +12,7 @@ from cluster.errors import PeerError, PeerUnreachable
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.log.sending import throttling
-from replication.regions import addresses
+from replication.regions import address_checks
 from replication.regions.s3_endpoints.errors import ignoring, translate_errors
 from rs3gw.common.database import wait_for_sync
 from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
@@ -51,7 +51,9 @@ def open_client(access: EndpointConfig) -> Any:
         DestinationRefused: Its address is forbidden.
     """
     url = urlsplit(access.endpoint)
-    addresses.resolve_and_check_host(url.hostname or "", url.port or 443, called=access.endpoint)
+    address_checks.resolve_and_check_host(
+        url.hostname or "", url.port or 443, called=access.endpoint
+    )
     with translate_errors(access.endpoint):
         return _client(access)
 

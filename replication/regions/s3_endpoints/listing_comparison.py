@@ -12,8 +12,8 @@ from typing import TypeVar
 
 from django.conf import settings
 
-from replication.core.digest import Item
 from replication.core.events import EventKind
+from replication.core.index_digest import Item
 from replication.core.rules import Rule
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused

@@ -11,7 +11,7 @@ from django.conf import settings
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.log.bodies import open_body
 from replication.log.errors import EventRefused
 from replication.regions.s3_endpoints.core import Piece, SourceIdentity, location_hash, plan_parts
@@ -85,7 +85,7 @@ def prepare_version(
         # A transform may be third-party code, and its error must not stop other objects.
         logger.exception("%s/%s cannot be transformed for %s", bucket.name, entry.key, rule.region)
         raise EventRefused(f"{type(error).__name__}: {error}", Cause.CANNOT_SEND) from None
-    copy = entries.entry_from_event(shaped, bucket)
+    copy = entry_conversion.entry_from_event(shaped, bucket)
     incarnation = bucket_mapping(rule, settings.RS3GW_REGION).incarnation(str(bucket.incarnation))
     return OutgoingVersion(
         identity=replace(copy_identity(entry, rule), place=location_hash(incarnation, copy.key)),
@@ -97,7 +97,7 @@ def prepare_version(
 
 def event_for_version(bucket: Bucket, entry: Entry) -> ReplicationEvent:
     """Return a version as the event that would report it, which is what rules match."""
-    return entries.event_from_entry(entry, bucket, origin_region=settings.RS3GW_REGION)
+    return entry_conversion.event_from_entry(entry, bucket, origin_region=settings.RS3GW_REGION)
 
 
 def _sha256_of(entry: Entry) -> str:

@@ -13,8 +13,8 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.core.rules import Rule, predates_selection_change
 from replication.log.bucket_owners import owner_of_incarnation
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Outcome
-from replication.log.core.envelope import ItemResult
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.senders import Original, OutgoingEvent
 from replication.log.sending.throttling import TransferInterrupted

@@ -8,7 +8,7 @@ from django.conf import settings
 from replication.core.region import rendezvous_order
 from replication.core.rules import Rule, choose_removal_rule, choose_rule
 from replication.log import bucket_owners
-from replication.log.core.envelope import EVENTS_MAX
+from replication.log.core.batch_encoding import EVENTS_MAX
 from replication.log.event_log import LogEntry
 from replication.log.senders import OutgoingEvent, Route, Select, Sender
 from replication.log.sending import event_transport

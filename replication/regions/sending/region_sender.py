@@ -10,10 +10,10 @@ from django.conf import settings
 from cluster import transport as cluster_transport
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
-from replication.log import bucket_state, entries
+from replication.log import bucket_state, entry_conversion
 from replication.log.bucket_state import SHARD_MASK
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
-from replication.log.core.envelope import ItemResult
 from replication.log.senders import OutgoingEvent
 from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
@@ -153,7 +153,7 @@ def _merge_former_bucket_clocks(
     Their copies are still there, and the write would otherwise conflict with them.
     """
     seen = former.get(event.bucket_incarnation)
-    if seen is None or event.kind not in entries.OBJECT_KINDS:
+    if seen is None or event.kind not in entry_conversion.OBJECT_KINDS:
         return event
     shard = event.actor & SHARD_MASK
     same = {actor: seq for actor, seq in seen.items() if actor & SHARD_MASK == shard}

@@ -2,9 +2,9 @@
 
 from cluster import conf
 from replication.core.events import ReplicationEvent
-from replication.log import entries
+from replication.log import entry_conversion
+from replication.log.core.batch_encoding import Batch
 from replication.log.core.batch_results import DELIVERED_CODES
-from replication.log.core.envelope import Batch
 from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.writes import bucket_writes, write_modes
@@ -57,7 +57,7 @@ def _find(change_id: str) -> Stored:
 def _apply_setting(stored: Stored) -> None:
     """Apply the change with its own time, so that a later one from its region still wins."""
     node_id, region = identity.load().node_id, stored.value["region"]
-    event = entries.as_copy(ReplicationEvent.from_wire(stored.value["event"]))
+    event = entry_conversion.as_copy(ReplicationEvent.from_wire(stored.value["event"]))
     batch = Batch(
         sender_node=node_id, sender_region=region, cluster_id=conf.cluster_id(), events=(event,)
     )

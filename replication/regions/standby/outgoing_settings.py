@@ -6,7 +6,7 @@ from dataclasses import replace
 from django.conf import settings
 
 from replication.core.events import MIRRORED, EventKind, ReplicationEvent
-from replication.core.own_region import is_sent_by_mirror
+from replication.core.local_only_changes import is_sent_by_mirror
 from replication.core.rules import Rule
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state, registers

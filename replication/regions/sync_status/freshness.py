@@ -17,9 +17,9 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import call_many
 from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, Lane, LaneState, ReplicationRegion
+from replication.regions.read_through import region_requests
+from replication.regions.read_through.read_answers import being_copied_predicate
 from replication.regions.region_endpoints import NODE_LAG, REGION_LAG, LagQuery, RuleLag
-from replication.regions.serving import region_requests
-from replication.regions.serving.read_answers import being_copied_predicate
 from replication.regions.sync_status import rule_states
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.errors import SealError

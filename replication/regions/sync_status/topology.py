@@ -27,9 +27,9 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
+from replication.regions.read_through import allowed_buckets
 from replication.regions.region_endpoints import LINKS, RULES, LinkList, RuleList
 from replication.regions.sending import region_routes
-from replication.regions.serving import allowed_buckets
 from replication.regions.sync_status.core import rule_loops
 from replication.regions.sync_status.core.rule_loops import Edge, Place
 from replication.regions.transforms.core.event_rewriting import body_steps

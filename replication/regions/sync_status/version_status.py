@@ -19,7 +19,7 @@ from replication.core.failure_causes import PER_BUCKET_CAUSES, Cause
 from replication.core.rules import Rule, sort_by_priority
 from replication.log import bucket_owners
 from replication.log.core.applied_by_all import numbers_to_ranges
-from replication.log.entries import entry_properties
+from replication.log.entry_conversion import entry_properties
 from replication.log.sending import drain, link_breakers
 from replication.log.status import rule_index
 from replication.log.status.member_progress import SHARD_MASK

@@ -17,7 +17,7 @@ from cluster.rpc import call_many, start_calls
 from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule, choose_removal_rule, choose_rule, sort_by_priority
-from replication.log import bodies, entries, event_log
+from replication.log import bodies, entry_conversion, event_log
 from replication.log.body_holders import holder_ids
 from replication.log.bucket_owners import rules_for_event
 from replication.log.core.circuit_breaker import BreakerState, Outcome
@@ -380,7 +380,7 @@ def trace(question: TraceQuery) -> dict[str, Any]:
 def _explain_rule_matches(rules: Sequence[Rule], entry: Entry, bucket: Bucket) -> list[Explained]:
     own = settings.RS3GW_REGION
     region = "another region" if version_status.is_replica(entry) else own
-    event = entries.event_from_entry(entry, bucket, origin_region=region)
+    event = entry_conversion.event_from_entry(entry, bucket, origin_region=region)
     retention_seconds = settings.RS3GW_EVENT_RETENTION_SECONDS
     return explain_rules(rules, event, own_region=own, retention_seconds=retention_seconds)
 

@@ -21,7 +21,7 @@ from django.conf import settings
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ObjectProperties
 from replication.core.rules import Rule, object_properties
-from replication.log import bodies, entries
+from replication.log import bodies, entry_conversion
 from replication.regions.transforms.core import event_rewriting
 from replication.regions.transforms.core.event_rewriting import Step
 from rs3gw.common import database
@@ -129,14 +129,14 @@ def copy_removal_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent 
 
 def _retagged_version_event(event: ReplicationEvent, rule: Rule) -> ReplicationEvent | None:
     """Return the event of the version whose tags changed; None if it must not be sent."""
-    version, _ = entries.attribute_from_event(event)
+    version, _ = entry_conversion.attribute_from_event(event)
     row = database.fetch_one(_BY_DOT, (version.actor, version.seq))
     if row is None:
         return None
     entry = rows.to_entry(row)
     if entry.is_tombstone or entry.as_written().origin_region == rule.region:
         return None
-    return entries.event_from_entry(
+    return entry_conversion.event_from_entry(
         entry,
         Bucket.objects.get(pk=entry.bucket_id),
         origin_region=entry.origin_region or settings.RS3GW_REGION,
@@ -147,7 +147,7 @@ def _retagged_version_event(event: ReplicationEvent, rule: Rule) -> ReplicationE
 def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> ReplicationEvent:
     """Return the event of an object with changed bytes, which this node then holds."""
     bucket = Bucket(pk=0, name=event.bucket)
-    entry = entries.entry_from_event(event, bucket)
+    entry = entry_conversion.entry_from_event(event, bucket)
     encryption = entry.headers.encryption
     if encryption and "key" not in encryption:
         raise TransformFailed("it is encrypted with a key that only its writer has")

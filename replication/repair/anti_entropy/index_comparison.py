@@ -12,9 +12,9 @@ from django.conf import settings
 
 from cluster.core.node import NodeInfo
 from cluster.rpc import Endpoint, call
-from replication.core import digest
-from replication.core.digest import Cause, Difference, Item
-from replication.log.core.envelope import decode_batch
+from replication.core import index_digest
+from replication.core.index_digest import Cause, Difference, Item
+from replication.log.core.batch_encoding import decode_batch
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import (
     DIGEST,
@@ -25,7 +25,7 @@ from replication.log.member_endpoints import (
     Dots,
     RegisterQuery,
 )
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.sending.event_transport import read_frontiers
 from replication.log.status.selectors import frontiers
 from replication.models import Comparison
@@ -102,8 +102,8 @@ class _Comparer:
             here, there = self._query_both_nodes(bucket=CONTROL)
         if here != there and self._repairs_max:
             snapshot = self._call(READ_REGISTERS, RegisterQuery())
-            backfill.merge_control_snapshot(snapshot)
-            self._call(MERGE_REGISTERS, backfill.control_snapshot())
+            copy_on_join.merge_control_snapshot(snapshot)
+            self._call(MERGE_REGISTERS, copy_on_join.control_snapshot())
             here, there = self._query_both_nodes(bucket=CONTROL)
         return bool(here == there)
 
@@ -169,7 +169,7 @@ class _Comparer:
             self._job.done = done
             if here.get(name) != there.get(name):
                 both = self._query_both_nodes(bucket=name, wants_leaves=True)
-                ours, theirs = (digest.digest_from_json(answer["leaves"]) for answer in both)
+                ours, theirs = (index_digest.digest_from_json(answer["leaves"]) for answer in both)
                 leaves = _chunks(ours.differing(theirs), RANGES_MAX)
                 self._confirm_and_repair([{"bucket": name, "items": chunk} for chunk in leaves])
 
@@ -197,7 +197,7 @@ class _Comparer:
         here, there = (
             [Item(*row) for row in one["items"]] for one in self._query_both_nodes(**question)
         )
-        unequal = digest.compare(
+        unequal = index_digest.compare(
             here, there, applied_here=applied_here, applied_there=applied_there
         )
         return {
@@ -218,7 +218,7 @@ class _Comparer:
             index_repair.merge_with_repair(self._call(endpoint, Dots(dots=list(dots))))
         lacking = sorted({(item.actor, item.seq) for one in differences for item in one.only_here})
         for dots in _chunks(lacking, DOTS_PER_BATCH):
-            self._call(MERGE_ENTRIES, backfill.encode_entries_by_dot(dots))
+            self._call(MERGE_ENTRIES, copy_on_join.encode_entries_by_dot(dots))
 
 
 def _chunks(values: Sequence[T], size: int) -> Iterator[Sequence[T]]:

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.db import connection
 
-from replication.core.digest import LEAVES, Digest, add_entries, hash_of, leaf_index
+from replication.core.index_digest import LEAVES, Digest, add_entries, hash_of, leaf_index
 from replication.log import registers
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range

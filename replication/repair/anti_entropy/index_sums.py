@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Iterable, Mapping, Sequence
 
 from replication.models import IndexSumState
-from replication.repair.anti_entropy.triggers import SOURCES, install
+from replication.repair.anti_entropy.database_triggers import SOURCES, install
 from replication.repair.core.sum_arithmetic import (
     MODULUS,
     SECTION_SPANS,

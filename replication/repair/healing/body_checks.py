@@ -14,7 +14,7 @@ from replication.log import bodies
 from replication.log.body_holders import holder_ids
 from replication.log.core.body_placement import BodyAction, decide_body_action
 from replication.models import HealingJob, ItemKind, JobKind
-from replication.repair.healing import transfers
+from replication.repair.healing import fetch_and_rebalance
 from replication.repair.healing.body_requests import Body
 from rs3gw.common import database, identity
 from rs3gw.storage import blobs, rows
@@ -47,15 +47,15 @@ def check_all(turn: Turn[HealingJob]) -> None:
     job = turn.job
     last_phase = 1 if job.kind == JobKind.REBUILD else 0
     while turn.should_continue():
-        if transfers.pending_fetches().count() >= ITEMS_AHEAD_MAX:
-            transfers.fetch_missing(turn)
-            if transfers.pending_fetches().count() >= ITEMS_AHEAD_MAX:
+        if fetch_and_rebalance.pending_fetches().count() >= ITEMS_AHEAD_MAX:
+            fetch_and_rebalance.fetch_missing(turn)
+            if fetch_and_rebalance.pending_fetches().count() >= ITEMS_AHEAD_MAX:
                 return
             continue
         if _check_page(turn, is_urgent=job.phase < last_phase):
             continue
-        transfers.fetch_missing(turn)
-        if transfers.pending_fetches().exists():
+        fetch_and_rebalance.fetch_missing(turn)
+        if fetch_and_rebalance.pending_fetches().exists():
             # The job waits for their next attempts, and shows why they failed.
             return
         if job.phase >= last_phase:
@@ -67,16 +67,16 @@ def check_all(turn: Turn[HealingJob]) -> None:
 
 def fetch_known_missing(turn: Turn[HealingJob]) -> None:
     """Fetch the bodies that were recorded as missing, without a walk."""
-    before = transfers.pending_fetches().count()
-    transfers.fetch_missing(turn)
-    left = transfers.pending_fetches().count()
+    before = fetch_and_rebalance.pending_fetches().count()
+    fetch_and_rebalance.fetch_missing(turn)
+    left = fetch_and_rebalance.pending_fetches().count()
     turn.job.done_bodies += max(0, before - left)
     if turn.should_continue() and not left:
         turn.finish(_lost_objects_message())
 
 
 def _lost_objects_message() -> str:
-    count = transfers.lost_body_count()
+    count = fetch_and_rebalance.lost_body_count()
     return f"Objects without a copy on any reachable node: {count}." if count else ""
 
 
@@ -116,12 +116,12 @@ def _check_bodies(turn: Turn[HealingJob], named: Sequence[Body], *, is_urgent: b
     verdicts = [(body, required_action(*body)) for body in named]
     missing = [body for body, verdict in verdicts if verdict == BodyAction.FETCH]
     if missing:
-        transfers.queue_missing(missing, is_urgent=is_urgent)
+        fetch_and_rebalance.queue_missing(missing, is_urgent=is_urgent)
     suspects = [(*body, 0) for body, verdict in verdicts if verdict == BodyAction.CHECK]
     bodies.queue_for_healing(ItemKind.CHECK, suspects, why="it has the wrong size")
     misplaced = [body for body, verdict in verdicts if verdict == BodyAction.OFFER]
     if misplaced and not is_urgent:
-        transfers.move_misplaced(turn, misplaced)
+        fetch_and_rebalance.move_misplaced(turn, misplaced)
 
 
 def required_action(sha256: str, size_bytes: int) -> BodyAction:

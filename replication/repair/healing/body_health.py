@@ -21,7 +21,7 @@ from replication.models import (
     JobKind,
     JobState,
 )
-from replication.repair.healing import transfers
+from replication.repair.healing import fetch_and_rebalance
 from rs3gw.common import database
 from rs3gw.storage import rows
 from rs3gw.storage.models import ObjectVersion
@@ -73,7 +73,7 @@ def summary() -> Summary:
         withheld=plan.withheld,
         given_up=plan.given_up,
         missing=Load(missing["count"], int(missing["size"] or 0)),
-        lost=transfers.lost_body_count(),
+        lost=fetch_and_rebalance.lost_body_count(),
         suspects=HealingItem.objects.filter(kind=ItemKind.CHECK).count(),
         damaged=damaged.filter(entry_row__isnull=True).count(),
         damaged_entries=damaged.filter(entry_row__isnull=False).count(),

@@ -10,7 +10,7 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call, recent_failures
-from replication.jobs.pace import RateLimiter
+from replication.jobs.job_throttling import RateLimiter
 from replication.log.bodies import BLOB_PATH, blob_path
 from replication.log.member_endpoints import HELD_BODIES, OfferedBodies
 from rs3gw.common import clock

@@ -16,7 +16,7 @@ from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.core.healing_schedule import LastScan, next_scan
-from replication.repair.healing import body_checks, scrub, transfers
+from replication.repair.healing import body_checks, fetch_and_rebalance, scrub
 from rs3gw.common import clock, process_state
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.background_tasks.steps import run_steps
@@ -115,7 +115,7 @@ def _last_scan() -> LastScan:
 
 def _start_repair() -> None:
     """Start to fetch the bodies that were recorded as missing, unless an open job does so."""
-    count = transfers.pending_fetches().count()
+    count = fetch_and_rebalance.pending_fetches().count()
     if count and not _open_jobs(JobKind.REPAIR, *WALK_KINDS).exists():
         reason = f"objects that are missing or damaged here: {count}"
         start_local(JobKind.REPAIR, reason, fields={"total_bodies": count})

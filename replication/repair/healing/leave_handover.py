@@ -18,7 +18,7 @@ from replication.log import bodies
 from replication.log.body_holders import current_plan
 from replication.log.errors import ControlError
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
-from replication.repair.healing import body_checks, body_requests, transfers
+from replication.repair.healing import body_checks, body_requests, fetch_and_rebalance
 from replication.repair.healing.body_requests import EMPTY_INVENTORY, Body
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs
@@ -105,9 +105,9 @@ def _copy_all(turn: Turn[HealingJob], local: Sequence[Body]) -> bool:
     def targets(sha256: str) -> list[str]:
         return [node_id for node_id in plan.holders(sha256, 0) if node_id in nodes][:needed]
 
-    if not transfers.send_to_targets(turn, local, nodes, targets):
+    if not fetch_and_rebalance.send_to_targets(turn, local, nodes, targets):
         return False
-    answers = transfers.fetch_target_inventories(local, nodes, targets)
+    answers = fetch_and_rebalance.fetch_target_inventories(local, nodes, targets)
     for sha256, _ in local:
         holders = [n for n in targets(sha256) if sha256 in answers.get(n, EMPTY_INVENTORY).present]
         if len(holders) < needed:

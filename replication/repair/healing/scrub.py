@@ -18,7 +18,7 @@ from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.healing_schedule import pause_seconds
-from replication.repair.healing import body_requests, transfers
+from replication.repair.healing import body_requests, fetch_and_rebalance
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
 from rs3gw.storage import body_upkeep, commit, row_checks, rows, unused_bodies
@@ -58,7 +58,9 @@ def run_scrub(turn: Turn[HealingJob], *, tranquility: float | None = None) -> No
     try:
         is_done = _run_local_phases(turn, pause)
     finally:
-        transfers.add_to_counter("scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes)
+        fetch_and_rebalance.add_to_counter(
+            "scrubbed", job.done_bodies - bodies, job.done_bytes - size_bytes
+        )
     if is_done and check_moved(turn):
         _purge_quarantine()
         turn.finish()
@@ -178,7 +180,7 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
         row.save()
 
     commit.run(write)
-    transfers.add_to_counter("damaged", 1, reading.size_bytes)
+    fetch_and_rebalance.add_to_counter("damaged", 1, reading.size_bytes)
     if is_needed:
         queue_for_healing(
             ItemKind.FETCH, [(sha256, _expected_size(sha256, reading), 0)], why=reading.problem

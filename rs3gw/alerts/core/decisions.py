@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from rs3gw.alerts.core.alert_rules import Rule
-from rs3gw.alerts.core.episodes import Span, firing_episodes
+from rs3gw.alerts.core.firing_periods import Span, firing_episodes
 
 Key = tuple[str, str]
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from rs3gw.common import clock, confirmation, process_state
+from rs3gw.common import clock, node_confirmation, process_state
 from rs3gw.common.background_tasks.declarations import Declaration
 from rs3gw.common.background_tasks.error_summary import summarize
 
@@ -90,7 +90,7 @@ def run(task: Declaration, work: Callable[[], T], arguments: str = "") -> T | No
     Args:
         arguments: Distinguishes runs that may overlap and fail independently, such as of two lanes.
     """
-    may_run = task.runs_unconfirmed or confirmation.is_confirmed()
+    may_run = task.runs_unconfirmed or node_confirmation.is_confirmed()
     with _changed:
         record = _records.get(task.name) or _records.setdefault(task.name, _Record())
         record.active_at = clock.monotonic()

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
 
-from rs3gw.common import clock, confirmation
+from rs3gw.common import clock, node_confirmation
 from rs3gw.common.background_tasks import declarations, status_socket
 from rs3gw.common.background_tasks.declarations import Declaration
 from rs3gw.common.background_tasks.run_records import RunReport
@@ -52,7 +52,7 @@ class TaskStatus:
 
 def local_statuses() -> list[TaskStatus]:
     processes, now = status_socket.read_all(), clock.utcnow()
-    is_confirmed = confirmation.is_confirmed()
+    is_confirmed = node_confirmation.is_confirmed()
     return [
         status_of(task, processes, now, is_confirmed=is_confirmed)
         for task in declarations.load_all()

@@ -13,7 +13,7 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.sdk.trace.id_generator import IdGenerator
 
-from rs3gw.common import clock, identity, trust
+from rs3gw.common import clock, identity, trusted_authorities
 from rs3gw.common.logs.spans import SpanData
 from rs3gw.common.trusting_session import session_with_extra_cas
 
@@ -77,7 +77,7 @@ class OtlpExporter:
 def _span_exporter() -> OTLPSpanExporter:
     # A credential provider brings its own session.
     has_provider = any(re.fullmatch(r"OTEL_\w+_CREDENTIAL_PROVIDER", name) for name in os.environ)
-    is_changed = trust.has_extra_cas() and not has_provider
+    is_changed = trusted_authorities.has_extra_cas() and not has_provider
     return OTLPSpanExporter(session=session_with_extra_cas() if is_changed else None)
 
 

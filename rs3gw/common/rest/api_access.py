@@ -1,4 +1,4 @@
-"""The permissions that a view of the REST API declares. `rs3gw.people.access` enforces them."""
+"""The permissions that a REST view declares; `people.api_authentication` enforces them."""
 
 from dataclasses import dataclass
 

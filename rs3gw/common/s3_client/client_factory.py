@@ -20,7 +20,7 @@ from urllib3.connectionpool import HTTPConnectionPool, HTTPSConnectionPool
 from urllib3.exceptions import HTTPError
 from urllib3.response import HTTPResponse
 
-from rs3gw.common import confirmation, trust
+from rs3gw.common import node_confirmation, trusted_authorities
 from rs3gw.common.allowed_addresses import refusal_reason
 
 BLOCK_BYTES = 1024 * 1024
@@ -100,7 +100,7 @@ def make_client(options: ClientOptions) -> Any:
             region_name=options.signing_region,
             config=config,
         )
-    trust.add_to_boto3(client)
+    trusted_authorities.add_to_boto3(client)
     # boto3 has no options for the class of its connections, or for the size of responses.
     session = client._endpoint.http_session
     session._manager.pool_classes_by_scheme = {
@@ -195,8 +195,8 @@ def _read_bounded(options: ClientOptions, raw: Any, url: str) -> bytes:
 
 
 def _require_confirmed_node(options: ClientOptions, model: Any, **_: Any) -> None:
-    if not confirmation.allows_s3_operation(model.name):
-        raise options.make_error(Refusal.NODE_UNCONFIRMED, confirmation.NOTHING_SENT)
+    if not node_confirmation.allows_s3_operation(model.name):
+        raise options.make_error(Refusal.NODE_UNCONFIRMED, node_confirmation.NOTHING_SENT)
 
 
 def _disable_redirects(context: dict[str, Any], **_: Any) -> None:

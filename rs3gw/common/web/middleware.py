@@ -11,7 +11,7 @@ from django.middleware.common import CommonMiddleware
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids, request_log
 from rs3gw.common.units import parse_count
-from rs3gw.common.web import forwarded
+from rs3gw.common.web import proxy_headers
 
 Respond = Callable[[HttpRequest], HttpResponse]
 
@@ -30,7 +30,9 @@ def client_address(get_response: Respond) -> Respond:
 
     def respond(request: HttpRequest) -> HttpResponse:
         if settings.RS3GW_NAMED_PROXIES:
-            address = forwarded.resolve_client(request.META, settings.RS3GW_NAMED_PROXIES).address
+            address = proxy_headers.resolve_client(
+                request.META, settings.RS3GW_NAMED_PROXIES
+            ).address
             request.META["REMOTE_ADDR"] = address or request.META["REMOTE_ADDR"]
         return get_response(request)
 

@@ -5,7 +5,7 @@ Lifting a limit for a while is not part of the configuration.
 
 from django.forms import model_to_dict
 
-from replication.core.schedule import check_rate, parse_schedule
+from replication.core.bandwidth_schedule import check_rate, parse_schedule
 from replication.log.api.bandwidth_views import NewLimitSerializer
 from replication.log.bucket_owners import is_limit_for_former_owner, owner_of_register
 from replication.log.writes import bandwidth_limits

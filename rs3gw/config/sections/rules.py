@@ -2,9 +2,9 @@
 
 from typing import Any
 
+from replication.core.bandwidth_schedule import check_rate, parse_schedule
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnDeselect, OnExit, PriorityClass, Rule
-from replication.core.schedule import check_rate, parse_schedule
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
 from replication.regions.rules import mirror_guard, rule_writes

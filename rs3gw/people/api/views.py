@@ -245,7 +245,7 @@ class PersonViewSet(
 
 
 class TokenScheme(OpenApiAuthenticationExtension):  # type: ignore[no-untyped-call]
-    target_class = "rs3gw.people.access.TokenAuthentication"
+    target_class = "rs3gw.people.api_authentication.TokenAuthentication"
     name = "token"
 
     def get_security_definition(self, auto_schema: Any) -> dict[str, str]:
@@ -254,7 +254,7 @@ class TokenScheme(OpenApiAuthenticationExtension):  # type: ignore[no-untyped-ca
 
 
 class PasswordScheme(OpenApiAuthenticationExtension):  # type: ignore[no-untyped-call]
-    target_class = "rs3gw.people.access.PasswordAuthentication"
+    target_class = "rs3gw.people.api_authentication.PasswordAuthentication"
     name = "password"
 
     def get_security_definition(self, auto_schema: Any) -> dict[str, str]:

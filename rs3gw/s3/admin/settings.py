@@ -21,8 +21,8 @@ from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permis
 from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import breadcrumbs
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
+from rs3gw.s3.lifecycle.expiry_run import run_now
 from rs3gw.s3.lifecycle.preview import preview
-from rs3gw.s3.lifecycle.run import run_now
 from rs3gw.s3.lifecycle.version_groups import lifecycle_rules
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.consistency_setting import is_degraded

@@ -15,7 +15,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from cluster.core.config import ReplicationMode
-from replication.log.core.consistency_levels import DEGRADE_SECONDS_MAX, ReadMode
+from replication.log.core.consistency_and_quorum_sizes import DEGRADE_SECONDS_MAX, ReadMode
 from replication.log.writes import bucket_consistency
 from replication.regions.conflicts import resolving
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access

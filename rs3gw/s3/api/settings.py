@@ -13,8 +13,8 @@ from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.lifecycle_xml import parse_lifecycle
+from rs3gw.s3.lifecycle.expiry_run import RunResult, run_now
 from rs3gw.s3.lifecycle.preview import Preview, preview
-from rs3gw.s3.lifecycle.run import RunResult, run_now
 from rs3gw.s3.lifecycle.version_groups import known_classes
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.handler_base import SettingHandler

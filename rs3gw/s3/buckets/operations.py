@@ -10,7 +10,6 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_writes
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cached_users
-from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import put_setting
 from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
@@ -19,6 +18,7 @@ from rs3gw.s3.core.policies.acl import to_json as acl_to_json
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
 from rs3gw.s3.core.policies.ownership import check_acl_can_be_disabled, parse_ownership
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors
 from rs3gw.storage.errors import BucketAlreadyOwnedByYou

@@ -7,7 +7,6 @@ from django.http import HttpResponse
 
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cached_users
-from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import put_json_setting, put_setting
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
@@ -25,6 +24,7 @@ from rs3gw.s3.core.policies.ownership import (
 )
 from rs3gw.s3.core.policies.ownership import new_object_acl as acl_by_ownership
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import xml_response
 from rs3gw.storage.models import Bucket
 

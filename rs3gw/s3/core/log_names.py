@@ -2,7 +2,7 @@
 
 import re
 
-from rs3gw.s3.core import routes
+from rs3gw.s3.core import operation_routing
 
 DELETED_KEY = "BATCH.DELETE.OBJECT"
 PREFLIGHT = "REST.OPTIONS.PREFLIGHT"
@@ -27,20 +27,25 @@ _BETWEEN_WORDS = re.compile("[-,]|(?=[A-Z])")
 
 
 def _build_operation_names() -> dict[str, str]:
-    names = {operation: f"REST.{method}.SERVICE" for method, operation in routes.SERVICE.items()}
+    names = {
+        operation: f"REST.{method}.SERVICE"
+        for method, operation in operation_routing.SERVICE.items()
+    }
     for table, irregular in (
-        (routes.BUCKET, _BUCKET_RESOURCES),
-        (routes.OBJECT, _OBJECT_RESOURCES),
+        (operation_routing.BUCKET, _BUCKET_RESOURCES),
+        (operation_routing.OBJECT, _OBJECT_RESOURCES),
     ):
         for (method, chosen), operation in table.items():
             resource = irregular.get(chosen) or _BETWEEN_WORDS.sub("_", chosen).upper()
             names[operation] = f"REST.{method}.{resource}"
-            if operation in routes.COPIES:
-                names[routes.COPIES[operation]] = f"REST.COPY.{resource}"
+            if operation in operation_routing.COPIES:
+                names[operation_routing.COPIES[operation]] = f"REST.COPY.{resource}"
     # A form is sent to the bucket, but stores an object.
     return names | {"PostObject": "REST.POST.OBJECT"}
 
 
 NAMES = _build_operation_names()
 # What a copy is called in the log of the bucket that it reads from.
-SOURCE_NAMES = {operation: f"{NAMES[operation]}_GET" for operation in routes.COPIES.values()}
+SOURCE_NAMES = {
+    operation: f"{NAMES[operation]}_GET" for operation in operation_routing.COPIES.values()
+}

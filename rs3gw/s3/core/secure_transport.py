@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 
-from rs3gw.s3.core.routes import hostname_of
+from rs3gw.s3.core.operation_routing import hostname_of
 
 _FORWARDED_PROTO = re.compile(r"(?:^|[;,\s])proto=\"?([a-z]+)", re.IGNORECASE)
 

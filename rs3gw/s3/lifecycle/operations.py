@@ -5,12 +5,12 @@ import secrets
 
 from django.http import HttpResponse
 
-from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import put_setting
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, parse_lifecycle, to_json
 from rs3gw.s3.lifecycle.version_groups import known_classes, lifecycle_rules
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import xml_response
 
 SETTING = "lifecycle"

@@ -56,7 +56,7 @@ def preview(bucket: Bucket, rules: Sequence[LifecycleRule]) -> Preview:
 
 
 class _DryRun:
-    """Counts the decisions that `run.LifecycleScan` and the transition job would make."""
+    """Counts the decisions that `LifecycleScan` and the transition job would make."""
 
     def __init__(self, bucket: Bucket, rules: Sequence[LifecycleRule]) -> None:
         self._bucket, self._rules, self._saved_rules = bucket, rules, lifecycle_rules(bucket)

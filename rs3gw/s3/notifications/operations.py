@@ -10,13 +10,13 @@ from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
 from rs3gw.notifications import capture, targets
-from rs3gw.notifications.clients import TargetFailed
 from rs3gw.notifications.core.event_filters import Rule, parse_rules
-from rs3gw.s3.body import read_document
+from rs3gw.notifications.webhook_and_broker_clients import TargetFailed
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_json_setting
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.notifications.core.notification_xml import notification_xml, parse_notification
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response, xml_response
 
 logger = logging.getLogger(__name__)

@@ -8,11 +8,11 @@ from django.http import HttpResponse
 
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.s3 import authorization, encryption, quota_checks
-from rs3gw.s3.body import receive_body
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core import archives
 from rs3gw.s3.objects.headers import EXTRACT, META_PREFIX, is_header_true, new_object_headers
 from rs3gw.s3.request import S3Request, decode_header_utf8
+from rs3gw.s3.request_body import receive_body
 from rs3gw.s3.response import S3Response
 from rs3gw.storage import blobs
 from rs3gw.storage.core import encrypted_bodies

@@ -9,13 +9,12 @@ from django.http import HttpResponse
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_consistency, object_writes
 from replication.log.writes.object_writes import DeleteRequest
-from replication.regions.importing import read_through
+from replication.regions.importing import fetch_on_read
 from replication.repair import read_repair
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import access_log_lines, authorization
-from rs3gw.s3.body import read_document
 from rs3gw.s3.core import log_names, name_checks, object_lock, xml
 from rs3gw.s3.core.conditional_requests import (
     DELETE_CONDITIONS,
@@ -26,6 +25,7 @@ from rs3gw.s3.core.conditional_requests import (
 from rs3gw.s3.core.errors import S3Error, status_of
 from rs3gw.s3.objects.tags_locks_and_acls import wants_bypass
 from rs3gw.s3.request import AccessLogEntry, S3Request, validate_version_id
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey, StorageBusy
@@ -69,7 +69,7 @@ def delete_object(request: S3Request) -> HttpResponse:
     read_repair.prepare_delete(bucket, key)
     if version_id and request.settings.lock:
         # The version may be locked at the source of an import.
-        read_through.find_at_source(bucket, key, is_stored=True, version_id=version_id)
+        fetch_on_read.find_at_source(bucket, key, is_stored=True, version_id=version_id)
     deleted = object_writes.delete_object(
         bucket=bucket,
         key=key,
@@ -147,7 +147,7 @@ def _prepare_delete(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
             authorization.require_action(request, "s3:BypassGovernanceRetention", target)
         read_repair.prepare_delete(bucket, key)
         if version_id and request.settings.lock:
-            read_through.find_at_source(bucket, key, is_stored=True, version_id=version_id)
+            fetch_on_read.find_at_source(bucket, key, is_stored=True, version_id=version_id)
         if is_conditional and bucket_consistency.requires_acks(bucket):
             # It needs a claim to its key from the other members.
             delete.result = object_writes.delete_object(

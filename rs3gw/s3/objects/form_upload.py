@@ -14,7 +14,6 @@ from django.utils.encoding import iri_to_uri
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import authentication, authorization, encryption, ignored_headers, quota_checks
-from rs3gw.s3.body import receive_file
 from rs3gw.s3.core import known_headers, name_checks, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects.core.form_data import boundary_of, read_form
@@ -25,6 +24,7 @@ from rs3gw.s3.objects.headers import (
     new_object_headers,
 )
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import receive_file
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core.objects import Entry
 

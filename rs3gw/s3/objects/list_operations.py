@@ -280,7 +280,7 @@ def contents_xml(lines: Sequence[ListingRow], encoding: str, bucket_owner: str) 
     return "".join(
         [
             f"<Contents><Key>{key}</Key><LastModified>"
-            f"{iso_ms(_source_modified_ms(headers, stamp) if _DATE_KEY in headers else stamp >> shift)}"
+            f"{iso_ms(_source_date_ms(headers, stamp) if _DATE_KEY in headers else stamp >> shift)}"
             f"</LastModified><ETag>&quot;{etag}&quot;</ETag>"
             f"{'' if checksums == NO_CHECKSUMS else _stored_checksum_xml(checksums, kind)}"
             f"<Size>{size_bytes}</Size>{rest(headers)}</Contents>"
@@ -291,7 +291,7 @@ def contents_xml(lines: Sequence[ListingRow], encoding: str, bucket_owner: str) 
     )
 
 
-def _source_modified_ms(headers: str, stamp: int) -> int:
+def _source_date_ms(headers: str, stamp: int) -> int:
     """Return the date that an imported object had at its source, in milliseconds."""
     return int(json.loads(headers).get("imported", {}).get(MODIFIED_MS, hlc.physical_ms(stamp)))
 

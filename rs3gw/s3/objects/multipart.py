@@ -11,7 +11,6 @@ from replication.log.errors import WritesHeld
 from replication.log.writes import bucket_consistency, multipart_uploads
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quota_checks
-from rs3gw.s3.body import CHECKSUM_HEADERS, read_document, receive_body
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.condition_keys import UPLOAD_HEADERS
@@ -28,13 +27,14 @@ from rs3gw.s3.objects.list_operations import (
 )
 from rs3gw.s3.objects.put import WRITE_CONDITIONS, precheck_condition, write_condition
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import CHECKSUM_HEADERS, read_document, receive_body
 from rs3gw.s3.response import S3Response, iso_date, owner_xml, xml_response
-from rs3gw.storage import blobs, uploads
+from rs3gw.storage import blobs, multipart_parts
 from rs3gw.storage.core import key_order
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
-from rs3gw.storage.uploads import PART_NUMBER_MAX
+from rs3gw.storage.multipart_parts import PART_NUMBER_MAX
 
 PAGE_MAX = 1000
 # Enough for 10,000 parts with the longest checksum.
@@ -61,9 +61,9 @@ def create_upload(request: S3Request) -> HttpResponse:
     # Policies judge the parts and the completion by these headers too.
     for name in UPLOAD_HEADERS & request.headers.keys():
         conditions[name] = request.headers[name].replace("\0", " ")
-    upload = uploads.create_upload(
+    upload = multipart_parts.create_upload(
         bucket=bucket,
-        new=uploads.NewUpload(
+        new=multipart_parts.NewUpload(
             key=request.target.key,
             headers=new_object_headers(request, sealing),
             owner=request.caller.owner or bucket.owner,
@@ -109,7 +109,7 @@ def put_part(request: S3Request) -> HttpResponse:
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
     body = receive_body(request, key=key, algorithm=algorithm)
-    part = uploads.put_part(upload=upload, number=part_number, body=body)
+    part = multipart_parts.put_part(upload=upload, number=part_number, body=body)
     response = S3Response()
     response["ETag"] = f'"{part.etag}"'
     encryption.add_encryption_headers(response, sealed)
@@ -135,7 +135,7 @@ def copy_part(request: S3Request) -> HttpResponse:
     key = encryption.part_key(sealed, request.headers)
     chunks = bodies.open_body(source, start, length, key=source_key)
     body = blobs.stage(chunks, algorithms=algorithms, key=key)
-    part = uploads.put_part(upload=upload, number=part_number, body=body)
+    part = multipart_parts.put_part(upload=upload, number=part_number, body=body)
     request.stored_bytes = length
     result = xml.tags(LastModified=iso_date(part.uploaded_at), ETag=f'"{part.etag}"')
     response = xml_response(
@@ -202,7 +202,7 @@ def _complete(
             parts=[(part.number, part.etag) for part in named],
             checksums=checksums,
             condition=write_condition(
-                {**uploads.stored_conditions(upload.headers), **request.headers}
+                {**multipart_parts.stored_conditions(upload.headers), **request.headers}
             ),
         ),
     )

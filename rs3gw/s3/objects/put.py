@@ -5,10 +5,9 @@ from collections.abc import Callable, Mapping
 from django.http import HttpResponse
 
 from replication.log.writes import bucket_consistency, object_writes
-from replication.regions.importing import read_through
+from replication.regions.importing import fetch_on_read
 from replication.repair import read_repair
 from rs3gw.s3 import encryption, quota_checks
-from rs3gw.s3.body import receive_body
 from rs3gw.s3.core.conditional_requests import check_write
 from rs3gw.s3.lifecycle.version_groups import add_expiration_header
 from rs3gw.s3.objects import archive_upload
@@ -20,6 +19,7 @@ from rs3gw.s3.objects.headers import (
     new_object_headers,
 )
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import receive_body
 from rs3gw.s3.response import S3Response
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
@@ -42,7 +42,7 @@ def precheck_condition(request: S3Request, condition: Callable[[Entry | None], N
     """Refuse a write whose condition fails already, before the client sends its bytes."""
     bucket, key = request.bucket, request.target.key
     read_repair.prepare_condition(bucket, key)
-    read_through.find_at_source(bucket, key, is_stored=True)
+    fetch_on_read.find_at_source(bucket, key, is_stored=True)
     condition(selectors.find_entry(bucket, key))
 
 

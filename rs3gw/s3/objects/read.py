@@ -7,8 +7,8 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
 from replication.log import bodies
-from replication.regions.importing import read_through
-from replication.regions.serving import remote_reads
+from replication.regions.importing import fetch_on_read
+from replication.regions.read_through import remote_reads
 from replication.regions.sync_status import version_status
 from rs3gw.s3 import encryption
 from rs3gw.s3.core import xml
@@ -26,7 +26,7 @@ from rs3gw.s3.objects.list_operations import parse_int_argument
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import HeaderTarget, S3Response, add_headers, http_date, xml_response
 from rs3gw.storage.core.objects import Entry, PartInfo
-from rs3gw.storage.uploads import PART_NUMBER_MAX
+from rs3gw.storage.multipart_parts import PART_NUMBER_MAX
 
 OBJECT_ATTRIBUTES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"})
 
@@ -36,8 +36,8 @@ NOT_MODIFIED_HEADERS = ("ETag", "Last-Modified", "Cache-Control", "Expires")
 
 def get_object(request: S3Request) -> HttpResponseBase:
     entry = request.get_entry()
-    if read_through.is_at_source(entry) and not request.served_from:
-        entry = read_through.import_on_demand(request.bucket, entry)
+    if fetch_on_read.is_at_source(entry) and not request.served_from:
+        entry = fetch_on_read.import_on_demand(request.bucket, entry)
     return _object_response(request, entry, with_body=True)
 
 
@@ -120,8 +120,8 @@ def _body_response(
         return StreamingHttpResponse(
             remote_reads.open_body(region, request.bucket, entry, span, key)
         )
-    if read_through.is_at_source(entry):
-        return StreamingHttpResponse(read_through.open_at_source(request.bucket, entry, *span))
+    if fetch_on_read.is_at_source(entry):
+        return StreamingHttpResponse(fetch_on_read.open_at_source(request.bucket, entry, *span))
     slice_of = request.environ.get("rs3gw.file_slice")
     file = bodies.local_file(entry, *span) if slice_of is not None else None
     if file is None or slice_of is None:

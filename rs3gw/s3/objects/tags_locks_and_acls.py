@@ -9,13 +9,13 @@ from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cached_users
-from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.policies_and_acls import requested_acl
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import acl
 from rs3gw.s3.objects.headers import add_version_header
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core import attribute_merging
 from rs3gw.storage.core.objects import Entry

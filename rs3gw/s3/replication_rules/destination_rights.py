@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from replication.core.rules import Rule
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions.gate import permission
+from replication.regions.gate import permission_queries
 from replication.regions.grants import endpoint_buckets, services
 from replication.regions.grants.core import ROOT
 from rs3gw.s3 import authorization
@@ -88,7 +88,7 @@ def check_destination_consent(request: S3Request, rules: Sequence[Rule]) -> Cons
             if endpoint_buckets.check_bucket_access(bucket.owner, region, rule.target_bucket):
                 consent.claiming.append(rule)
             continue
-        answer = permission.request_permission(
+        answer = permission_queries.request_permission(
             region.name, bucket=bucket, destination_bucket=rule.target_bucket
         )
         if answer is None:

@@ -18,7 +18,6 @@ from replication.regions.rules import rule_writes
 from replication.regions.rules.rule_draft import LOCAL_NODE_VARIABLE, S3Call
 from replication.regions.tracing.key_trace import unversioned_regions
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.replication_rules import destination_rights
@@ -33,6 +32,7 @@ from rs3gw.s3.replication_rules.core.replication_xml import (
 )
 from rs3gw.s3.replication_rules.core.rule_changes import Plan, plan_put
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket

@@ -6,7 +6,7 @@ from typing import Any
 
 from django import forms
 
-from replication.log.core.consistency_levels import (
+from replication.log.core.consistency_and_quorum_sizes import (
     DEGRADE_SECONDS_MAX,
     BadConsistency,
     Consistency,

@@ -20,11 +20,11 @@ from replication.regions.standby import setting_notes
 from rs3gw.common import typed_fields
 from rs3gw.common.json_text import read_json
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.body import read_document
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core import known_elements
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import ANONYMOUS, S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import xml_response
 from rs3gw.s3.setting_handlers.form_base import SettingForm, Values
 from rs3gw.storage.models import Bucket

@@ -2,10 +2,10 @@
 
 from django.http import HttpResponse
 
-from rs3gw.s3.body import read_document
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler
 

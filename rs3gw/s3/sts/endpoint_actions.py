@@ -12,17 +12,17 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authentication, authorization, ignored_headers
 from rs3gw.s3.accounts import cached_users, group_claim, sessions
 from rs3gw.s3.accounts.sessions import Session
-from rs3gw.s3.body import read_document
 from rs3gw.s3.core import known_headers, signature_v4, xml
 from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.models import S3Group, S3Policy
 from rs3gw.s3.objects.form_upload import limit_concurrent_forms
 from rs3gw.s3.request import S3Request
+from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response
 from rs3gw.s3.sts import issued_sessions
 from rs3gw.s3.sts.core import claims as claim_rules
-from rs3gw.s3.sts.core import query_protocol
-from rs3gw.s3.sts.core.query_protocol import StsError
+from rs3gw.s3.sts.core import parameters_and_responses
+from rs3gw.s3.sts.core.parameters_and_responses import StsError
 
 BODY_BYTES_MAX = 64 * 1024
 # Proxies commonly refuse a header or URL of more than 8 KiB.
@@ -56,15 +56,15 @@ def handle_request(request: S3Request) -> tuple[str, S3Response]:
         request.declared_sha256 = hashlib.sha256(body).hexdigest()
         form_pairs = signature_v4.parse_query(body.decode(errors="replace"))
         parameters = dict(request.query_pairs + form_pairs)
-        action = query_protocol.action_of(parameters)
-        content = query_protocol.response_xml(
+        action = parameters_and_responses.action_of(parameters)
+        content = parameters_and_responses.response_xml(
             action, _run_action(request, action, parameters), request.request_id
         )
     except Rs3gwError as cause:
-        error = query_protocol.as_sts_error(cause)
+        error = parameters_and_responses.as_sts_error(cause)
         request.error_code = error.code
         return action, S3Response(
-            query_protocol.error_xml(error, request.request_id), error.status, headers
+            parameters_and_responses.error_xml(error, request.request_id), error.status, headers
         )
     ignored_headers.count_ignored(
         known_headers.check_headers(action, request.headers, is_read=True)
@@ -84,7 +84,7 @@ def _run_action(request: S3Request, action: str, parameters: Mapping[str, str]) 
         message = f"Upgrade {', '.join(older)} first: its release refuses temporary credentials."
         raise StsError("ServiceUnavailable", message, 503)
     seconds_max = int(settings.RS3GW_STS_DURATION_MAX_SECONDS)
-    asked = query_protocol.parse_session_request(parameters, seconds_max=seconds_max)
+    asked = parameters_and_responses.parse_session_request(parameters, seconds_max=seconds_max)
     draft = source if action == "GetSessionToken" else _narrow_to_role(source, asked)
     role_arn = f"arn:aws:iam::{draft.account_id}:role/{draft.role}"
     with_default = {**parameters, "DurationSeconds": str(asked.duration_seconds)}
@@ -133,14 +133,14 @@ def _caller_session(request: S3Request) -> Session:
 def _web_identity_session(parameters: Mapping[str, str]) -> tuple[Session, str]:
     """Return the draft of a session for a token of the provider, and XML about the token."""
     # Nodes without web identities do not load its libraries.
-    from rs3gw.s3.sts import provider
+    from rs3gw.s3.sts import oidc_token_checks
 
     if not (token := parameters.get("WebIdentityToken", "").strip()):
         raise StsError("ValidationError", "WebIdentityToken is required.")
     if not settings.RS3GW_STS_ACCOUNT:
         message = "Web identities are switched off. Set RS3GW_OIDC_ISSUER and RS3GW_STS_ACCOUNT."
         raise StsError("InvalidIdentityToken", message)
-    claims, audience = provider.verify_token(
+    claims, audience = oidc_token_checks.verify_token(
         token, parameters.get("WebIdentityAccessToken", "").strip()
     )
     user_id = sessions.WEB_PREFIX + claims["sub"]
@@ -170,7 +170,7 @@ def _web_identity_session(parameters: Mapping[str, str]) -> tuple[Session, str]:
     return draft, xml.tags(SubjectFromWebIdentityToken=subject, Audience=audience, Provider=issuer)
 
 
-def _narrow_to_role(source: Session, asked: query_protocol.SessionRequest) -> Session:
+def _narrow_to_role(source: Session, asked: parameters_and_responses.SessionRequest) -> Session:
     """Narrow a session to the policy that has the name of its role, and to its session policies."""
     limits, role = list(source.limits), DEFAULT_ROLE
     is_known_account = cached_users.user_exists(asked.role_account)

@@ -11,8 +11,8 @@ from replication.log.errors import ControlError
 from replication.log.member_endpoints import QUICK_SECONDS
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
-from replication.regions import destinations
-from rs3gw.common import cache, clock, confirmation, identity
+from replication.regions import reserved_destinations
+from rs3gw.common import cache, clock, identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3.tiers import members, moved_versions
 from rs3gw.s3.tiers.core import endpoint_classes
@@ -67,7 +67,7 @@ def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
         raise ControlError(
             f"{tier.endpoint} is not an S3 endpoint of this region. Connect it first."
         )
-    destinations.check_unused(tier.endpoint, tier.bucket)
+    reserved_destinations.check_unused(tier.endpoint, tier.bucket)
     if why := members.query_nodes(tier.uid).why_incomplete():
         raise ControlError(f"Every node must be able to read moved objects, but {why}.")
     _test_endpoint(tier)
@@ -127,7 +127,7 @@ def confirm_restore(tier: StorageClass) -> None:
 
     The person says that the original is gone, which confirms the node too.
     """
-    confirmation.confirm()
+    node_confirmation.confirm()
     StorageClass.objects.filter(uid=tier.uid).update(actor=identity.load().actor, problem="")
     audit_trail.record_change(
         "storage class", tier.name, {"is_confirmed": False}, {"is_confirmed": True}

@@ -8,7 +8,7 @@ from typing import Any
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call_many
-from replication.log import bodies, moved_bodies
+from replication.log import bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.log.status import selectors
 from replication.models import AppliedActor, StorageClass
@@ -93,12 +93,12 @@ def local_copy_states(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, C
 
 def _local_copy_state(tier: StorageClass, copy: Copy) -> CopyUsage:
     if moved_versions.is_version_live(copy.actor, copy.seq):
-        mark = moved_bodies.tier_mark(copy.actor, copy.seq)
+        mark = tiered_bodies.tier_mark(copy.actor, copy.seq)
         if mark.move < copy.move:
             return CopyUsage.UNFINISHED
         if (mark.uid, mark.move) == (tier.uid, copy.move):
             return CopyUsage.NEEDED
-    if not moved_bodies.is_needed_on_disk(copy.sha256):
+    if not tiered_bodies.is_needed_on_disk(copy.sha256):
         return CopyUsage.UNUSED
     if blobs.is_installed(copy.sha256) or rows.read_inline(copy.sha256) is not None:
         return CopyUsage.ON_MY_DISK

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from replication.jobs.turns import Turn
-from replication.log import bodies, moved_bodies
+from replication.log import bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.models import HealingItem, HealingJob, ItemKind, StorageClass
 from replication.repair.healing.scrub import MOVED
@@ -31,8 +31,8 @@ def read_moved_body(sha256: str, size_bytes: int, start: int, length: int) -> It
         EndpointFailed: An endpoint that may have the body is unreachable.
         BodyLost: All copies are missing or damaged.
     """
-    dot = moved_bodies.find_tiered_version(sha256) or (0, 0)
-    mark, failure, damage = moved_bodies.tier_mark(*dot), None, ""
+    dot = tiered_bodies.find_tiered_version(sha256) or (0, 0)
+    mark, failure, damage = tiered_bodies.tier_mark(*dot), None, ""
     for tier in sorted(StorageClass.objects.all(), key=lambda tier: tier.uid != mark.uid):
         known = [Copy(sha256, *dot, mark.move)] if tier.uid == mark.uid else []
         try:

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import authority
+from cluster import certificate_authority
 from cluster.core import certificate_names
 from rs3gw.common import clock
 
@@ -24,7 +24,11 @@ class CertificateFiles:
 
 
 def files_in(directory: Path) -> CertificateFiles:
-    names = authority.TRUST_NAME, authority.CERTIFICATE_NAME, authority.KEY_NAME
+    names = (
+        certificate_authority.TRUST_NAME,
+        certificate_authority.CERTIFICATE_NAME,
+        certificate_authority.KEY_NAME,
+    )
     return CertificateFiles(*(directory / name for name in names))
 
 
@@ -36,7 +40,7 @@ def make(directory: Path, nodes: Iterable[tuple[str, str]] = ()) -> CertificateF
         nodes: Region and node id of each.
     """
     now = clock.utcnow()
-    ca = authority.create(now)
+    ca = certificate_authority.create(now)
     ca.issue([], HOSTS, days=VALID_DAYS, now=now).write(directory)
     for region, node_id in nodes:
         uri = certificate_names.node_uri(region, node_id)

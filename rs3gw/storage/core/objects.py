@@ -7,7 +7,7 @@ from functools import cached_property, lru_cache
 from typing import Any
 
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
-from rs3gw.storage.core import placing, row_sums
+from rs3gw.storage.core import copy_wanted, row_sums
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.siblings import NULL_VERSION as NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
@@ -193,7 +193,7 @@ class Entry:
         checksums: Algorithm to base64 digest, as declared or computed at upload.
         origin_node: The node that took it from its writer, and `origin_region` that node's region.
         settles: Which conflict this write ended; None for most.
-        placing: Whether it is a copy that was removed by a rule; see `rs3gw.storage.core.placing`.
+        placing: Whether it is a copy that was removed by a rule; see `core.copy_wanted`.
     """
 
     row_id: int | None = None
@@ -218,16 +218,16 @@ class Entry:
     origin_node: str = ""
     origin_region: str = ""
     settles: ResolvedConflict | None = None
-    placing: int = placing.HERE
+    placing: int = copy_wanted.HERE
 
     @property
     def is_stand_in(self) -> bool:
         """Whether it represents another region's write; see `receiving.stand_ins`."""
-        return self.placing >= placing.STAND_IN
+        return self.placing >= copy_wanted.STAND_IN
 
     def as_written(self) -> "Entry":
         """Return a stand-in with the dot and origin of its original; other entries as they are."""
-        if self.placing < placing.STAND_IN:
+        if self.placing < copy_wanted.STAND_IN:
             return self
         original = self.headers.original
         return replace(
@@ -237,7 +237,7 @@ class Entry:
             origin_region=original["region"],
             origin_node=original["node"],
             headers=replace(self.headers, original={}),
-            placing=self.placing - placing.STAND_IN,
+            placing=self.placing - copy_wanted.STAND_IN,
         )
 
     def bodies(self) -> tuple[tuple[str, int], ...]:

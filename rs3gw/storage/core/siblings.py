@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
-from rs3gw.storage.core import placing
+from rs3gw.storage.core import copy_wanted
 
 Outcome = Literal["applied", "duplicate", "superseded"]
 Dot = tuple[int, int]
@@ -41,7 +41,7 @@ class Sibling:
 
     Attributes:
         payload: The entry of a value that is not stored yet.
-        placing: Whether it is a copy that a rule has removed; see `rs3gw.storage.core.placing`.
+        placing: Whether it is a copy that a rule has removed; see `rs3gw.storage.core.copy_wanted`.
         stand_in: If it is stored as a stand-in, the dot of its row; `stamp` is the original's.
         row_id: Its row in the index; 0 before it is stored.
         is_latest: Whether readers see that row; None if the row and its checksum disagree on that.
@@ -53,7 +53,7 @@ class Sibling:
     version_id: str = NULL_VERSION
     payload: object = field(default=None, compare=False)
     is_marker: bool = False
-    placing: int = placing.HERE
+    placing: int = copy_wanted.HERE
     stand_in: Dot = NO_DOT
     row_id: int = field(default=0, compare=False)
     is_latest: bool | None = field(default=None, compare=False)
@@ -61,7 +61,7 @@ class Sibling:
     @property
     def is_removed(self) -> bool:
         """Whether it is a copy that a rule has removed; it then reads as a delete."""
-        return placing.is_removed(self.placing)
+        return copy_wanted.is_removed(self.placing)
 
     @property
     def row_dot(self) -> Dot:

@@ -14,7 +14,7 @@ from rest_framework.views import APIView
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.people import services
-from rs3gw.people.access import RolePermission, declared_permission
+from rs3gw.people.api_authentication import RolePermission, declared_permission
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import ApiToken
 

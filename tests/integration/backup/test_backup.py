@@ -15,9 +15,9 @@ from replication.log.writes import bucket_writes, object_writes
 from replication.models import AppliedActor, Register
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
-from rs3gw.backup.core.records import BackupDamaged, BackupError
-from rs3gw.backup.keys import BackupKey, read_key
-from rs3gw.common import confirmation, identity
+from rs3gw.backup.backup_encryption import BackupKey, read_key
+from rs3gw.backup.core.backup_format import BackupDamaged, BackupError
+from rs3gw.common import identity, node_confirmation
 from rs3gw.config import services as config
 from rs3gw.s3.accounts import access_keys, sessions
 from rs3gw.s3.models import AccessKey
@@ -82,9 +82,9 @@ def test_restored_node_has_all_data_and_new_writer_id(node):
     with pytest.raises(BackupError, match="--replace"):
         restore(data, is_replacing=False)
 
-    assert confirmation.is_confirmed()
+    assert node_confirmation.is_confirmed()
     summary = restore(data)
-    assert not confirmation.is_confirmed()
+    assert not node_confirmation.is_confirmed()
     assert (summary.totals.bodies, summary.totals.body_bytes) == (1, len(LARGE))
     assert (read("k"), read("later")) == (LARGE, None)
     assert list(Bucket.objects.values_list("name", "versioning")) == [("photos", "Enabled")]
@@ -167,7 +167,7 @@ def test_invalid_backup_leaves_node_unchanged(node, tmp_path, settings):
     found = backup.read_secrets(io.BytesIO(data), KEY)
     [path] = [p for p in backup.write_secrets(found, tmp_path) if p.name == "secret_key"]
     assert path.stat().st_mode & 0o77 == 0
-    assert read("k") == LARGE and identity.load() == node and confirmation.is_confirmed()
+    assert read("k") == LARGE and identity.load() == node and node_confirmation.is_confirmed()
 
 
 def test_command_creates_and_verifies_backup(node, tmp_path):

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from rs3gw.common import confirmation, data_location, identity
+from rs3gw.common import data_location, identity, node_confirmation
 
 
 @pytest.fixture
@@ -20,7 +20,7 @@ def is_flagged(settings, monkeypatch):
         identity.ensure()
         data_location.detect_copy()
         data_location.record()
-        return confirmation.has_unconfirmed_mark()
+        return node_confirmation.has_unconfirmed_mark()
 
     yield start
     identity.load.cache_clear()
@@ -50,7 +50,7 @@ def test_copied_data_directory_needs_confirmation(home, is_flagged, copy_file):
     assert is_flagged(copy)
     assert not is_flagged(home)
     assert is_flagged(copy)
-    confirmation.confirm()
+    node_confirmation.confirm()
     assert not is_flagged(copy)
 
 

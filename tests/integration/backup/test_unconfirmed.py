@@ -19,9 +19,9 @@ from rs3gw.alerts import webhook
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.audit.models import AuditEntry
 from rs3gw.celery import app
-from rs3gw.common import confirmation, identity
-from rs3gw.common.confirmation import Cause
-from rs3gw.notifications import clients
+from rs3gw.common import identity, node_confirmation
+from rs3gw.common.node_confirmation import Cause
+from rs3gw.notifications import webhook_and_broker_clients
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.tasks import expire_objects
@@ -40,7 +40,7 @@ CLIENT_LIBRARY = re.compile(
 )
 # Guarded by their caller, only for logins, or not part of a running node.
 HARMLESS_CLIENTS = (
-    *("cluster/connections.py", "rs3gw/people/login.py", "rs3gw/s3/sts/provider.py"),
+    *("cluster/connections.py", "rs3gw/people/login.py", "rs3gw/s3/sts/oidc_token_checks.py"),
     *("rs3gw/alerts/mail_backend.py", "rs3gw/common/connection_errors.py"),
     *("rs3gw/common/trusting_session.py", "rs3gw/common/background_tasks/status_socket.py"),
     *("rs3gw/remote/", "rs3gw/server/devcluster/"),
@@ -54,13 +54,13 @@ def test_unconfirmed_node_runs_only_harmless_background_tasks(monkeypatch):
     for task in tasks.values():
         monkeypatch.setattr(task, "run", lambda: "ran")
 
-    confirmation.mark_unconfirmed()
+    node_confirmation.mark_unconfirmed()
     assert {name for name, task in tasks.items() if task()} == {
         "cluster.tasks.gossip",
         "replication.tasks.sum_index",
         "rs3gw.storage.tasks.measure_buckets",
     }
-    confirmation.confirm()
+    node_confirmation.confirm()
     assert all(task() for task in tasks.values())
 
 
@@ -82,7 +82,7 @@ def _python_files(top):
 
 def test_outgoing_clients_raise_while_node_is_unconfirmed(settings):
     settings.RS3GW_LOCAL_TARGETS = ["loopback"]
-    confirmation.mark_unconfirmed()
+    node_confirmation.mark_unconfirmed()
     access = EndpointConfig(
         endpoint=f"http://{NOBODY}",
         signing_region="us-east-1",
@@ -96,16 +96,19 @@ def test_outgoing_clients_raise_while_node_is_unconfirmed(settings):
         lambda: open_client(access).delete_object(Bucket="photos", Key="a"),
         lambda: open_client(access).put_object(Bucket="photos", Key="a"),
         lambda: webhook.post(f"http://{NOBODY}/", "secret", b"{}"),
-        lambda: clients.connect(SimpleNamespace()).__enter__(),
+        lambda: webhook_and_broker_clients.connect(SimpleNamespace()).__enter__(),
     ):
-        with pytest.raises((PeerUnreachable, ChannelError, clients.TargetFailed), match="confirm"):
+        with pytest.raises(
+            (PeerUnreachable, ChannelError, webhook_and_broker_clients.TargetFailed),
+            match="confirm",
+        ):
             send()
 
 
 def test_unconfirmed_node_refuses_all_peer_requests(settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     member = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
-    confirmation.mark_unconfirmed()
+    node_confirmation.mark_unconfirmed()
     answers = {}
     for top in get_resolver().url_patterns:
         for inner in getattr(top, "url_patterns", [SimpleNamespace(pattern="")]):
@@ -128,7 +131,7 @@ def expiring(bucket, settings):  # noqa: F811
             "Rules": [{**rule, "Expiration": {"Date": "2020-01-01T00:00:00Z"}}]
         },
     )
-    confirmation.mark_unconfirmed()
+    node_confirmation.mark_unconfirmed()
     return bucket
 
 
@@ -165,7 +168,7 @@ def test_unconfirmed_node_shows_banner_and_only_admins_can_confirm_it(expiring, 
     assert other.post(url).status_code == other.post("/api/confirmation").status_code == 403
 
     assert "This node is unconfirmed" not in console.post(url, follow=True).text
-    assert confirmation.is_confirmed()
+    assert node_confirmation.is_confirmed()
 
 
 def test_confirm_command_requires_yes_flag(expiring, settings):
@@ -178,13 +181,13 @@ def test_confirm_command_requires_yes_flag(expiring, settings):
     with pytest.raises(CommandError, match="RS3GW_STAY_UNCONFIRMED"):
         call_command("confirm", "--yes", "--force", stdout=said)
     settings.RS3GW_STAY_UNCONFIRMED = False
-    assert not confirmation.is_confirmed()
+    assert not node_confirmation.is_confirmed()
     call_command("confirm", "--yes", stdout=said)
-    assert confirmation.is_confirmed()
+    assert node_confirmation.is_confirmed()
 
 
 def test_confirming_copied_node_assigns_new_writer_id(node, api):  # noqa: F811
-    confirmation.mark_unconfirmed(Cause.COPIED, "It is a copy.", shared_actor=node.actor)
+    node_confirmation.mark_unconfirmed(Cause.COPIED, "It is a copy.", shared_actor=node.actor)
     try:
         api.post("/api/confirmation")
         assert identity.load().actor != node.actor

@@ -7,7 +7,7 @@ from django.test import Client
 
 from cluster.core.token_states import parse_token
 from cluster.request_signing import PeerRequest, body_sha256, sign
-from cluster.services import handover, join_tokens
+from cluster.services import join_tokens, secret_handover
 from rs3gw.common import clock
 
 PATH = "/_cluster/introduce"
@@ -20,12 +20,12 @@ class Newcomer:
         self.token_id, secret = parse_token(token)
         self.node_id = node_id
         self.key = join_tokens.derive_token_key(secret)
-        self.private_key = handover.new_private_key()
+        self.private_key = secret_handover.new_private_key()
 
     def request(self, **changes):
         """Return the body and the headers of an introduction."""
         body = {
-            "public_key": handover.public_key_of(self.private_key),
+            "public_key": secret_handover.public_key_of(self.private_key),
             "address": f"{self.node_id}:9001",
             "version": "0.1.0",
             "region": "us-east-1",
@@ -51,6 +51,6 @@ class Newcomer:
     def open(self, answer):
         """Return what a region hands over."""
         found = answer.json()
-        sealed = handover.Sealed(found["public_key"], found["sealed"])
-        given = handover.unseal(sealed, private_key=self.private_key, token_key=self.key)
+        sealed = secret_handover.Sealed(found["public_key"], found["sealed"])
+        given = secret_handover.unseal(sealed, private_key=self.private_key, token_key=self.key)
         return json.loads(given)

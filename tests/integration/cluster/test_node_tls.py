@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from cluster import authority, certificates, connections
+from cluster import certificate_authority, certificates, connections
 from cluster.core import certificate_names
 from cluster.transport import PeerClient, PeerUnreachable
 from rs3gw.common import clock
@@ -25,7 +25,7 @@ class Region:
 
     def __init__(self, directory):
         self.directory = directory
-        self.authority = authority.create(clock.utcnow())
+        self.authority = certificate_authority.create(clock.utcnow())
 
     def issue(self, node_id, *, days=30, region="us-east-1", age_days=0):
         """Write a node's files and return their folder."""

@@ -12,8 +12,8 @@ from replication.log.errors import WriteRefused
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_consistency, bucket_writes
 from rs3gw.backup import confirming
-from rs3gw.common import confirmation
-from rs3gw.common.confirmation import CannotConfirm
+from rs3gw.common import node_confirmation
+from rs3gw.common.node_confirmation import CannotConfirm
 from rs3gw.monitoring.health_checks import why_not_ready
 from rs3gw.server import unconfirmed_start
 from rs3gw.storage import clock_shards
@@ -25,7 +25,7 @@ def member(seeded, settings):
     """Another member; this node has been restored, and starts at a new address."""
     [peer] = seeded("node-2")
     peer.received.clear()
-    confirmation.mark_unconfirmed()
+    node_confirmation.mark_unconfirmed()
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "elsewhere:9001"
     unconfirmed_start.prepare()
     joining.start()
@@ -47,11 +47,11 @@ def report(peer, status):
 
 def test_node_restored_from_backup_activates_once_original_has_failed(member, ticker, state_of):
     ticker.gossip()
-    assert not confirmation.is_confirmed() and why_not_ready()
+    assert not node_confirmation.is_confirmed() and why_not_ready()
     assert member.table.get("node-1").facts.address == "node-1:9001"
     report(member, Status.FAILED)
     ticker.run(3)
-    assert confirmation.is_confirmed() and state_of() is NodeState.ACTIVE
+    assert node_confirmation.is_confirmed() and state_of() is NodeState.ACTIVE
 
 
 def test_trial_restore_never_displaces_original_node(member, network, ticker):
@@ -69,7 +69,7 @@ def test_trial_restore_never_displaces_original_node(member, network, ticker):
     unconfirmed_start.prepare()
     ticker.gossip()
 
-    assert not confirmation.is_confirmed()
+    assert not node_confirmation.is_confirmed()
     assert member.table.get("node-1").facts.address == "node-1:9001"
     confirming.confirm(author="olga")
     assert [node.node_id for node in selectors.peers()] == ["node-2"]
@@ -79,10 +79,10 @@ def test_restored_node_is_not_confirmed_by_an_unconfirmed_peer(member, ticker):
     report(member, Status.FAILED)
     member.refusal = (503, b'{"code": "NodeUnconfirmed"}')
     ticker.gossip()
-    assert "confirm one of them" in confirmation.unconfirmed_mark().obstacle
+    assert "confirm one of them" in node_confirmation.unconfirmed_mark().obstacle
     member.refusal = None
     ticker.gossip()
-    assert confirmation.is_confirmed()
+    assert node_confirmation.is_confirmed()
 
 
 def test_isolated_restored_node_refuses_object_writes_but_not_settings(bucket, member, ticker):
@@ -98,7 +98,7 @@ def test_isolated_restored_node_refuses_object_writes_but_not_settings(bucket, m
 def test_restored_non_member_needs_manual_confirmation(member, ticker):
     member.table = Membership([member.own])
     ticker.gossip()
-    assert "do not have it as a member" in confirmation.unconfirmed_mark().obstacle
+    assert "do not have it as a member" in node_confirmation.unconfirmed_mark().obstacle
 
 
 @pytest.mark.parametrize("is_original_up", [True, False])
@@ -109,4 +109,4 @@ def test_clone_at_new_address_needs_confirmation_only_if_original_is_up(
     network.add("node-1").is_down = not is_original_up
     settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "elsewhere:9001"
     unconfirmed_start.prepare()
-    assert confirmation.has_unconfirmed_mark() == is_original_up
+    assert node_confirmation.has_unconfirmed_mark() == is_original_up

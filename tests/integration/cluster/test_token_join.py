@@ -10,7 +10,7 @@ from django.core.management import CommandError, call_command
 from cluster import conf, transport
 from cluster.core.token_states import BadToken
 from cluster.models import Node
-from cluster.services import handover, join_tokens, joining, token_join
+from cluster.services import join_tokens, joining, secret_handover, token_join
 from cluster.services.errors import ClusterConflict, TokenRefused
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from rs3gw.common.environment import env, join_grant
@@ -46,7 +46,7 @@ def grant_response(body, *, token=TOKEN, cluster_id=None, **more):
     }
     key = join_tokens.derive_token_key(token.rpartition(".")[2])
     public_key = body["public_key"]
-    sealed = handover.seal(json.dumps(given).encode(), public_key=public_key, token_key=key)
+    sealed = secret_handover.seal(json.dumps(given).encode(), public_key=public_key, token_key=key)
     answer = {"state": "used", "approved_by": "ann on node-2"}
     return {**answer, "public_key": sealed.public_key, "sealed": sealed.text}
 

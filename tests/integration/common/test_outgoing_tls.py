@@ -20,16 +20,16 @@ from rs3gw import celery
 from rs3gw.alerts import mail, selectors, services, tasks, webhook
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.alerts.models import AlertMessage, MessageState
-from rs3gw.common import clock, trust
+from rs3gw.common import clock, trusted_authorities
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.common.logs.otlp import OtlpExporter
-from rs3gw.notifications import clients
+from rs3gw.notifications import webhook_and_broker_clients
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
 from rs3gw.remote.client import Client
-from rs3gw.s3.sts import provider
+from rs3gw.s3.sts import oidc_token_checks
 from rs3gw.server.devcluster import dev_authority
 from rs3gw.storage.s3_body_client import S3Endpoint
 
@@ -42,7 +42,7 @@ GREETINGS = {"nats": b'INFO {"tls_required":true}\r\n'}
 @pytest.fixture(autouse=True)
 def _only_public_authorities(node, settings, monkeypatch):
     settings.RS3GW_LOCAL_TARGETS, settings.EMAIL_BACKEND = ["loopback"], BACKEND
-    for name in (trust.SETTING, "SSL_CERT_FILE", "SSL_CERT_DIR"):
+    for name in (trusted_authorities.SETTING, "SSL_CERT_FILE", "SSL_CERT_DIR"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("no_proxy", "*")
     monkeypatch.setattr("rs3gw.storage.s3_body_client.ATTEMPTS", 1)
@@ -82,7 +82,7 @@ def target(scheme):
         sealed = secretbox.seal(b"secret", purpose=SECRET_PURPOSE)
         url = f"{scheme}://app@127.0.0.1:{port}"
         stored = NotificationTarget(endpoint=url, topic="events", sealed_secret=sealed)
-        with clients.connect(stored) as send:
+        with webhook_and_broker_clients.connect(stored) as send:
             send(SimpleNamespace(message_id="1", key="k", body=b"{}"))
 
     return connect
@@ -107,7 +107,7 @@ def sign_on(port, _):
 
 def web_identity(port, patch):
     patch.setattr(django_settings, "RS3GW_OIDC_ISSUER", f"https://127.0.0.1:{port}")
-    provider.verify_token("eyJhbGciOiJSUzI1NiJ9.e30.AAAA")
+    oidc_token_checks.verify_token("eyJhbGciOiJSUzI1NiJ9.e30.AAAA")
 
 
 def s3_endpoint(port, _):
@@ -194,8 +194,10 @@ def test_private_ca_is_trusted_only_when_configured(name, files, monkeypatch):
     is_trusted, failure = attempt("")
     assert not is_trusted
     if name in ON_SCREEN:
-        assert trust.SETTING in failure.message and not PYTHON_VALUE.search(failure.message)
-    for variable in (trust.SETTING, "SSL_CERT_FILE"):
+        assert trusted_authorities.SETTING in failure.message and not PYTHON_VALUE.search(
+            failure.message
+        )
+    for variable in (trusted_authorities.SETTING, "SSL_CERT_FILE"):
         is_trusted, failure = attempt(variable)
         assert is_trusted, (variable, failure)
         if name in ON_SCREEN:
@@ -230,14 +232,18 @@ def test_every_module_that_opens_connections_uses_the_shared_ca_bundle():
     shares = re.compile(r"\btrust\.\w+\(|\btrusting\(")
     never_checks = re.compile(r"CERT_NONE|_create_unverified|verify=False|check_hostname=False")
     # The source itself, a port that serves, and a tool that has its own authority.
-    exempt = ("rs3gw/common/trust.py", "rs3gw/server/tls.py", "rs3gw/server/devcluster/")
+    exempt = (
+        "rs3gw/common/trusted_authorities.py",
+        "rs3gw/server/tls.py",
+        "rs3gw/server/devcluster/",
+    )
     sources = {
         str(path.relative_to(ROOT)): path.read_text()
         for top in ("rs3gw", "cluster", "replication")
         for path in (ROOT / top).rglob("*.py")
     }
     opening = {name for name, text in sources.items() if opens.search(text)}
-    assert {"rs3gw/celery.py", "rs3gw/notifications/clients.py"} <= opening
+    assert {"rs3gw/celery.py", "rs3gw/notifications/webhook_and_broker_clients.py"} <= opening
     assert not [
         name
         for name, text in sources.items()
@@ -247,20 +253,23 @@ def test_every_module_that_opens_connections_uses_the_shared_ca_bundle():
 
 
 def test_broker_url_keeps_its_own_tls_options(monkeypatch):
-    monkeypatch.setenv(trust.SETTING, "ours")
+    monkeypatch.setenv(trusted_authorities.SETTING, "ours")
     checked = "ssl_cert_reqs=required&ssl_check_hostname=true"
-    assert trust.redis_url("redis://a/0") == "redis://a/0"
-    assert trust.redis_url("rediss://a?ssl_cert_reqs=CERT_NONE") == "rediss://a?ssl_cert_reqs=none"
-    assert trust.redis_url("rediss://a/0?ssl_ca_certs=own;rediss://b/0") == (
+    assert trusted_authorities.redis_url("redis://a/0") == "redis://a/0"
+    assert (
+        trusted_authorities.redis_url("rediss://a?ssl_cert_reqs=CERT_NONE")
+        == "rediss://a?ssl_cert_reqs=none"
+    )
+    assert trusted_authorities.redis_url("rediss://a/0?ssl_ca_certs=own;rediss://b/0") == (
         f"rediss://a/0?ssl_ca_certs=own&{checked};rediss://b/0?{checked}&ssl_ca_certs=ours"
     )
 
 
 def test_invalid_ca_bundle_error_names_it(files, monkeypatch):
     for path, why in ((files.key, "PEM"), (files.ca.with_name("none"), "cannot be read")):
-        monkeypatch.setenv(trust.SETTING, str(path))
+        monkeypatch.setenv(trusted_authorities.SETTING, str(path))
         with pytest.raises(SettingError, match=f"RS3GW_CA_BUNDLE.*{why}"):
-            trust.check()
+            trusted_authorities.check()
 
 
 class MailServer(socketserver.StreamRequestHandler):

@@ -6,7 +6,7 @@ from replication.models import ReplicationRegion
 from replication.regions import bucket_copies
 from replication.regions.rules import rule_writes
 from rs3gw.storage import local_writes, selectors, usage
-from rs3gw.storage.core.placing import STAND_IN
+from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.models import Bucket, BucketUsage, ObjectVersion
 from tests.mirrors import activate_mirror, fail_over
 

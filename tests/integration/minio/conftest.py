@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from replication.regions.importing import import_jobs, read_through
+from replication.regions.importing import fetch_on_read, import_jobs
 from rs3gw.minio import services
 from rs3gw.minio.import_request import ImportRequest
 from tests.crash.client import SECRET_KEY
@@ -49,7 +49,7 @@ class Move:
     def start(self, *, is_dry_run=False, **changes):
         """Import, and return the items of the report by kind and name."""
         report = services.run_import(ImportRequest(**self.order() | changes), is_dry_run=is_dry_run)
-        read_through.forget()
+        fetch_on_read.forget()
         return {f"{item.kind} {item.name}": item for item in report.items}
 
     def copy(self):
@@ -58,7 +58,7 @@ class Move:
     def finish(self):
         import_jobs.finish(import_jobs.find(self.bucket), author="")
         job = self.copy()
-        read_through.forget()
+        fetch_on_read.forget()
         assert job.state == "done"
         return job
 

@@ -10,7 +10,7 @@ from django.test import RequestFactory
 from replication.regions.connections.region_writes import S3Options, save_s3_region
 from replication.regions.importing import minio_admin_api, source_bucket
 from rs3gw.common import clock
-from rs3gw.s3.lifecycle.run import Checkpoint, LifecycleScan
+from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
 from tests.minio_server import history
 

@@ -20,7 +20,7 @@ from replication.regions.failover.tasks import supervise_failover
 from replication.regions.pauses import region_pauses
 from rs3gw.alerts import measuring, selectors
 from rs3gw.alerts import tasks as alert_tasks
-from rs3gw.common import clock, confirmation, process_state
+from rs3gw.common import clock, node_confirmation, process_state
 from rs3gw.common.background_tasks import declarations, message_threads, run_records, task_states
 from rs3gw.common.background_tasks.status_socket import Role, StatusSocket
 from rs3gw.monitoring import task_list
@@ -161,11 +161,11 @@ def test_overdue_task_is_late_and_task_without_worker_is_stopped(console, worker
 
 
 def test_tasks_of_an_unconfirmed_node_are_disabled_and_not_late(worker, advance):
-    confirmation.mark_unconfirmed()
+    node_confirmation.mark_unconfirmed()
     advance(200)
     region_tasks.end_pauses()
     assert status(END_PAUSES).state == "disabled"
-    confirmation.confirm()
+    node_confirmation.confirm()
     assert (status(END_PAUSES).state, status(END_PAUSES).runs) == ("idle", 0)
 
 

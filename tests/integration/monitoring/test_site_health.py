@@ -2,13 +2,13 @@
 
 import pytest
 
-from replication.log import entries, write_holds
+from replication.log import entry_conversion, write_holds
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
 from replication.models import AppliedActor
+from replication.regions.read_through import allowed_buckets, region_requests, remote_reads
 from replication.regions.region_endpoints import LINKS
 from replication.regions.rules import rule_writes
-from replication.regions.serving import allowed_buckets, region_requests, remote_reads
 from replication.regions.sync_status import topology
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -54,7 +54,7 @@ def test_topology_report_updates_read_through_source_regions(bucket, region, mon
 def test_read_through_ignores_deleted_object_and_recreated_bucket(bucket, region, monkeypatch):
     def found_in(source):
         entry = Entry(bucket_id=0, key="a", actor=7 << 20, seq=5, hlc=1)
-        event = entries.event_from_entry(entry, source, origin_region="eu-west-1")
+        event = entry_conversion.event_from_entry(entry, source, origin_region="eu-west-1")
         answer = {"event": event.to_wire(), "is_being_copied": False}
         monkeypatch.setattr(region_requests, "call_region", lambda *_: answer)
         return remote_reads.find_remote_version(["eu-west-1"], bucket, "a", None)[0] is not None

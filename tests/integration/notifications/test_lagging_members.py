@@ -14,7 +14,7 @@ from cluster.errors import PeerUnreachable
 from cluster.models import Node
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import event_log, registers
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.writes import bucket_writes
 from replication.log.writes.quorum_writes import pusher
@@ -22,8 +22,8 @@ from replication.models import MemberFrontier, ReplicationEventRecord
 from replication.repair.log_and_tombstone_cleanup import trim_log
 from rs3gw.common import clock, hlc, identity
 from rs3gw.notifications import capture, delivery, queue, queue_sync, recovery, status, targets
-from rs3gw.notifications.core import holding
-from rs3gw.notifications.core.holding import HoldPeriod
+from rs3gw.notifications.core import wait_for_replicas
+from rs3gw.notifications.core.wait_for_replicas import HoldPeriod
 from rs3gw.storage import selectors as stored
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import ClockShard
@@ -193,7 +193,7 @@ def test_notification_waits_until_peer_has_replicated_the_write(s3, hook, add_me
 def test_events_of_deleted_target_do_not_reach_a_new_target_of_its_name(
     s3, hook, add_member, monkeypatch
 ):
-    monkeypatch.setattr(holding, "HOLD_SECONDS", 0.0)
+    monkeypatch.setattr(wait_for_replicas, "HOLD_SECONDS", 0.0)
     subscribe(s3, rule())
     put(s3, "old")
     hook.member_head = queue.oldest_pending("hook")
@@ -207,7 +207,7 @@ def test_events_of_deleted_target_do_not_reach_a_new_target_of_its_name(
 
 
 def test_lagging_peer_delays_notification_only_until_timeout(s3, hook, add_member, monkeypatch):
-    monkeypatch.setattr(holding, "HOLD_SECONDS", 0.0)
+    monkeypatch.setattr(wait_for_replicas, "HOLD_SECONDS", 0.0)
     subscribe(s3, rule())
     put(s3, "a")
     add_member()
@@ -256,8 +256,10 @@ def test_notification_backlog_shares_one_timeout_for_lagging_peers():
     hold = HoldPeriod()
     for now, is_any_missing in ((1000, True), (1010, False), (1030, True)):
         hold.update(now, is_any_missing=is_any_missing, is_whole_queue=False)
-    assert hold.ends_at(changed_at=0, size_bytes=0) == 1000 + holding.HOLD_SECONDS
-    assert hold.ends_at(changed_at=1030, size_bytes=2**40) == 1030 + holding.HOLD_SECONDS_MAX
+    assert hold.ends_at(changed_at=0, size_bytes=0) == 1000 + wait_for_replicas.HOLD_SECONDS
+    assert (
+        hold.ends_at(changed_at=1030, size_bytes=2**40) == 1030 + wait_for_replicas.HOLD_SECONDS_MAX
+    )
     hold.update(1031, is_any_missing=False, is_whole_queue=True)
     hold.update(1040, is_any_missing=True, is_whole_queue=True)
-    assert hold.ends_at(changed_at=0, size_bytes=0) == 1040 + holding.HOLD_SECONDS
+    assert hold.ends_at(changed_at=0, size_bytes=0) == 1040 + wait_for_replicas.HOLD_SECONDS

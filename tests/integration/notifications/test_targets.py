@@ -7,7 +7,7 @@ from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.notifications import status, targets
-from rs3gw.notifications.clients import TargetFailed
+from rs3gw.notifications.webhook_and_broker_clients import TargetFailed
 from rs3gw.people import services as people
 from tests.webhooks import rule, subscribe
 

@@ -11,7 +11,7 @@ from django.urls import get_resolver, reverse
 
 from cluster.services import join_tokens
 from replication.log.writes import bucket_writes
-from rs3gw.common.web.forwarded import parse_networks
+from rs3gw.common.web.proxy_headers import parse_networks
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys

@@ -5,7 +5,7 @@ import pytest
 from cluster import selectors
 from cluster.models import Node
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.sending.worker_wakeup import WorkerNotifier

@@ -10,7 +10,7 @@ from botocore.model import ListShape, StructureShape
 
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import identity
-from rs3gw.s3.core import routes
+from rs3gw.s3.core import operation_routing
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.storage import clock_shards
 from tests import s3_model
@@ -24,7 +24,7 @@ MEMBERS = [item for name in SERVED for item in s3_model.walk(name, [])]
 REASONS = frozenset(
     {"InvalidArgument", "InvalidObjectState", "InvalidRequest", "MalformedXML", "NotImplemented"}
 )
-READS = routes.READS
+READS = operation_routing.READS
 BODY = b"line1\n"
 WHERE = {"Bucket": "asked", "Key": "k"}
 RULE = {
@@ -165,7 +165,7 @@ def test_writes_accepting_version_id_match_aws_model():
     shapes = {name: MODEL.operation_model(name) for name in SERVED}
     writes = {name: found for name, found in shapes.items() if found.http["method"] not in READS}
     known = {name for name, found in writes.items() if "VersionId" in found.input_shape.members}
-    assert known == routes.VERSIONED_WRITES
+    assert known == operation_routing.VERSIONED_WRITES
 
 
 ABOUT = {

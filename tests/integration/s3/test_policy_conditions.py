@@ -13,7 +13,7 @@ from cluster import selectors as cluster
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import forget
-from rs3gw.common.web import forwarded
+from rs3gw.common.web import proxy_headers
 from rs3gw.s3.accounts.access_keys import create_access_key
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import clock_shards
@@ -237,7 +237,7 @@ def test_presigned_url_counts_as_an_unsigned_payload(s3):
 
 
 def test_tls_version_condition_ignores_proxy_connection(s3, settings):
-    settings.RS3GW_TRUSTED_PROXIES = forwarded.parse_networks("proxies", ["127.0.0.1"])
+    settings.RS3GW_TRUSTED_PROXIES = proxy_headers.parse_networks("proxies", ["127.0.0.1"])
     put_policy(s3, statement("Allow", "s3:GetObject", NumericGreaterThan={"s3:TlsVersion": "1.2"}))
 
     def status(**environ):

@@ -11,7 +11,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from rs3gw.common import identity
-from rs3gw.common.web.forwarded import parse_networks
+from rs3gw.common.web.proxy_headers import parse_networks
 from rs3gw.storage import clock_shards
 from tests.integration.s3.in_process import client_of_views
 from tests.integration.s3.node_process import ROOT

@@ -2,8 +2,8 @@
 
 import pytest
 
-from rs3gw.server.exchange import UNDERSCORED
 from rs3gw.server.http_limits import BodyCutOffError
+from rs3gw.server.wsgi_exchange import UNDERSCORED
 from tests.integration.server.raw import Client, Recorder, wait_until
 
 HEAD = b"GET /a HTTP/1.1\r\nHost: a\r\n"

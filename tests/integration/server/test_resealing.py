@@ -32,7 +32,7 @@ from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import join_grant
 from rs3gw.notifications import targets
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import resealing
+from rs3gw.server import secret_key_change
 from rs3gw.storage import clock_shards
 from tests.integration.s3.in_process import client_of_views
 
@@ -177,7 +177,7 @@ def test_undecryptable_values_are_reported(s3, alone):
     row = f"s3.accesskey.sealed_secret {AccessKey.objects.get().pk}"
 
     said, status = reseal()
-    (warning,) = resealing.check(["default"])
+    (warning,) = secret_key_change.check(["default"])
 
     assert status == 1 and row in said and "Remove" not in said
     assert row in warning.msg and "RS3GW_SECRET_KEY_FALLBACKS" in warning.hint
@@ -211,8 +211,12 @@ def sealing_calls():
 
 
 def test_reseal_command_covers_every_encrypted_value():
-    own = {purpose for purposes in resealing.NODE_SECRETS.values() for purpose in purposes.values()}
-    known = {"seal": own, "seal_for_cluster": set(resealing.SHARED_SECRETS.values())}
+    own = {
+        purpose
+        for purposes in secret_key_change.NODE_SECRETS.values()
+        for purpose in purposes.values()
+    }
+    known = {"seal": own, "seal_for_cluster": set(secret_key_change.SHARED_SECRETS.values())}
     found = set(sealing_calls())
 
     assert len(found) > 10
@@ -228,4 +232,4 @@ def test_reseal_command_covers_every_encrypted_field():
     }
     of_the_cluster = {"cluster.jointoken.sealed_key", "cluster.clustersecret.sealed"}
 
-    assert places - of_the_cluster <= resealing.NODE_SECRETS.keys()
+    assert places - of_the_cluster <= secret_key_change.NODE_SECRETS.keys()

@@ -4,7 +4,7 @@ import re
 
 from django.db import connection
 
-from replication.log import moved_bodies
+from replication.log import tiered_bodies
 from replication.repair.healing import body_health, scrub
 from rs3gw.common import clock
 from rs3gw.storage import rows, unused_bodies
@@ -21,7 +21,7 @@ def test_lookups_by_hash_use_the_index(db, settings, tmp_path):
 
     with connection.execute_wrapper(record):
         assert unused_bodies.collect(now=clock.now() + 60, grace_seconds=1) == 1
-        assert not moved_bodies.is_needed_on_disk(sha256)
+        assert not tiered_bodies.is_needed_on_disk(sha256)
         assert scrub.indexed_size(sha256) is None
         assert body_health.shard_loads() == {}
 

@@ -24,14 +24,14 @@ from replication.regions.s3_endpoints import endpoint_connection
 from replication.repair.healing import healing_jobs
 from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
-from rs3gw.backup.keys import BackupKey
+from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
 from rs3gw.notifications import delivery, targets
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.setting_handlers import handlers
-from rs3gw.s3.tiers import classes, job, moved_versions, store
+from rs3gw.s3.tiers import classes, moved_versions, store, transition_job
 from rs3gw.storage import blobs, clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyLost
@@ -108,7 +108,7 @@ def read(key):
 
 def run(times=1):
     for _ in range(times):
-        started = job.start()
+        started = transition_job.start()
         turns.run_time_slice(started, 600)
         assert started.state == "done", started.last_error
 
@@ -163,7 +163,7 @@ def test_object_copied_during_transition_survives_source_deletion(tier):
 
 def test_transition_job_resumes_from_checkpoint(tier):
     names = [put(f"old/{n}", DATA[n:]).sha256 for n in range(3)]
-    started = job.start()
+    started = transition_job.start()
     for _ in range(10):
         turns.run_time_slice(started, 0)
     assert (started.state, started.moved_bodies) == ("done", 3)
@@ -350,7 +350,10 @@ def test_backup_includes_moved_objects_and_restored_node_deletes_nothing(tier):
     assert blobs.file_path(name).read_bytes() == DATA
     delete("old/a")
     run(2)
-    assert (len(remote_keys(tier)), classes.cost(tier).problems) == (2, [job.RESTORED_MESSAGE])
+    assert (len(remote_keys(tier)), classes.cost(tier).problems) == (
+        2,
+        [transition_job.RESTORED_MESSAGE],
+    )
     classes.confirm_restore(tier)
     run(2)
     assert [name in key for key in remote_keys(tier)] == [False]

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from rs3gw.alerts.core.alert_message import message_id
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import EvaluationInput, Notification, evaluate_rules
-from rs3gw.alerts.core.episodes import Span, firing_episodes
+from rs3gw.alerts.core.firing_periods import Span, firing_episodes
 from rs3gw.alerts.core.measures import MEASURES, round_down
 
 START, TICK = 1_000_000.0, 30.0

@@ -3,7 +3,7 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.core.electorate import (
+from cluster.core.voting_sets import (
     Electorate,
     is_change_acknowledged,
     joining_ids_from_header,

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.core.copy_sources import PendingSources, pending_sources, pending_sources_from_label
-from cluster.core.electorate import majority
+from cluster.core.voting_sets import majority
 
 NAMES = "abcdefg"
 

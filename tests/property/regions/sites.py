@@ -31,7 +31,7 @@ from replication.regions import tasks as region_tasks
 from replication.regions.connections import region_writes
 from replication.regions.importing.source_bucket import Source
 from rs3gw.backup import services as backups
-from rs3gw.backup.keys import BackupKey
+from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import clock, identity, process_state
 from rs3gw.people import services as people
 from rs3gw.s3 import tasks as s3_tasks

@@ -9,7 +9,7 @@ from itertools import count
 
 from replication.regions.grants import services as grants
 from replication.regions.openings import services as openings
-from rs3gw.common import confirmation
+from rs3gw.common import node_confirmation
 from rs3gw.storage import selectors
 from tests.property.regions import observations
 from tests.property.regions.observations import Seen
@@ -397,7 +397,7 @@ class World:
         site = self.sites[place[0]]
         self.sites[place[0]] = restored = self._run_unconfirmed(site, site.back_up())
         with restored.entered():
-            confirmation.confirm()
+            node_confirmation.confirm()
 
     def _run_unconfirmed(self, site, backup):
         restored = site.restored(backup, self._directory / f"restored-{next(self._numbers)}")

@@ -7,7 +7,7 @@ import pytest
 
 from rs3gw.alerts.core.alert_rules import DEFAULTS, validate_rule
 from rs3gw.alerts.core.decisions import AlertState, EvaluationInput, Notification, evaluate_rules
-from rs3gw.alerts.core.episodes import Span
+from rs3gw.alerts.core.firing_periods import Span
 from rs3gw.alerts.core.measures import Unit
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import SettingError

@@ -4,8 +4,8 @@ import hashlib
 
 import pytest
 
-from rs3gw.backup.core import records
-from rs3gw.backup.core.records import BackupDamaged, Writer, read
+from rs3gw.backup.core import backup_format
+from rs3gw.backup.core.backup_format import BackupDamaged, Writer, read
 
 BODY = b"bytes of an object"
 SHA256 = hashlib.sha256(BODY).hexdigest()
@@ -55,8 +55,8 @@ def test_missing_reordered_or_oversized_parts_are_detected():
         [parts[0], parts[1], parts[1], *parts[2:]],
         [*parts, parts[1]],
         [*parts[:3], parts[4], parts[3], *parts[5:]],
-        [parts[0], records._HEAD.pack(records.ROWS, 2**32 - 1), b"x" * 100],
-        [parts[0], records._HEAD.pack(records.ROWS, 4), b"rows"],
+        [parts[0], backup_format._HEAD.pack(backup_format.ROWS, 2**32 - 1), b"x" * 100],
+        [parts[0], backup_format._HEAD.pack(backup_format.ROWS, 4), b"rows"],
     ):
         with pytest.raises(BackupDamaged):
             read(wrong, RecordCollector())

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.core.electorate import majority
 from cluster.core.node import Lifecycle, Liveness, health_of
+from cluster.core.voting_sets import majority
 from tests.unit.cluster.nodes import info
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from rs3gw.backup import keys
+from rs3gw.backup import backup_encryption
 from rs3gw.common.environment import env, env_file
 from rs3gw.common.management_command import read_secret
 
@@ -70,18 +70,18 @@ def test_secret_is_same_regardless_of_editor_encoding(editor, tmp_path, monkeypa
     monkeypatch.setenv("RS3GW_TRIED_FILE", str(file))
     assert env.envsecret("RS3GW_TRIED") == SECRET
     assert read_secret(str(file)) == SECRET
-    assert keys.read_key(str(file), "").secret == SECRET
+    assert backup_encryption.read_key(str(file), "").secret == SECRET
 
 
 def test_backup_whose_key_had_byte_order_mark_still_decrypts(tmp_path):
     """Releases before 0.2 took the mark for a part of the key."""
     file = tmp_path / "key"
     file.write_bytes(SAVED["notepad"])
-    former = keys.BackupKey("\ufeff" + SECRET, is_passphrase=False)
-    for key in (former, keys.read_key(str(file), "")):
-        stored = b"".join(keys.seal([b"one", b"two"], key))
-        head, rest = stored[: keys.HEAD_BYTES], stored[keys.HEAD_BYTES :]
-        opened = keys.unseal(head, [rest], keys.read_key(str(file), ""))
+    former = backup_encryption.BackupKey("\ufeff" + SECRET, is_passphrase=False)
+    for key in (former, backup_encryption.read_key(str(file), "")):
+        stored = b"".join(backup_encryption.seal([b"one", b"two"], key))
+        head, rest = stored[: backup_encryption.HEAD_BYTES], stored[backup_encryption.HEAD_BYTES :]
+        opened = backup_encryption.unseal(head, [rest], backup_encryption.read_key(str(file), ""))
         assert b"".join(opened) == b"onetwo"
 
 

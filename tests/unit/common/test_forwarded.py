@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rs3gw.common.errors import SettingError
-from rs3gw.common.web.forwarded import Client, parse_networks, resolve_client
+from rs3gw.common.web.proxy_headers import Client, parse_networks, resolve_client
 
 TRUSTED = parse_networks("PROXIES", ["10.0.0.0/8", "::1"])
 PROXY = "10.0.0.7"

@@ -9,7 +9,7 @@ from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
 from replication.core.region import ReplicationRegion, by_priority, rendezvous_order
 from replication.core.vector_clock import Causality, VectorClock
-from replication.log.core.consistency_levels import acks_needed
+from replication.log.core.consistency_and_quorum_sizes import acks_needed
 from replication.log.status.selectors import LagSummary
 from rs3gw.storage.core.siblings import Sibling, Stamp
 

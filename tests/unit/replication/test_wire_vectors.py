@@ -13,8 +13,8 @@ from cluster.core.gossip import GossipMessage, GossipReply, message_from_json, r
 from cluster.core.membership import Membership
 from cluster.request_signing import PeerRequest, sign, verify
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core import frames
-from replication.log.core.envelope import (
+from replication.log.core import encrypted_streams
+from replication.log.core.batch_encoding import (
     Batch,
     ItemResult,
     decode_batch,
@@ -22,7 +22,7 @@ from replication.log.core.envelope import (
     encode_batch,
     encode_results,
 )
-from replication.log.core.frames import LinkKey
+from replication.log.core.encrypted_streams import LinkKey
 from rs3gw.common.crypto.secretbox import unseal_with
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import ConcurrentWinner
@@ -142,7 +142,9 @@ WRITTEN = {
     "reply.json": lambda: as_json(REPLY.to_json()),
     "signature.json": lambda: as_json(sign(REQUEST, SECRET)),
     "frames.bin": lambda: b"".join(
-        frames.encode([b"hello " * 99], about="events", salt=b"s" * 32, key=LinkKey.of(SECRET))
+        encrypted_streams.encode(
+            [b"hello " * 99], about="events", salt=b"s" * 32, key=LinkKey.of(SECRET)
+        )
     ),
 }
 
@@ -155,7 +157,9 @@ def test_wire_version_1_encoding_matches_vectors(name):
 def test_wire_version_1_vectors_are_decoded():
     headers = json.loads(read("signature.json"))
     asked = {"method": REQUEST.method, "target": REQUEST.target, "now": REQUEST.unix_seconds}
-    stream = frames.decode([read("frames.bin")], about="events", keys=[LinkKey.of(SECRET)])
+    stream = encrypted_streams.decode(
+        [read("frames.bin")], about="events", keys=[LinkKey.of(SECRET)]
+    )
 
     assert decode_batch(read("batch.bin")) == batch()
     assert decode_batch(read("batch-zstd.bin")) == batch()

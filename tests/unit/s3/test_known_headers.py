@@ -3,7 +3,7 @@
 import pytest
 
 from rs3gw.s3 import ignored_headers
-from rs3gw.s3.core import known_headers, routes
+from rs3gw.s3.core import known_headers, operation_routing
 from rs3gw.s3.core.errors import S3Error
 from tests import s3_model
 
@@ -52,7 +52,10 @@ def test_unsupported_header_list_matches_aws_model():
 def test_supported_headers_are_neither_refused_nor_ignored():
     for operation, name, is_served in members_at("header"):
         if is_served:
-            is_read = s3_model.model().operation_model(operation).http["method"] in routes.READS
+            is_read = (
+                s3_model.model().operation_model(operation).http["method"]
+                in operation_routing.READS
+            )
             assert (
                 known_headers.check_headers(operation, {name.lower(): "1"}, is_read=is_read) == []
             )
@@ -63,9 +66,10 @@ def test_writes_refuse_unsupported_parameters_of_aws_model():
     of_writes = {
         name
         for operation, name, _ in members_at("querystring")
-        if name in unserved and model.operation_model(operation).http["method"] not in routes.READS
+        if name in unserved
+        and model.operation_model(operation).http["method"] not in operation_routing.READS
     }
-    assert of_writes and of_writes <= routes.NOT_SERVED
+    assert of_writes and of_writes <= operation_routing.NOT_SERVED
 
 
 @pytest.mark.parametrize("family", FAMILIES)

@@ -14,8 +14,8 @@ from rs3gw.s3.core import (
     chunked_bodies,
     conditional_requests,
     name_checks,
+    operation_routing,
     ranges,
-    routes,
     signature_v4,
     xml,
 )
@@ -125,20 +125,24 @@ def test_key_length_limit_counts_bytes():
 )
 def test_request_is_routed_to_operation(method, bucket, key, query, operation):
     assert (
-        routes.resolve_operation(method, routes.Target(bucket, key), query, is_copy=False)
+        operation_routing.resolve_operation(
+            method, operation_routing.Target(bucket, key), query, is_copy=False
+        )
         == operation
     )
 
 
 def test_put_with_copy_source_routes_to_copy_object():
-    target = routes.Target("b", "k")
-    assert routes.resolve_operation("PUT", target, {}, is_copy=True) == "CopyObject"
+    target = operation_routing.Target("b", "k")
+    assert operation_routing.resolve_operation("PUT", target, {}, is_copy=True) == "CopyObject"
 
 
 @pytest.mark.parametrize("sub_resource", ["torrent", "analytics", "inventory", "metrics", "select"])
 def test_unsupported_subresource_returns_not_implemented(sub_resource):
     with refused("NotImplemented"):
-        routes.resolve_operation("GET", routes.Target("b"), {sub_resource: ""}, is_copy=False)
+        operation_routing.resolve_operation(
+            "GET", operation_routing.Target("b"), {sub_resource: ""}, is_copy=False
+        )
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "PUT", "POST", "DELETE"])
@@ -146,7 +150,9 @@ def test_unsupported_subresource_returns_not_implemented(sub_resource):
 @pytest.mark.parametrize("sub_resource", ["annotation", "renameObject", "metadataTable", "newest"])
 def test_unknown_subresource_does_not_fall_back_to_plain_operation(method, key, sub_resource):
     with refused("NotImplemented"):
-        routes.resolve_operation(method, routes.Target("b", key), {sub_resource: ""}, is_copy=False)
+        operation_routing.resolve_operation(
+            method, operation_routing.Target("b", key), {sub_resource: ""}, is_copy=False
+        )
 
 
 @pytest.mark.parametrize("method", ["PUT", "POST", "DELETE"])
@@ -154,7 +160,9 @@ def test_unknown_subresource_does_not_fall_back_to_plain_operation(method, key, 
 @pytest.mark.parametrize("name", ["position", "annotationName", "uploadid", "VersionID"])
 def test_write_with_a_parameter_of_another_operation_is_refused(method, key, name):
     with refused("NotImplemented"):
-        routes.resolve_operation(method, routes.Target("b", key), {name: "6"}, is_copy=False)
+        operation_routing.resolve_operation(
+            method, operation_routing.Target("b", key), {name: "6"}, is_copy=False
+        )
 
 
 @pytest.mark.parametrize(
@@ -168,7 +176,9 @@ def test_write_with_a_parameter_of_another_operation_is_refused(method, key, nam
 )
 def test_write_with_ambiguous_query_is_refused(method, query):
     with refused("NotImplemented"):
-        routes.resolve_operation(method, routes.Target("b", "k"), query, is_copy=False)
+        operation_routing.resolve_operation(
+            method, operation_routing.Target("b", "k"), query, is_copy=False
+        )
 
 
 @pytest.mark.parametrize(
@@ -181,13 +191,15 @@ def test_write_with_ambiguous_query_is_refused(method, query):
 )
 def test_version_id_is_refused_on_writes_that_do_not_support_it(method, key, query):
     with refused("InvalidArgument"):
-        routes.resolve_operation(method, routes.Target("b", key), query, is_copy=False)
+        operation_routing.resolve_operation(
+            method, operation_routing.Target("b", key), query, is_copy=False
+        )
 
 
 def test_unknown_x_id_operation_is_refused():
     with refused("NotImplemented"):
         query = {"x-id": "ListDirectoryBuckets"}
-        routes.resolve_operation("GET", routes.Target(), query, is_copy=False)
+        operation_routing.resolve_operation("GET", operation_routing.Target(), query, is_copy=False)
 
 
 @pytest.mark.parametrize(
@@ -211,26 +223,28 @@ def test_unknown_x_id_operation_is_refused():
 )
 def test_harmless_parameters_are_ignored(method, query, is_signed):
     plain = {"PUT": "PutObject", "GET": "GetObject", "DELETE": "DeleteObject"}[method]
-    target = routes.Target("b", "k")
-    found = routes.resolve_operation(method, target, query, is_copy=False, is_signed=is_signed)
+    target = operation_routing.Target("b", "k")
+    found = operation_routing.resolve_operation(
+        method, target, query, is_copy=False, is_signed=is_signed
+    )
     assert found == plain
 
 
 @pytest.mark.parametrize(
     ("path", "host", "target"),
     [
-        ("/b/a%2Fb//..//c+d%25", "h:9000", routes.Target("b", "a/b//..//c+d%")),
-        ("/k/x", "photos.s3.example.com:9000", routes.Target("photos", "k/x")),
-        ("/b", "s3.example.com", routes.Target("b", "")),
+        ("/b/a%2Fb//..//c+d%25", "h:9000", operation_routing.Target("b", "a/b//..//c+d%")),
+        ("/k/x", "photos.s3.example.com:9000", operation_routing.Target("photos", "k/x")),
+        ("/b", "s3.example.com", operation_routing.Target("b", "")),
     ],
 )
 def test_bucket_and_key_are_parsed_from_host_and_path(path, host, target):
-    assert routes.parse_target(path, host, "s3.example.com") == target
+    assert operation_routing.parse_target(path, host, "s3.example.com") == target
 
 
 def test_path_that_is_not_utf8_is_refused():
     with refused("InvalidArgument"):
-        routes.parse_target("/b/%FF", "h", "")
+        operation_routing.parse_target("/b/%FF", "h", "")
 
 
 # --- XML -----------------------------------------------------------------------------------

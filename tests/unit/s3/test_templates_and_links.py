@@ -2,7 +2,7 @@
 
 import pytest
 
-from rs3gw.s3.core import presigned_urls, routes, signature_v4
+from rs3gw.s3.core import operation_routing, presigned_urls, signature_v4
 from rs3gw.s3.core.policies.policy_parser import parse_user_policy
 from rs3gw.s3.core.policies.templates import TEMPLATES, describe_template_policy, policy_text
 
@@ -29,5 +29,7 @@ def test_presigned_url_path_has_no_dot_segments(key):
     )
     path = url.removeprefix("http://node:9000").partition("?")[0]
     assert not {".", ".."} & set(path.split("/"))
-    assert routes.parse_target(path, "node:9000", "") == routes.Target("photos", key)
+    assert operation_routing.parse_target(path, "node:9000", "") == operation_routing.Target(
+        "photos", key
+    )
     assert signature_v4.canonical_path(path) == f"/photos/{key}"

@@ -9,7 +9,7 @@ from botocore.exceptions import EndpointConnectionError
 
 from rs3gw.__main__ import main
 from rs3gw.common.environment import offline_commands, systemd_node
-from rs3gw.server.devcluster import demo_node, trickle
+from rs3gw.server.devcluster import demo_node, demo_writes
 
 
 @pytest.fixture
@@ -92,7 +92,7 @@ def test_shell_of_deleted_demo_prints_advice(demo_settings):
 def test_demo_traffic_uses_first_reachable_node_and_fixed_set_of_keys():
     down, first, second = mock.Mock(), mock.Mock(), mock.Mock()
     down.put_object.side_effect = EndpointConnectionError(endpoint_url="http://127.0.0.1:9")
-    for number in range(3 * trickle.KEYS):
-        trickle.write_one([down, first, second], "bucket", number, random.Random(number))
-    assert len({call.kwargs["Key"] for call in first.put_object.call_args_list}) == trickle.KEYS
+    for number in range(3 * demo_writes.KEYS):
+        demo_writes.write_one([down, first, second], "bucket", number, random.Random(number))
+    assert len({call.kwargs["Key"] for call in first.put_object.call_args_list}) == demo_writes.KEYS
     second.put_object.assert_not_called()

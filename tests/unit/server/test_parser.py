@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rs3gw.server.http_limits import ServerLimits
-from rs3gw.server.parser import RequestParser
+from rs3gw.server.http_parser import RequestParser
 
 HEAD = b"GET /a HTTP/1.1\r\nHost: a\r\n"
 

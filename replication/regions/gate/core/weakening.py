@@ -24,7 +24,8 @@ def describe_weaker_history(current: History, new: History) -> str:
     if new.days < current.days:
         return f"Shorten history from {_format_days(current.days)} to {_format_days(new.days)}."
     if current.days and new.delete_older and not current.delete_older:
-        return f"Permanently delete versions that history no longer needs after {_format_days(new.days)}."
+        period = _format_days(new.days)
+        return f"Permanently delete versions that history no longer needs after {period}."
     return ""
 
 
@@ -54,7 +55,8 @@ def describe_weaker_guard(current: GuardLimits, new: GuardLimits) -> str:
     is_same_window = new.window_seconds == current.window_seconds
     if new.count <= current.count and new.percent <= current.percent and is_same_window:
         return ""
-    return f"Change the safety limit for deletes from {_format_limits(current)} to {_format_limits(new)}."
+    before, after = _format_limits(current), _format_limits(new)
+    return f"Change the safety limit for deletes from {before} to {after}."
 
 
 def _format_days(days: int) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from cluster.core.config import ReplicationMode
-from cluster.core.electorate import Electorate
+from cluster.core.voting_sets import Electorate
 from replication.log.core.body_placement import Load, Plan
 
 _SHARD_NAME = "{:03x}"

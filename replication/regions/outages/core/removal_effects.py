@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from cluster.core.electorate import majority
+from cluster.core.voting_sets import majority
 from replication.log.core.body_placement import Load, Move
 from replication.regions.outages.core.outage_effects import Outage
 from rs3gw.common.units import format_bytes, format_duration

@@ -1,6 +1,7 @@
 """Converts between filters and the flat lists of conditions that the rule form shows.
 
-`filter_from_conditions` and `conditions_from_filter` are inverses. More deeply nested filters are edited as JSON.
+`filter_from_conditions` and `conditions_from_filter` are inverses. More deeply nested filters
+are edited as JSON.
 """
 
 from collections.abc import Iterator

@@ -7,10 +7,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from replication.core import schedule_text
+from replication.core import bandwidth_schedule_text
+from replication.core.bandwidth_schedule import BadLimit, parse_schedule
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnExit, Rule
-from replication.core.schedule import BadLimit, parse_schedule
 from replication.regions.rules.core.filter_conditions import Condition, Subject, leaf_conditions
 from rs3gw.common.units import format_duration, format_rate
 
@@ -96,7 +96,10 @@ def format_option(name: str, value: Any) -> str:
         return format_rate(value) if value else "no limit"
     if name == "schedule":
         with suppress(BadLimit):
-            return "; ".join(map(schedule_text.format_window, parse_schedule(value))) or "none"
+            return (
+                "; ".join(map(bandwidth_schedule_text.format_window, parse_schedule(value)))
+                or "none"
+            )
     if name == "rpo_seconds":
         return format_duration(value) if value else "none"
     if isinstance(value, bool) or name == "since_hlc":

@@ -200,7 +200,8 @@ def _describe_members(members: Sequence[KeyReport], latest: ServedVersion | None
     count = f"{len(having)} of {len(members)} {_singular_or_plural(members, 'node', 'nodes')}"
     behind = [a.name for a in members if a not in having and not a.problem]
     if behind:
-        rest = f" {', '.join(behind)} {_singular_or_plural(behind, 'has', 'have')} not received it yet.{rest}"
+        verb = _singular_or_plural(behind, "has", "have")
+        rest = f" {', '.join(behind)} {verb} not received it yet.{rest}"
     return f"{'On' if is_there else 'Deleted on'} {count}.{rest}"
 
 

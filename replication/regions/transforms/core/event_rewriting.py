@@ -24,7 +24,7 @@ from replication.core.events import (
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import COMPRESSION_LEVEL_MAX, PRIORITY_MAX, Rule, choose_rule
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
-from rs3gw.storage.core.placing import HERE, STAND_IN, encode_placing
+from rs3gw.storage.core.copy_wanted import HERE, STAND_IN, encode_placing
 from rs3gw.storage.core.siblings import NULL_VERSION
 
 STEPS_MAX = 20

@@ -11,16 +11,17 @@ from typing import IO, Any
 
 from django.core.management.base import CommandError
 
-from rs3gw.backup import opening, services
-from rs3gw.backup.keys import BackupKey, read_key
+from rs3gw.backup import serve_backup, services
+from rs3gw.backup.backup_encryption import BackupKey, read_key
 from rs3gw.backup.services import Summary
-from rs3gw.common import confirmation
+from rs3gw.common import node_confirmation
 from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.common.units import format_bytes
 
 UNCONFIRMED = (
-    f"The node is unconfirmed. {confirmation.EFFECT} Running nodes of its region confirm it once "
-    "the original is gone. If there are none, and it replaces the original, run `rs3gw confirm`."
+    f"The node is unconfirmed. {node_confirmation.EFFECT} Running nodes of its region confirm it "
+    "once the original is gone. If there are none, and it replaces the original, run "
+    "`rs3gw confirm`."
 )
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -94,12 +95,12 @@ class Command(ReportCommand):
                 signal.signal(number, _handle_stop_signal)
         self.progress("Restoring the backup into a temporary folder.")
         where = {"port": options["port"], "parent": options["dir"]}
-        with opening.serve_backup(options["file"], key, **where) as (backup, server):
+        with serve_backup.serve_backup(options["file"], key, **where) as (backup, server):
             self.show(asdict(backup), _usage_lines(backup))
             self.stdout.flush()
             if server.wait():
                 raise CommandError(
-                    f"The node has stopped: {opening.child_log_tail(backup.directory)}"
+                    f"The node has stopped: {serve_backup.child_log_tail(backup.directory)}"
                 )
 
     def _show_summary(self, headline: str, summary: Summary) -> None:
@@ -124,8 +125,11 @@ def _handle_stop_signal(*_: object) -> None:
     raise KeyboardInterrupt
 
 
-def _usage_lines(backup: opening.OpenBackup) -> Iterator[str]:
-    yield f"The backup of {backup.node_id} from {backup.created_at} is open. {confirmation.EFFECT}"
+def _usage_lines(backup: serve_backup.OpenBackup) -> Iterator[str]:
+    yield (
+        f"The backup of {backup.node_id} from {backup.created_at} is open. "
+        f"{node_confirmation.EFFECT}"
+    )
     if not backup.has_bodies:
         yield "It has no objects, because it was made without --with-bodies."
     yield ""

@@ -9,7 +9,7 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from rs3gw.backup import confirming
-from rs3gw.common import confirmation
+from rs3gw.common import node_confirmation
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, confirm
 
 
@@ -45,7 +45,7 @@ def _status_lines(status: confirming.Status) -> Iterator[str]:
     if status.is_confirmed:
         yield f"{status.node_id} is confirmed."
         return
-    yield f"{status.node_id} is unconfirmed. {status.reason} {confirmation.EFFECT}"
+    yield f"{status.node_id} is unconfirmed. {status.reason} {node_confirmation.EFFECT}"
     if status.obstacle:
         yield status.obstacle
     if status.original_runs_at:

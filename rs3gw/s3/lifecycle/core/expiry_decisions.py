@@ -1,6 +1,6 @@
 """Decide which versions of an object lifecycle rules delete, and when.
 
-Nothing here deletes: `lifecycle.run` carries the decisions out.
+Nothing here deletes: `lifecycle.expiry_run` carries the decisions out.
 """
 
 import math

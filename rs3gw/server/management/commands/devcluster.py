@@ -12,7 +12,7 @@ from django.core.management.base import CommandError, CommandParser
 from rs3gw.common import clock
 from rs3gw.common.management_command import ReportCommand, add_json_option, table
 from rs3gw.common.stopping import POLL_SECONDS, StopSignals
-from rs3gw.server.devcluster import control, demo, trickle
+from rs3gw.server.devcluster import control, demo, demo_writes
 from rs3gw.server.devcluster.node_layout import Options, parse_topology
 from rs3gw.server.devcluster.state import (
     DevClusterError,
@@ -87,7 +87,7 @@ class Command(ReportCommand):
             return
         with contextlib.ExitStack() as stack:
             if options["samples"] and not options["no_writes"]:
-                stack.enter_context(trickle.background_writes(state))
+                stack.enter_context(demo_writes.background_writes(state))
                 self.progress("A sample application keeps writing; --no-writes turns that off.")
             is_interrupted = self._wait_for_stop(directory)
         if is_interrupted:

@@ -5,7 +5,7 @@ from dataclasses import asdict
 from typing import Any
 
 from rs3gw.common.management_command import ReportCommand
-from rs3gw.server import resealing
+from rs3gw.server import secret_key_change
 
 REPORTED_ROWS = 10_000
 
@@ -18,7 +18,7 @@ class Command(ReportCommand):
     )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        outcome = resealing.reseal(self._report)
+        outcome = secret_key_change.reseal(self._report)
         self.show(asdict(outcome), _report_lines(outcome))
         if outcome.lost:
             raise SystemExit(1)
@@ -28,7 +28,7 @@ class Command(ReportCommand):
             self.progress(f"{column}: {rows_read} rows read")
 
 
-def _report_lines(outcome: resealing.Outcome) -> Iterator[str]:
+def _report_lines(outcome: secret_key_change.Outcome) -> Iterator[str]:
     yield f"{outcome.resealed} rows were re-encrypted."
     if not outcome.lost:
         yield (

@@ -12,7 +12,7 @@ from django.conf import settings
 from django.db import transaction
 
 from replication.core.events import EventKind
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards

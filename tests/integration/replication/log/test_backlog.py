@@ -7,7 +7,7 @@ import pytest
 
 from replication.log import peer_views
 from replication.log.core.backpressure import Backlog
-from replication.log.core.envelope import Batch, encode_batch
+from replication.log.core.batch_encoding import Batch, encode_batch
 from replication.log.errors import BacklogTooLong, ControlError
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, member_backlog

@@ -4,8 +4,8 @@ import pytest
 
 from cluster import transport as cluster_transport
 from replication.log import event_log
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.batch_size_and_backoff import Window
-from replication.log.core.envelope import ItemResult
 from replication.log.sending import drain, lanes, throttling
 from replication.models import Delivery, Lane
 from replication.regions.connections import region_writes

@@ -8,7 +8,7 @@ from django.db import transaction
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import bucket_state, registers
-from replication.log.entries import entry_from_event
+from replication.log.entry_conversion import entry_from_event
 from replication.log.writes.bucket_writes import get_bucket_setting
 from replication.models import AppliedActor
 from rs3gw.common.vector_clock import VectorClock

@@ -4,7 +4,7 @@ import pytest
 from django.db import OperationalError
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving import applier
 from rs3gw.common import identity
 from rs3gw.storage import clock_shards

@@ -8,7 +8,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from cluster import transport as cluster_transport
-from replication.log.core.envelope import EVENTS_MAX, ItemResult
+from replication.log.core.batch_encoding import EVENTS_MAX, ItemResult
 from replication.log.sending import drain, lanes, link_breakers, worker_wakeup
 from replication.log.sending.event_transport import PeerSender
 from replication.models import BucketReplicationConfig, Lane, LaneState

@@ -3,7 +3,7 @@
 import pytest
 
 from replication.log.core.bandwidth_shares import Traffic
-from replication.log.core.envelope import ItemResult
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.sending import drain, lanes, large_transfers, throttling
 from replication.log.sending.throttling import meter
 from replication.log.status import selectors

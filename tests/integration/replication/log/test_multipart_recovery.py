@@ -11,12 +11,11 @@ from replication.log.errors import UploadSettling, WriteIndeterminate
 from replication.log.writes import multipart_uploads, write_modes
 from replication.log.writes.multipart_uploads import Completion, previous_completion
 from rs3gw.common import clock
-from rs3gw.storage import blobs, bucket_rows, clock_shards, rows
-from rs3gw.storage import uploads as stored
+from rs3gw.storage import blobs, bucket_rows, clock_shards, multipart_parts, rows
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import EndedUpload
-from rs3gw.storage.uploads import NewUpload
+from rs3gw.storage.multipart_parts import NewUpload
 
 
 @pytest.fixture
@@ -30,12 +29,14 @@ def bucket(db):
 
 @pytest.fixture
 def upload(bucket):
-    return stored.create_upload(bucket=bucket, new=NewUpload(key="k", headers=ObjectHeaders()))
+    return multipart_parts.create_upload(
+        bucket=bucket, new=NewUpload(key="k", headers=ObjectHeaders())
+    )
 
 
 @pytest.fixture
 def named(upload):
-    part = stored.put_part(upload=upload, number=1, body=blobs.stage([b"data"]))
+    part = multipart_parts.put_part(upload=upload, number=1, body=blobs.stage([b"data"]))
     return [(1, part.etag)]
 
 
@@ -107,18 +108,18 @@ def test_multipart_completion_with_different_parts_is_not_a_retry(upload, named)
 def test_part_uploaded_after_abort_is_rejected(upload, named):
     multipart_uploads.abort_upload(upload=upload)
     with pytest.raises(NoSuchUpload):
-        stored.put_part(upload=upload, number=2, body=blobs.stage([b"late"]))
+        multipart_parts.put_part(upload=upload, number=2, body=blobs.stage([b"late"]))
 
 
 def test_ended_upload_is_kept_until_all_members_are_notified(upload, named):
     complete(upload, named)
     EndedUpload.objects.update(untold=["away"])
     tomorrow = clock.utcnow() + timedelta(days=1)
-    stored.delete_old_outcomes(before=tomorrow)
+    multipart_parts.delete_old_outcomes(before=tomorrow)
     assert EndedUpload.objects.exists()
     # A node that has left is told nothing more.
     multipart_uploads.replicate_completed_uploads()
-    stored.delete_old_outcomes(before=tomorrow)
+    multipart_parts.delete_old_outcomes(before=tomorrow)
     assert not EndedUpload.objects.exists()
 
 
@@ -133,7 +134,7 @@ def test_upload_completion_event_is_found_in_log(upload, named):
 def test_upload_record_omits_checksums_that_older_nodes_cannot_compute(bucket):
     def told(algorithm, kind):
         new = NewUpload("k", ObjectHeaders(), checksum_algorithm=algorithm, checksum_type=kind)
-        upload = stored.create_upload(bucket=bucket, new=new)
+        upload = multipart_parts.create_upload(bucket=bucket, new=new)
         record = multipart_uploads.describe_upload(upload.upload_id)["upload"]
         return record["checksum_algorithm"], record["checksum_type"]
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from replication.log.core.consistency_levels import make_consistency
+from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.errors import ReadRefused
 from replication.log.writes import bucket_writes
 from replication.repair import catch_up, read_repair

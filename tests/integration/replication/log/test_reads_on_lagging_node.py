@@ -7,7 +7,7 @@ from prometheus_client import REGISTRY
 
 from cluster.models import Node
 from replication.log import bodies
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.writes import bucket_writes, quorum_reads
 from replication.repair import read_repair
 from replication.repair.core.missing_changes import GRACE_SECONDS
@@ -107,10 +107,10 @@ def test_malformed_peer_response_counts_as_not_found(region, others, bucket):
 def test_bucket_fetched_from_peer_includes_its_settings(region, others, bucket):
     bucket_writes.create_bucket(name="other")
     bucket_writes.put_bucket_setting(bucket=bucket, name="policy", value="{}")
-    snapshot = backfill.control_snapshot("photos")
+    snapshot = copy_on_join.control_snapshot("photos")
     assert [record["name"] for record in snapshot["buckets"]] == ["photos"]
     Bucket.objects.filter(name="photos").delete()
-    backfill.Register.objects.all().delete()
+    copy_on_join.Register.objects.all().delete()
     assert selectors.find_bucket("photos") is None
     others.answer = json.dumps(snapshot, default=str).encode()
     assert read_repair.fetch_bucket_if_behind("photos")
@@ -118,5 +118,5 @@ def test_bucket_fetched_from_peer_includes_its_settings(region, others, bucket):
 
 
 def test_bucket_unknown_to_peers_is_not_found(region, others):
-    others.answer = json.dumps(backfill.control_snapshot("none")).encode()
+    others.answer = json.dumps(copy_on_join.control_snapshot("none")).encode()
     assert not read_repair.fetch_bucket_if_behind("none")

@@ -9,7 +9,7 @@ import pytest
 
 from replication.core.events import EventKind
 from replication.log import event_log
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes

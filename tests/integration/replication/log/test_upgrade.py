@@ -10,9 +10,9 @@ from cluster import conf
 from cluster import transport as cluster_transport
 from cluster.core import protocol_versions
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core.envelope import Batch, decode_batch, encode_batch, encode_results
-from replication.log.core.envelope import ItemResult as Result
-from replication.log.receiving import backfill
+from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch, encode_results
+from replication.log.core.batch_encoding import ItemResult as Result
+from replication.log.receiving import copy_on_join
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending import drain, lanes, link_breakers
 from replication.log.status import failures
@@ -134,7 +134,7 @@ def test_page_of_unknown_entries_does_not_end_backfill(region):
             )
             return cluster_transport.PeerResponse(200, {}, body)
 
-    assert backfill._copy_entries(Member()) == 0
+    assert copy_on_join._copy_entries(Member()) == 0
     assert asked == ["/_cluster/entries?after=0", "/_cluster/entries?after=5"]
 
 

@@ -11,8 +11,8 @@ from django.conf import settings
 from django.db import transaction
 
 from replication.log import event_log
-from replication.log.core.envelope import Batch
-from replication.log.receiving import backfill
+from replication.log.core.batch_encoding import Batch
+from replication.log.receiving import copy_on_join
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes, object_writes
@@ -159,7 +159,7 @@ def test_new_objects_of_a_batch_are_written_together(node, django_assert_max_num
         if entry.event.key
     ]
     records = bucket_records({str(bucket.incarnation)})
-    inline = backfill.inline_bodies_of(logged)
+    inline = copy_on_join.inline_bodies_of(logged)
     ObjectVersion.objects.all().delete()
     with django_assert_max_num_queries(30):
         results = arrive(logged, records, inline)
@@ -172,13 +172,13 @@ def test_new_objects_of_a_batch_are_written_together(node, django_assert_max_num
 def test_joining_node_copies_versions_and_their_attributes(node):
     history()
     expected = state()
-    snapshot, page = backfill.control_snapshot(), backfill.encode_page(0)
+    snapshot, page = copy_on_join.control_snapshot(), copy_on_join.encode_page(0)
     try:
         with transaction.atomic():
             for model in (ObjectVersion, VersionAttribute, RegisterRevision, Register, Bucket):
                 model.objects.all().delete()
-            backfill._apply_snapshot(snapshot)
-            backfill.merge_page(backfill.decode_batch(page))
+            copy_on_join._apply_snapshot(snapshot)
+            copy_on_join.merge_page(copy_on_join.decode_batch(page))
             assert state() == expected
             assert VersionAttribute.objects.count() == 3
             raise Rolled

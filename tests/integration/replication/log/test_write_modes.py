@@ -10,9 +10,9 @@ import pytest
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
-from cluster.core.electorate import Electorate
+from cluster.core.voting_sets import Electorate
 from replication.log import bodies
-from replication.log.core.consistency_levels import make_consistency
+from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
 from replication.log.member_endpoints import CLAIM_KEY
 from replication.log.sending import link_breakers

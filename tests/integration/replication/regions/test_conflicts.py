@@ -9,7 +9,7 @@ from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.events import EventKind
 from replication.core.region import ReplicationRegion
 from replication.log import bodies, event_log
-from replication.log.entries import entry_from_event
+from replication.log.entry_conversion import entry_from_event
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.writes import bucket_writes
 from replication.manager import AdvancedReplicationManager

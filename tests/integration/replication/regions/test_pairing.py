@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from cluster import transport as cluster_transport
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.errors import ControlError
 from replication.log.event_log import read_after
 from replication.log.receiving.applier import Sender, apply_batch

@@ -8,7 +8,7 @@ import pytest
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OnExit, Rule
-from replication.log.core.envelope import decode_batch, encode_results
+from replication.log.core.batch_encoding import decode_batch, encode_results
 from replication.log.event_log import read_after
 from replication.log.member_endpoints import WANTED_BODIES
 from replication.log.receiving.applier import Sender, apply_batch

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.event_log import read_after
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending import event_transport

@@ -13,14 +13,14 @@ from django.http import JsonResponse
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
-from cluster.core.electorate import Electorate
 from cluster.core.node import NodeInfo, NodeState
+from cluster.core.voting_sets import Electorate
 from replication.jobs import controls
 from replication.jobs.turns import Turn
-from replication.log import bodies, entries
-from replication.log.core.envelope import decode_batch
+from replication.log import bodies, entry_conversion
+from replication.log.core.batch_encoding import decode_batch
 from replication.log.errors import ControlError
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.status import member_progress
 from replication.log.status.selectors import frontiers
 from replication.log.writes import bucket_writes, object_writes
@@ -36,17 +36,17 @@ from replication.models import (
 from replication.regions.transforms.core.event_rewriting import withdrawal_event
 from replication.repair.anti_entropy import (
     comparison_jobs,
-    gaps,
     index_comparison,
     index_queries,
     index_sums,
+    missing_events,
 )
 from replication.repair.healing import scrub
 from replication.repair.healing.healing_jobs import start_scrub
 from rs3gw.common import clock, identity
 from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
-from rs3gw.storage.core.placing import encode_placing
+from rs3gw.storage.core.copy_wanted import encode_placing
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttribute
 from rs3gw.storage.versions import merge_replica
 from tests.answers import own_response
@@ -252,10 +252,10 @@ def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket,
         origin_region="eu-west-1", entry_sum=None
     )
     for key in ("k1", "k2", "k3"):
-        written = entries.event_from_entry(
+        written = entry_conversion.event_from_entry(
             selectors.find_entry(bucket, key), bucket, origin_region="eu-west-1"
         )
-        merge_replica(entries.entry_from_event(withdrawal_event(written, 5), bucket))
+        merge_replica(entry_conversion.entry_from_event(withdrawal_event(written, 5), bucket))
     for row in peer.rows[ObjectVersion]:
         row.origin_region, row.entry_sum = "eu-west-1", None
         row.placing = encode_placing(9, is_here=True) if row.key == "k2" else row.placing
@@ -351,16 +351,16 @@ def test_compare_command_reports_and_repairs_differences(bucket, peer, capsys):
 
 def test_changes_of_lost_writer_are_fetched_from_peer(bucket, peer, settings):
     settings.RS3GW_GAP_GRACE_SECONDS = 0
-    gaps.gap_tracker.clear()
+    missing_events.gap_tracker.clear()
     rows = [row for row in peer.rows[ObjectVersion] if row.key in {"k0", "k1"}]
     for seq, row in enumerate(rows, start=1):
         row.actor, row.seq, row.context = LOST_WRITER, seq, {}
         row.key, row.entry_sum = f"of-the-dead-{seq}", None
     peer.frontiers[str(LOST_WRITER)] = 2
-    assert gaps.close_gaps() == 2
+    assert missing_events.close_gaps() == 2
     assert text_of(bucket, "of-the-dead-1") == "text 0"
     assert frontiers()[LOST_WRITER] == 2
-    assert gaps.close_gaps() == 0
+    assert missing_events.close_gaps() == 0
 
 
 def test_joining_node_fetches_changes_beyond_a_gap(bucket, peer):
@@ -370,7 +370,7 @@ def test_joining_node_fetches_changes_beyond_a_gap(bucket, peer):
         row.key, row.entry_sum = f"of-the-dead-{seq}", None
     peer.frontiers[str(LOST_WRITER)], peer.highest[str(LOST_WRITER)] = 1, 5
 
-    assert gaps.fetch_missing(cluster_selectors.member("east-2")) == 2
+    assert missing_events.fetch_missing(cluster_selectors.member("east-2")) == 2
 
     assert text_of(bucket, "of-the-dead-5") == "text 1"
     assert frontiers()[LOST_WRITER] == 1
@@ -382,14 +382,14 @@ def test_shrinking_membership_waits_until_new_majority_has_all_changes(bucket, p
         current=frozenset({here, "east-2"}), settled=frozenset({here, "east-2", "east-3"})
     )
     peer.frontiers[str(LOST_WRITER)] = 2
-    assert not gaps.is_handed_over(smaller)
-    gaps.close_gaps()
-    assert not gaps.is_handed_over(smaller)
+    assert not missing_events.is_handed_over(smaller)
+    missing_events.close_gaps()
+    assert not missing_events.is_handed_over(smaller)
 
     AppliedActor.objects.create(actor=LOST_WRITER, frontier=2, islands=[])
-    gaps.close_gaps()
+    missing_events.close_gaps()
 
-    assert gaps.is_handed_over(smaller)
+    assert missing_events.is_handed_over(smaller)
 
 
 def test_leaving_node_waits_until_peers_have_its_applied_changes(bucket, peer, monkeypatch):
@@ -403,15 +403,15 @@ def test_leaving_node_waits_until_peers_have_its_applied_changes(bucket, peer, m
             said.append((done, total))
             peer.frontiers[str(LOST_WRITER)] = len(said)
 
-    monkeypatch.setattr(gaps, "POLL_SECONDS", 0)
-    gaps.wait_for_handover(Progress())
+    monkeypatch.setattr(missing_events, "POLL_SECONDS", 0)
+    missing_events.wait_for_handover(Progress())
 
     assert said == [(0, 1), (0, 1), (1, 1)]
 
 
 def test_gaps_of_live_writer_are_not_fetched_from_peers(bucket, peer, settings, monkeypatch):
     settings.RS3GW_GAP_GRACE_SECONDS = 0
-    gaps.gap_tracker.clear()
+    missing_events.gap_tracker.clear()
     alive = NodeInfo(
         node_id="east-2",
         address="127.0.0.2:9",
@@ -421,7 +421,7 @@ def test_gaps_of_live_writer_are_not_fetched_from_peers(bucket, peer, settings, 
     )
     monkeypatch.setattr(cluster_selectors, "peers", lambda: [alive])
     peer.frontiers[str(LOST_WRITER)] = 2
-    assert gaps.close_gaps() == 0
+    assert missing_events.close_gaps() == 0
     assert LOST_WRITER not in frontiers()
 
 
@@ -441,12 +441,12 @@ def test_malformed_anti_entropy_requests_return_400(node):
 
 def test_fetched_entries_include_inline_bodies(bucket):
     dots = list(ObjectVersion.objects.values_list("actor", "seq"))
-    batch = decode_batch(backfill.encode_entries_by_dot(dots))
+    batch = decode_batch(copy_on_join.encode_entries_by_dot(dots))
     assert len(batch.events) == 5
     assert sorted(batch.inline_bodies) == sorted(
         InlineBody.objects.values_list("sha256", flat=True)
     )
-    assert decode_batch(backfill.encode_entries_by_dot([])).events == ()
+    assert decode_batch(copy_on_join.encode_entries_by_dot([])).events == ()
 
 
 def test_tombstones_are_kept_during_comparison(bucket, peer):

@@ -11,7 +11,7 @@ from django.db import connection
 from replication.jobs.turns import run_time_slice
 from replication.log import bodies
 from replication.log.member_endpoints import ENTRIES_BY_DOT
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.writes import bucket_writes, object_writes, quorum_reads
 from replication.models import DamagedBody, HealingJob
 from replication.repair import index_repair
@@ -36,14 +36,14 @@ class Member:
     def remember(self, bucket):
         for version in ObjectVersion.objects.all():
             dot = version.actor, version.seq
-            self.entries[dot] = backfill.encode_entries_by_dot([dot])
+            self.entries[dot] = copy_on_join.encode_entries_by_dot([dot])
             self.keys[version.key] = quorum_reads.encode_key_response(bucket, version.key, "")
 
     def answer(self, node_id, path, body):
         asked = json.loads(body)
         if path == ENTRIES_BY_DOT.path:
             (dot,) = asked["dots"][:1]
-            found = self.entries.get(tuple(dot), backfill.encode_entries_by_dot([]))
+            found = self.entries.get(tuple(dot), copy_on_join.encode_entries_by_dot([]))
         else:
             found = self.keys.get(asked["key"], quorum_reads.encode_key_response(None, "", ""))
         return found

@@ -12,8 +12,8 @@ from botocore.exceptions import ClientError
 from django.contrib.auth import get_user_model
 
 from replication.jobs import turns
-from replication.log import entries
-from replication.log.core.envelope import Batch
+from replication.log import entry_conversion
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving import applier
 from replication.models import CopyJob
 from replication.regions.conflicts import resolving
@@ -22,7 +22,7 @@ from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3.lifecycle.run import Checkpoint, LifecycleScan
+from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import selectors
 from rs3gw.storage.core.bucket_name_rules import point_in_time_name
@@ -212,7 +212,7 @@ def from_europe(key, seq, **changes):
     old = selectors.find_version(bucket, key)
     changes.setdefault("context", old.context.with_dot(old.actor, old.seq))
     new = replace(old, actor=7 << 20, seq=seq, hlc=old.hlc + 1, **changes)
-    return entries.event_from_entry(new, bucket, origin_region="eu-west-1")
+    return entry_conversion.event_from_entry(new, bucket, origin_region="eu-west-1")
 
 
 def receive(event):

@@ -154,7 +154,7 @@ def test_lifecycle_rules_run_on_demand(console, s3, monkeypatch):
     with monkeypatch.context() as patched:
         patched.setattr(clock, "utcnow", lambda: later)
         with monkeypatch.context() as hurried:
-            hurried.setattr("rs3gw.s3.lifecycle.run.MANUAL_RUN_SECONDS_MAX", -1)
+            hurried.setattr("rs3gw.s3.lifecycle.expiry_run.MANUAL_RUN_SECONDS_MAX", -1)
             assert run() == (0, 0, False)
         assert run(after="logs/a") == (1, 1, True)
         assert "Delete what has expired now" in console.get(PAGE + "&due=1").text

@@ -12,7 +12,7 @@ from replication.log.errors import WriteRefused
 from replication.log.writes import bucket_consistency, bucket_writes, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import tasks
-from rs3gw.s3.lifecycle import run, version_groups
+from rs3gw.s3.lifecycle import expiry_run, version_groups
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Expiration,
     LifecycleFilter,
@@ -21,9 +21,9 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Transition,
 )
 from rs3gw.s3.lifecycle.core.lifecycle_xml import to_json
-from rs3gw.s3.lifecycle.run import Checkpoint, LifecycleScan
+from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.lifecycle.version_groups import group_by_key
-from rs3gw.storage import blobs, clock_shards, listing, selectors, uploads
+from rs3gw.storage import blobs, clock_shards, listing, multipart_parts, selectors
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import MultipartUpload
 
@@ -41,7 +41,7 @@ TIDIES = LifecycleRule(
 def _node(db):
     clock_shards.init_clock()
     yield
-    run._checkpoint_path().unlink(missing_ok=True)
+    expiry_run._checkpoint_path().unlink(missing_ok=True)
 
 
 def make(name, *rules, versioning=""):
@@ -170,8 +170,8 @@ def test_concurrently_overwritten_object_does_not_expire(monkeypatch):
 
 
 def upload(bucket, key):
-    return uploads.create_upload(
-        bucket=bucket, new=uploads.NewUpload(key=key, headers=ObjectHeaders())
+    return multipart_parts.create_upload(
+        bucket=bucket, new=multipart_parts.NewUpload(key=key, headers=ObjectHeaders())
     )
 
 
@@ -198,30 +198,30 @@ def test_first_reachable_member_runs_lifecycle(monkeypatch, reachable, is_acting
     monkeypatch.setattr(cluster_conf, "is_enabled", lambda: True)
     monkeypatch.setattr(cluster_selectors, "self_info", lambda: Member("node-1"))
     monkeypatch.setattr(cluster_selectors, "routable", lambda: [Member(n) for n in reachable])
-    assert run.is_lifecycle_leader() == is_acting
+    assert expiry_run.is_lifecycle_leader() == is_acting
 
 
 def test_standalone_node_runs_lifecycle():
-    assert run.is_lifecycle_leader()
+    assert expiry_run.is_lifecycle_leader()
 
 
 def test_lifecycle_task_saves_and_resumes_checkpoint(monkeypatch):
     monkeypatch.setattr(settings, "RS3GW_LIFECYCLE_DAY_SECONDS", 0)
-    monkeypatch.setattr(run, "SECONDS_PER_RUN_MAX", -1.0)
+    monkeypatch.setattr(expiry_run, "SECONDS_PER_RUN_MAX", -1.0)
     bucket = make("photos", EXPIRES)
     put(bucket, "a")
     tasks.expire_objects()
-    assert run._load_checkpoint() == Checkpoint("photos")
+    assert expiry_run._load_checkpoint() == Checkpoint("photos")
     assert keys(bucket) == ["a"]
-    monkeypatch.setattr(run, "SECONDS_PER_RUN_MAX", 60.0)
+    monkeypatch.setattr(expiry_run, "SECONDS_PER_RUN_MAX", 60.0)
     tasks.expire_objects()
-    assert run._load_checkpoint() == Checkpoint()
+    assert expiry_run._load_checkpoint() == Checkpoint()
     assert keys(bucket) == []
 
 
 def test_corrupt_checkpoint_restarts_scan():
-    run._checkpoint_path().write_text('{"bucket": "pho')
-    assert run._load_checkpoint() == Checkpoint()
+    expiry_run._checkpoint_path().write_text('{"bucket": "pho')
+    assert expiry_run._load_checkpoint() == Checkpoint()
 
 
 START = datetime(2026, 1, 1, tzinfo=UTC)

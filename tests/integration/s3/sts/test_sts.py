@@ -22,7 +22,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys, groups_and_policies, sessions, users
 from rs3gw.s3.models import S3Session
 from rs3gw.s3.setting_handlers import handlers
-from rs3gw.s3.sts import provider
+from rs3gw.s3.sts import oidc_token_checks
 from rs3gw.s3.views import endpoint
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
@@ -366,16 +366,16 @@ def test_cors_preflight_is_allowed():
 
 
 def test_new_signing_keys_are_fetched_and_cached_ones_survive_outage(issuer, exchange, monkeypatch):
-    monkeypatch.setattr(provider, "RETRY_SECONDS", 0)
+    monkeypatch.setattr(oidc_token_checks, "RETRY_SECONDS", 0)
     exchange(old := issuer.token())
     issuer.publish("second")
     assert outcome(exchange, token=issuer.token()) == "ok"
     assert outcome(exchange, token=old) == "InvalidIdentityToken"
 
     issuer.keys_file.write_text("<html>")
-    monkeypatch.setattr(provider, "CACHE_SECONDS", 0)
+    monkeypatch.setattr(oidc_token_checks, "CACHE_SECONDS", 0)
     assert outcome(exchange, token=issuer.token()) == "ok"
-    monkeypatch.setattr(provider, "STALE_SECONDS", 0)
+    monkeypatch.setattr(oidc_token_checks, "STALE_SECONDS", 0)
     assert outcome(exchange, token=issuer.token()) == "IDPCommunicationError"
 
 

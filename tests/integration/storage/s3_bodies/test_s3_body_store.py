@@ -18,8 +18,8 @@ from replication.models import DamagedBody, HealingItem
 from replication.repair.healing import body_checks, scrub
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
-from rs3gw.backup.keys import BackupKey
-from rs3gw.common import clock, confirmation, process_state
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.common import clock, node_confirmation, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
@@ -170,7 +170,7 @@ def test_backup_has_all_bodies(store, put, monkeypatch):
 
 def test_unconfirmed_node_never_writes_to_s3_body_store(at_endpoint, put):
     old = put()
-    confirmation.mark_unconfirmed()
+    node_confirmation.mark_unconfirmed()
     new = put("new", DATA[1:])
     assert blobs.file_path(new.sha256).exists()
     with pytest.raises(BodyStoreDown):

@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from replication.core.events import EventKind, MalformedEvent, ReplicationEvent, UnknownEventKind
-from replication.log.core import envelope
-from replication.log.core.envelope import (
+from replication.log.core import batch_encoding
+from replication.log.core.batch_encoding import (
     Batch,
     ItemResult,
     MalformedBatch,
@@ -67,7 +67,7 @@ def header(**fields):
 
 
 @settings(max_examples=60)
-@given(batches, st.sampled_from(envelope.COMPRESSIONS))
+@given(batches, st.sampled_from(batch_encoding.COMPRESSIONS))
 def test_batch_round_trips_through_encoding(batch, compression):
     found = decode_batch(encode_batch(batch, compression=compression))
     assert found.events == tuple(
@@ -90,7 +90,7 @@ def test_random_bytes_are_rejected_as_malformed_batch(data):
 
 
 @settings(max_examples=60)
-@given(batches, st.sampled_from(envelope.COMPRESSIONS), st.data())
+@given(batches, st.sampled_from(batch_encoding.COMPRESSIONS), st.data())
 def test_truncated_batch_is_rejected(batch, compression, data):
     encoded = encode_batch(batch, compression=compression)
     cut = data.draw(st.integers(0, len(encoded) - 1))
@@ -146,7 +146,7 @@ def test_unknown_event_does_not_affect_rest_of_batch():
 
 
 def test_decompression_bomb_batch_is_rejected():
-    bomb = zstandard.ZstdCompressor().compress(bytes(envelope.DECODED_BYTES_MAX + 1))
+    bomb = zstandard.ZstdCompressor().compress(bytes(batch_encoding.DECODED_BYTES_MAX + 1))
     assert len(bomb) < 10_000
     with pytest.raises(MalformedBatch, match="exceeds"):
         decode_batch(b"\x01\x01" + bomb)
@@ -155,7 +155,7 @@ def test_decompression_bomb_batch_is_rejected():
 @pytest.mark.parametrize(
     "data",
     [
-        wire(header(events=[{}] * (envelope.EVENTS_MAX + 1))),
+        wire(header(events=[{}] * (batch_encoding.EVENTS_MAX + 1))),
         wire(header(), b"more than it says"),
         wire(header(bodies=[["a", 9]]), b"less"),
         wire(header(through={"1": float("inf")})),

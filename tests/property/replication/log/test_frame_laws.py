@@ -6,8 +6,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from replication.log.core import frames
-from replication.log.core.frames import FRAME_BYTES, BrokenStream, LinkKey, decode, encode
+from replication.log.core import encrypted_streams
+from replication.log.core.encrypted_streams import (
+    FRAME_BYTES,
+    BrokenStream,
+    LinkKey,
+    decode,
+    encode,
+)
 
 KEY = LinkKey.of("k" * 40)
 OTHER = LinkKey.of("o" * 40)
@@ -69,7 +75,7 @@ def test_plaintext_stream_or_retired_key_is_rejected():
 
 def test_compression_stops_early_for_incompressible_data(monkeypatch):
     tried = []
-    compressor = frames.zstandard.ZstdCompressor
+    compressor = encrypted_streams.zstandard.ZstdCompressor
 
     class Counting:
         def __init__(self, level):
@@ -79,7 +85,7 @@ def test_compression_stops_early_for_incompressible_data(monkeypatch):
             tried.append(len(data))
             return self._own.compress(data)
 
-    monkeypatch.setattr(frames.zstandard, "ZstdCompressor", Counting)
+    monkeypatch.setattr(encrypted_streams.zstandard, "ZstdCompressor", Counting)
     noise = os.urandom(32 * FRAME_BYTES)
     stream = sent(noise, key=None)
     assert len(tried) == 2
@@ -87,7 +93,11 @@ def test_compression_stops_early_for_incompressible_data(monkeypatch):
 
 
 def test_decompression_bomb_frame_is_rejected():
-    bomb = frames.zstandard.ZstdCompressor().compress(b"\0" * 50 * FRAME_BYTES)
-    frame = frames._FRAME.pack(3, len(bomb)) + bomb
+    bomb = encrypted_streams.zstandard.ZstdCompressor().compress(b"\0" * 50 * FRAME_BYTES)
+    frame = encrypted_streams._FRAME.pack(3, len(bomb)) + bomb
     with pytest.raises(BrokenStream, match="too large"):
-        read(frames._HEAD.pack(frames.MAGIC, frames.NO_KEY, SALT) + frame, needs_key=False)
+        read(
+            encrypted_streams._HEAD.pack(encrypted_streams.MAGIC, encrypted_streams.NO_KEY, SALT)
+            + frame,
+            needs_key=False,
+        )

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from hypothesis import given
 from hypothesis import strategies as st
 
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.batch_results import (
     DELIVERED_CODES,
     LANE_BACK_OFF_CAP_SECONDS,
@@ -17,7 +18,6 @@ from replication.log.core.batch_results import (
     plan_transfer,
 )
 from replication.log.core.batch_size_and_backoff import ATTEMPTS_MAX, CAP_SECONDS, back_off_seconds
-from replication.log.core.envelope import ItemResult
 
 CODES = [*sorted(DELIVERED_CODES), "need_body", "retry", "parked", "a code of the future"]
 batches = st.lists(st.tuples(st.integers(1, 3), st.integers(1, 50)), unique=True, max_size=12).map(

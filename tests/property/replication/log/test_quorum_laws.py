@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.core.config import ReplicationMode
-from replication.log.core.consistency_levels import AckTracker, acks_needed
+from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
 
 members = st.integers(1, 50)
 

@@ -3,9 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from replication.core.digest import Cause, Item
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.filters import ReplicationFilter
+from replication.core.index_digest import Cause, Item
 from replication.core.rules import Rule, choose_rule, may_widen_selection, sort_by_priority
 from replication.regions.core.copy_comparison import (
     ComparisonResponse,

@@ -6,7 +6,7 @@ from dataclasses import replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from rs3gw.storage.core.placing import HERE, decided_hlc, encode_placing, is_removed
+from rs3gw.storage.core.copy_wanted import HERE, decided_hlc, encode_placing, is_removed
 from rs3gw.storage.core.siblings import causal_context, conflicting_values, latest, winner
 from tests.property.replication.key_histories import histories, joined
 

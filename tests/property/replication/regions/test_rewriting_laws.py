@@ -26,7 +26,7 @@ from replication.regions.transforms.core.event_rewriting import (
     withdrawal_event,
 )
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage.core.placing import is_removed
+from rs3gw.storage.core.copy_wanted import is_removed
 
 HERE, THERE = "us-east-1", "eu-west-1"
 bucket_names = st.sampled_from(["photos", "copies", "other"])

@@ -5,7 +5,7 @@ import random
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from replication.core.digest import (
+from replication.core.index_digest import (
     Cause,
     Digest,
     Item,

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.core.config import ReplicationMode
-from replication.log.core.consistency_levels import (
+from replication.log.core.consistency_and_quorum_sizes import (
     DEFAULT,
     BadConsistency,
     Consistency,

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from replication.core.events import ReplicationEvent
-from replication.log.entries import entry_from_event, event_bodies, event_from_entry
+from replication.log.entry_conversion import entry_from_event, event_bodies, event_from_entry
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.models import Bucket

@@ -1,6 +1,6 @@
 """How logs name changes."""
 
-from replication.log.core.envelope import format_dot_ranges
+from replication.log.core.batch_encoding import format_dot_ranges
 
 
 def test_consecutive_event_ids_are_formatted_as_one_range():

@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from replication.core import schedule_text
-from replication.core.schedule import BadLimit, Limit, check_rate, parse_schedule
+from replication.core import bandwidth_schedule_text
+from replication.core.bandwidth_schedule import BadLimit, Limit, check_rate, parse_schedule
 
 NIGHT = {"days": ["fri"], "from": "22:00", "to": "06:00", "bytes_per_second": 0}
 NOON = {"days": ["mon", "fri"], "from": "12:00", "to": "13:30", "bytes_per_second": 2048}
@@ -91,10 +91,12 @@ def test_invalid_rate_is_rejected(rate):
     ],
 )
 def test_human_readable_schedule_is_parsed_and_formatted(typed, shown):
-    (window,) = schedule_text.parse_windows(typed)
-    assert schedule_text.format_window(window, "UTC") == shown
+    (window,) = bandwidth_schedule_text.parse_windows(typed)
+    assert bandwidth_schedule_text.format_window(window, "UTC") == shown
     assert (
-        schedule_text.parse_windows(shown) == [window] == list(parse_schedule([window.to_json()]))
+        bandwidth_schedule_text.parse_windows(shown)
+        == [window]
+        == list(parse_schedule([window.to_json()]))
     )
 
 
@@ -104,12 +106,12 @@ def test_human_readable_schedule_is_parsed_and_formatted(typed, shown):
 )
 def test_unparsable_schedule_line_is_quoted_in_error(typed):
     with pytest.raises(BadLimit, match="Write") as refusal:
-        schedule_text.parse_windows(f"Sun 1 MB/s\n{typed}")
+        bandwidth_schedule_text.parse_windows(f"Sun 1 MB/s\n{typed}")
     assert typed in str(refusal.value)
 
 
 def test_schedule_follows_daylight_saving_time():
-    (window,) = schedule_text.parse_windows("Mon-Fri 8-18 1 MB/s", "Europe/Berlin")
+    (window,) = bandwidth_schedule_text.parse_windows("Mon-Fri 8-18 1 MB/s", "Europe/Berlin")
     assert window.covers(datetime(2027, 7, 1, 6, 30, tzinfo=UTC))
     assert not window.covers(datetime(2027, 2, 1, 6, 30, tzinfo=UTC))
 
@@ -117,7 +119,9 @@ def test_schedule_follows_daylight_saving_time():
 @pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/Los_Angeles", "Asia/Kolkata"])
 def test_schedule_converted_to_utc_covers_the_same_hours(zone):
     now = datetime(2027, 7, 1, tzinfo=UTC)
-    for window in schedule_text.parse_windows("Mon-Fri 8-18 1M; Sun 22-6 1M; Mon 1M", zone):
+    for window in bandwidth_schedule_text.parse_windows(
+        "Mon-Fri 8-18 1M; Sun 22-6 1M; Mon 1M", zone
+    ):
         assert "zone" not in window.in_utc(now).to_json()
         for at in (now + timedelta(minutes=30 * step) for step in range(7 * 48)):
             assert window.in_utc(now).covers(at) == window.covers(at)

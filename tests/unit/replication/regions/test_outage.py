@@ -1,8 +1,8 @@
 """What an outage would mean, on regions small enough to count by hand."""
 
 from cluster.core.config import ReplicationMode
-from cluster.core.electorate import Electorate
 from cluster.core.placement import Member
+from cluster.core.voting_sets import Electorate
 from replication.log.core.body_placement import Load, Plan
 from replication.regions.outages.core.outage_effects import (
     Backlog,

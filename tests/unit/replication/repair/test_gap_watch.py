@@ -1,6 +1,6 @@
 """When a gap in a writer's changes is overdue and must be fetched from a peer."""
 
-from replication.repair.anti_entropy.gaps import GapTracker
+from replication.repair.anti_entropy.missing_events import GapTracker
 
 
 def overdue(watch, own, known, now):

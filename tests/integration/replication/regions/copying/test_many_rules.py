@@ -17,7 +17,7 @@ from replication.regions.rules import rule_writes
 from replication.regions.sending import region_routes
 from replication.regions.sync_status import topology, version_status
 from rs3gw.common import clock
-from rs3gw.console import work
+from rs3gw.console import running_work
 from tests.integration.replication.regions.region_pair import WEST, put, texts
 
 
@@ -147,5 +147,5 @@ def test_region_outage_limits_failed_job_attempts_per_scheduler_round(regions, w
     before = ReplicationEventRecord.objects.count()
     job_scheduler.run_job_round()
     assert ReplicationEventRecord.objects.count() - before == job_scheduler.FAILED_TURNS_MAX
-    titles = [job.title for job in work.unfinished_jobs()]
-    assert titles[work.RULE_JOBS_MAX :] == ["Copy the objects of 3 more rules"]
+    titles = [job.title for job in running_work.unfinished_jobs()]
+    assert titles[running_work.RULE_JOBS_MAX :] == ["Copy the objects of 3 more rules"]

@@ -12,8 +12,8 @@ from replication.core.job_state import JobSpec
 from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.log import event_log
-from replication.log.core.envelope import Batch
-from replication.log.receiving import backfill
+from replication.log.core.batch_encoding import Batch
+from replication.log.receiving import copy_on_join
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes, object_writes
@@ -26,7 +26,7 @@ from replication.regions.tracing import key_trace
 from rs3gw.common import identity, process_state
 from rs3gw.storage import clock_shards, conflicts, selectors
 from rs3gw.storage.core.attribute_merging import RETENTION, TAGGING
-from rs3gw.storage.core.placing import STAND_IN
+from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.models import ConflictRecord, ObjectVersion, VersionAttribute
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
 
@@ -189,7 +189,7 @@ def batch_of(event):
         sender_region=event.origin_region,
         cluster_id="c",
         events=(event,),
-        inline_bodies=backfill.inline_bodies_of([event]),
+        inline_bodies=copy_on_join.inline_bodies_of([event]),
         bucket_records=bucket_records({event.bucket_incarnation}),
     )
 
@@ -197,7 +197,9 @@ def batch_of(event):
 def test_copy_to_new_destination_from_lagging_member_keeps_old_copy(regions, photos):
     with regions.at(WEST):
         second = bucket_writes.create_bucket(name="second")
-        [event] = backfill.batch_from_entries([selectors.find_entry(bucket("first"), "b")]).events
+        [event] = copy_on_join.batch_from_entries(
+            [selectors.find_entry(bucket("first"), "b")]
+        ).events
         payload = {**event.payload, PLACED: event.payload[PLACED] + 2, "copied": True}
         place = {"bucket": "second", "bucket_incarnation": str(second.incarnation)}
         moved = replace(event, payload=payload, **place)
@@ -248,7 +250,7 @@ def test_reverse_rule_sends_back_edits_of_replicas_but_not_the_replicas(
 
 
 def test_event_with_local_only_placeholder_fields_from_region_is_parked(regions, photos):
-    [event] = backfill.batch_from_entries([selectors.find_entry(bucket(), "b")]).events
+    [event] = copy_on_join.batch_from_entries([selectors.find_entry(bucket(), "b")]).events
     for fields in ({PLACED: STAND_IN + 1}, {ORIGINAL: {}}):
         batch = batch_of(replace(event, payload={**event.payload, **fields}))
         with regions.at(WEST):

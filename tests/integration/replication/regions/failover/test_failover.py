@@ -365,7 +365,9 @@ def test_failover_reverses_read_through_and_notifies_region_after_commit(
     sites, monkeypatch, django_capture_on_commit_callbacks
 ):
     offered = []
-    monkeypatch.setattr("replication.regions.serving.allowed_buckets.send_offer", offered.append)
+    monkeypatch.setattr(
+        "replication.regions.read_through.allowed_buckets.send_offer", offered.append
+    )
     BucketReplicationConfig.objects.update(read_through=True)
     with django_capture_on_commit_callbacks(execute=True):
         sites.promote(WEST, force=True)

@@ -9,7 +9,7 @@ from replication.core.job_state import JobSpec
 from replication.core.rules import OnDeselect
 from replication.jobs import controls
 from replication.log import event_log
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes, object_writes

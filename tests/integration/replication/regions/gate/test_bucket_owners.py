@@ -20,9 +20,14 @@ from replication.models import BucketReplicationConfig, DeleteHold, ReplicationR
 from replication.regions import rule_owners
 from replication.regions.connections import region_writes
 from replication.regions.delete_guard import delete_counts, held_deletes
+from replication.regions.read_through import (
+    allowed_buckets,
+    read_answers,
+    region_requests,
+    remote_reads,
+)
 from replication.regions.rules import rule_revisions, rule_writes
 from replication.regions.sending import region_routes
-from replication.regions.serving import allowed_buckets, read_answers, region_requests, remote_reads
 from rs3gw.config import services as config
 from rs3gw.s3.accounts import users
 from rs3gw.storage import selectors as stored

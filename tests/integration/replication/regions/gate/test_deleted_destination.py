@@ -5,7 +5,7 @@ import pytest
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.log import event_log
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import BucketReplicationConfig, ReplicationEventRecord

@@ -7,14 +7,14 @@ import pytest
 
 from replication import tasks
 from replication.log import bucket_state, event_log
-from replication.log.core.envelope import Batch
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import Refusal, ReplicationRegion
 from replication.regions import share_agreements
 from replication.regions.connections import region_writes
-from replication.regions.gate import permission
+from replication.regions.gate import permission_queries
 from replication.regions.openings import services as openings
 from replication.regions.rules import rule_writes
 from rs3gw.s3.core.policies import acl
@@ -60,7 +60,7 @@ def refusals():
 
 
 def check_permission(source, destination):
-    return permission.request_permission(
+    return permission_queries.request_permission(
         WEST, bucket=get_bucket(source), destination_bucket=destination
     )
 
@@ -156,7 +156,7 @@ def test_same_account_bucket_accepts_objects_and_keeps_access_settings(regions, 
     bucket_writes.delete_bucket_setting(bucket=alices, name="public_access_block")
     copy_to(WEST, "photos", "payroll")
     assert "parked" not in deliver(WEST)
-    assert check_permission("photos", "payroll") == permission.Permission(is_allowed=True)
+    assert check_permission("photos", "payroll") == permission_queries.Permission(is_allowed=True)
     with regions.at(WEST):
         assert Bucket.objects.get().incarnation == before.incarnation
         assert settings_of("payroll") == {"public_access_block": BLOCK, "tagging": "{}"}

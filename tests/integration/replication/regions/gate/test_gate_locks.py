@@ -8,8 +8,8 @@ from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
 from replication.core.rules import OnDeselect
 from replication.jobs import controls
-from replication.log import entries
-from replication.log.core.envelope import Batch
+from replication.log import entry_conversion
+from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, DeleteHold, Refusal, ReplicationRegion
@@ -120,7 +120,7 @@ def test_narrowed_rule_does_not_remove_a_locked_copy(
 def test_locked_version_cannot_be_replaced_with_different_content(regions, version):
     other = put(get_bucket("photos"), "a", "forged")
     forged = replace(other, version_id=version.version_id)
-    event = entries.event_from_entry(forged, get_bucket("photos"), origin_region=EAST)
+    event = entry_conversion.event_from_entry(forged, get_bucket("photos"), origin_region=EAST)
     with regions.at(WEST):
         retain("vault")
         there = replace(

@@ -17,7 +17,7 @@ from replication.regions.standby import approvals, held_changes, outgoing_settin
 from rs3gw.common import clock
 from rs3gw.notifications import queue, recovery, targets
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.lifecycle import run
+from rs3gw.s3.lifecycle import expiry_run
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry, get_bucket
@@ -73,7 +73,9 @@ def lock(days=0, mode="GOVERNANCE"):
 
 def expire():
     later = clock.utcnow() + timedelta(days=9)
-    run.LifecycleScan(now=later, day_seconds=86_400, start=run.Checkpoint()).run(is_acting=True)
+    expiry_run.LifecycleScan(now=later, day_seconds=86_400, start=expiry_run.Checkpoint()).run(
+        is_acting=True
+    )
 
 
 def waiting():
@@ -305,7 +307,7 @@ def test_writable_standby_does_not_run_lifecycle_rules(regions, bucket):
     with regions.at(WEST):
         expire()
         with pytest.raises(S3Error, match="standby"):
-            run.run_now(photos())
+            expiry_run.run_now(photos())
         assert texts("photos").keys() == {"kept"}
 
 

@@ -9,8 +9,8 @@ from botocore import xform_name
 from replication.core import setting_table
 from replication.core.setting_table import SETTINGS, BucketSetting, Scope, Standby
 from replication.log import event_log
-from replication.log.core.envelope import Batch
-from replication.log.receiving import backfill
+from replication.log.core.batch_encoding import Batch
+from replication.log.receiving import copy_on_join
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes
@@ -23,7 +23,7 @@ from rs3gw.config.core.document import BadConfiguration
 from rs3gw.minio.core import setting_conversion
 from rs3gw.notifications import targets
 from rs3gw.s3.accounts import access_keys
-from rs3gw.s3.core import routes
+from rs3gw.s3.core import operation_routing
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler
@@ -224,7 +224,9 @@ def test_declared_s3_operations_are_routed():
         for method, operation in api.operations().items():
             query = {api.parameter: ""}
             assert (
-                routes.resolve_operation(method, routes.Target("b"), query, is_copy=False)
+                operation_routing.resolve_operation(
+                    method, operation_routing.Target("b"), query, is_copy=False
+                )
                 == operation
             )
             assert operation in OPERATIONS
@@ -382,7 +384,7 @@ def test_node_scoped_setting_is_not_replicated_or_compared(photos, monkeypatch):
     monkeypatch.setitem(SETTINGS, local.name, local)
 
     def shared_state():
-        registers = backfill.control_snapshot()["registers"]
+        registers = copy_on_join.control_snapshot()["registers"]
         return ReplicationEventRecord.objects.count(), control_state_checksum(2**63 - 1), registers
 
     before = shared_state()

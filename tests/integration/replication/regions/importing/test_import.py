@@ -12,7 +12,7 @@ from replication.log.errors import ControlError, KeyClaimed
 from replication.log.writes import bucket_writes
 from replication.models import ReplicationRegion
 from replication.regions.connections import region_writes
-from replication.regions.importing import import_jobs, read_through
+from replication.regions.importing import fetch_on_read, import_jobs
 from replication.regions.importing.core.import_plan import Options
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ObjectVersion
@@ -47,7 +47,7 @@ def start_import(origin, **options):
 def use_early(origin):
     """Read, write and delete here before anything has come."""
     s3 = client_of_views()
-    read_through.forget()
+    fetch_on_read.forget()
     # Nothing has come yet: what is read is fetched, what is written or deleted stays so.
     assert s3.head_object(Bucket="here", Key="late")["ContentLength"] == 3
     assert entry_of("late") is None
@@ -105,7 +105,7 @@ def test_bucket_is_usable_during_import(origin):
     assert job.causes == {"written here": 1, "deleted here": 1, "deleted at the source": 1}
     assert (job.repaired, job.left) == (2, 0)
     origin.put("too late", b"x")
-    read_through.forget()
+    fetch_on_read.forget()
     with pytest.raises(ClientError, match="NoSuchKey"):
         s3.get_object(Bucket="here", Key="too late")
 
@@ -116,8 +116,8 @@ def test_read_succeeds_during_concurrent_import_of_same_object(origin, monkeypat
 
     origin.put("wanted", b"old")
     start_import(origin)
-    monkeypatch.setattr(read_through, "import_version", is_busy)
-    read_through.forget()
+    monkeypatch.setattr(fetch_on_read, "import_version", is_busy)
+    fetch_on_read.forget()
 
     assert client_of_views().get_object(Bucket="here", Key="wanted")["Body"].read() == b"old"
     assert entry_of("wanted") is None
@@ -201,8 +201,8 @@ def test_import_ignores_bucket_recreated_by_another_account(origin):
         bucket_writes.delete_bucket(bucket=selectors.get_bucket("here"))
         assert import_jobs.operator_advice(job).endswith("was deleted. Cancel the import.")
         bucket = bucket_writes.create_bucket(name="here", owner=owner)
-        read_through.forget()
-        assert bool(read_through.find_at_source(bucket, "private", is_stored=False)) == is_served
+        fetch_on_read.forget()
+        assert bool(fetch_on_read.find_at_source(bucket, "private", is_stored=False)) == is_served
     turns.run_jobs([job])
     assert (job.state, selectors.is_bucket_empty(bucket)) == ("cancelled", True)
     assert "another account has its name" in job.last_error

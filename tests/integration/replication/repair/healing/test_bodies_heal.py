@@ -10,9 +10,14 @@ from replication.log.core.body_placement import BodyAction
 from replication.log.errors import ControlError
 from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import DropMark, HealingItem, HealingJob, JobKind, JobState
-from replication.repair.healing import body_checks, healing_jobs, leave_handover, transfers
+from replication.repair.healing import (
+    body_checks,
+    fetch_and_rebalance,
+    healing_jobs,
+    leave_handover,
+)
 from rs3gw.common import clock, identity
-from rs3gw.storage import blobs, rows, uploads
+from rs3gw.storage import blobs, multipart_parts, rows
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyLost, BodyMissing
 from rs3gw.storage.models import InlineBody, MultipartUpload
@@ -24,7 +29,7 @@ def place_bodies(monkeypatch, *, others=()):
     names = list(others) or ["node-1", "node-2"]
     for module in (
         "replication.repair.healing.body_checks",
-        "replication.repair.healing.transfers",
+        "replication.repair.healing.fetch_and_rebalance",
         "replication.log.bodies",
     ):
         monkeypatch.setattr(f"{module}.holder_ids", lambda _: names)
@@ -96,7 +101,7 @@ def test_least_replicated_body_is_fetched_first(region, put, monkeypatch):
     two.take(common[:2])
     lose(common[0])
     lose(rare[0])
-    monkeypatch.setattr(transfers, "WORKERS", 1)
+    monkeypatch.setattr(fetch_and_rebalance, "WORKERS", 1)
     two.asked = one.asked
     run(JobKind.REBUILD)
     fetched = [name for path in one.asked for name in (common[0], rare[0]) if name in path]
@@ -133,10 +138,10 @@ def test_replica_is_kept_until_enough_holders_confirm(
     elif trouble == "young":
         settings.RS3GW_BLOB_GRACE_SECONDS = clock.now() + 3600
     else:
-        new = uploads.NewUpload(key="k", headers=ObjectHeaders())
-        upload = uploads.create_upload(bucket=bucket, new=new)
+        new = multipart_parts.NewUpload(key="k", headers=ObjectHeaders())
+        upload = multipart_parts.create_upload(bucket=bucket, new=new)
         body = blobs.stage([data])
-        uploads.put_part(upload=upload, number=1, body=body)
+        multipart_parts.put_part(upload=upload, number=1, body=body)
     run()
     assert blobs.file_path(sha256).read_bytes() == data
     MultipartUpload.objects.all().delete()
@@ -317,9 +322,11 @@ def test_transfer_results_are_committed_in_batches(region, put, monkeypatch):
     other.take(*written)
     for sha256, _ in written:
         lose(sha256)
-    commits, commit = [], transfers.commit.run
-    monkeypatch.setattr(transfers.commit, "run", lambda change: commits.append(1) or commit(change))
-    monkeypatch.setattr(transfers, "POLL_SECONDS", 60.0)
+    commits, commit = [], fetch_and_rebalance.commit.run
+    monkeypatch.setattr(
+        fetch_and_rebalance.commit, "run", lambda change: commits.append(1) or commit(change)
+    )
+    monkeypatch.setattr(fetch_and_rebalance, "POLL_SECONDS", 60.0)
     assert run().moved_bodies == 20
     # One notes what is missing, and one what came of it.
     assert len(commits) == 2

@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any
 
 from rs3gw.backup import services
-from rs3gw.backup.core.records import BackupError
-from rs3gw.backup.keys import BackupKey
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import clock
 from rs3gw.common.private_file import write_durably
 

@@ -9,7 +9,7 @@ from cluster.errors import PeerUnreachable
 from cluster.peer.serving import Caller, Handler, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, Format, PeerGroup, bytes_of, call, start_calls
 from cluster.rpc.calls import PendingCalls
-from replication.log.core import frames
+from replication.log.core import encrypted_streams
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions import pairing_keys
@@ -116,10 +116,10 @@ def _encrypt(region: str, data: bytes, about: str) -> bytes:
 
 
 def _decrypt(region: str, data: bytes, about: str) -> bytes:
-    keys = map(frames.LinkKey.of, pairing_keys.accepted_secrets(region))
+    keys = map(encrypted_streams.LinkKey.of, pairing_keys.accepted_secrets(region))
     plain = bytearray()
-    for chunk in frames.decode([data], about=about, keys=keys, needs_key=True):
+    for chunk in encrypted_streams.decode([data], about=about, keys=keys, needs_key=True):
         plain += chunk
         if len(plain) > PLAIN_BYTES_MAX:
-            raise frames.BrokenStream("it is too long")
+            raise encrypted_streams.BrokenStream("it is too long")
     return bytes(plain)

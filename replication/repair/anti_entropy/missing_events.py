@@ -21,11 +21,11 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster import transport
-from cluster.core.electorate import Electorate, majority
 from cluster.core.node import Liveness, NodeInfo
+from cluster.core.voting_sets import Electorate, majority
 from cluster.rpc import call
 from cluster.services import LeaveProgress
-from replication.log.core.envelope import decode_batch
+from replication.log.core.batch_encoding import decode_batch
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import (
     ENTRIES_BY_WRITER,
@@ -33,7 +33,7 @@ from replication.log.member_endpoints import (
     RegisterQuery,
     WriterQuery,
 )
-from replication.log.receiving import backfill
+from replication.log.receiving import copy_on_join
 from replication.log.sending import event_transport
 from replication.log.status import member_progress
 from replication.log.status.selectors import frontiers
@@ -145,7 +145,7 @@ def _is_writer_up(
 
 def _merge_registers_from(node: NodeInfo) -> None:
     snapshot = call(node, READ_REGISTERS, RegisterQuery())
-    backfill.merge_control_snapshot(snapshot)
+    copy_on_join.merge_control_snapshot(snapshot)
 
 
 def _pull_writer_entries(actor: int, node: NodeInfo, frontier: int) -> int:
@@ -159,7 +159,7 @@ def _pull_writer_entries(actor: int, node: NodeInfo, frontier: int) -> int:
             break
         index_repair.merge_with_repair(batch)
         after, count = batch.through[0], count + len(batch.events)
-    backfill.adopt_frontiers({str(actor): frontier})
+    copy_on_join.adopt_frontiers({str(actor): frontier})
     logger.info(
         "fetched %d changes of writer %d from %s, up to %d", count, actor, node.node_id, frontier
     )

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 
 from django.conf import settings
 
-from rs3gw.s3.core.routes import bucket_of_host, hostname_of
+from rs3gw.s3.core.operation_routing import bucket_of_host, hostname_of
 
 CHECK_KEY = "Check your secret access key and signing method."
 _PROXY_FIX = (

@@ -9,12 +9,14 @@ from prometheus_client import Counter
 
 from cluster.errors import PeerError
 from replication.core.events import ReplicationEvent
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.log.errors import ReadRefused
 from replication.log.status.selectors import applied_ranges
 from replication.regions import pairing_keys
 from replication.regions.gate import change_rights, destination_buckets
 from replication.regions.gate.core.bucket_admission import Refused, Source
+from replication.regions.read_through import region_requests
+from replication.regions.read_through.read_answers import PIECE_BYTES
 from replication.regions.region_endpoints import (
     READ_ENTRY,
     READ_PIECE,
@@ -23,8 +25,6 @@ from replication.regions.region_endpoints import (
     PieceRequest,
 )
 from replication.regions.secrets_between_regions import unseal_from_region
-from replication.regions.serving import region_requests
-from replication.regions.serving.read_answers import PIECE_BYTES
 from rs3gw.common import clock
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
@@ -75,7 +75,7 @@ def _unreplicated_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entr
     arrived = applied_ranges().get(event.actor)
     if arrived is not None and arrived.contains(event.seq) and not reply["is_being_copied"]:
         return None
-    return entries.entry_from_event(
+    return entry_conversion.entry_from_event(
         unseal_from_region(event, pairing_keys.accepted_secrets(region)), bucket
     )
 

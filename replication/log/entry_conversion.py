@@ -24,6 +24,7 @@ from rs3gw.storage.core.attribute_merging import (
     TIER,
     Attribute,
 )
+from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import (
     DEFAULT_CONTENT_TYPE,
@@ -34,7 +35,6 @@ from rs3gw.storage.core.objects import (
     PartInfo,
     ResolvedConflict,
 )
-from rs3gw.storage.core.placing import HERE
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot

@@ -13,9 +13,9 @@ from importlib.util import find_spec
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from replication.regions import addresses
+from replication.regions import address_checks
 from rs3gw.alerts import webhook
-from rs3gw.common import clock, confirmation, trust
+from rs3gw.common import clock, node_confirmation, trusted_authorities
 from rs3gw.common.connection_errors import failure_sentence
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
@@ -58,7 +58,7 @@ class _Endpoint:
 
     def checked_address(self) -> str:
         """Return `host:port` with an allowed IP address; with TLS, the name of the certificate."""
-        allowed = addresses.resolve_and_check_host(self.host, self.port, called=self.host)
+        allowed = address_checks.resolve_and_check_host(self.host, self.port, called=self.host)
         host = self.host if self.has_tls else allowed[0]
         if len(allowed) > 1 and not self.has_tls:
             with webhook.connect_to_any(allowed, self.port) as sock:
@@ -79,7 +79,7 @@ def connect(target: NotificationTarget) -> Iterator[Send]:
     stack = ExitStack()
     try:
         with _translate_client_errors():
-            confirmation.require_confirmed()
+            node_confirmation.require_confirmed()
             endpoint = _Endpoint(target)
             require_library(endpoint.kind)
             send = _CLIENTS[endpoint.kind](endpoint, stack)
@@ -144,7 +144,7 @@ def _connect_nats(endpoint: _Endpoint, stack: ExitStack) -> Send:
 
         @property
         def ssl_context(self) -> ssl.SSLContext:
-            return trust.client_ssl_context()
+            return trusted_authorities.client_ssl_context()
 
     runner, client = stack.enter_context(asyncio.Runner()), TrustingClient()
 
@@ -187,7 +187,7 @@ def _connect_amqp(endpoint: _Endpoint, stack: ExitStack) -> Send:
         endpoint.user,
         endpoint.secret,
         virtual_host=unquote(endpoint.url.path[1:]) or "/",
-        ssl=endpoint.has_tls and trust.amqp_options(endpoint.host),
+        ssl=endpoint.has_tls and trusted_authorities.amqp_options(endpoint.host),
         confirm_publish=True,
     )
     # Not every wait of the library has a time limit, so a timer ends the connection.
@@ -233,7 +233,9 @@ def _connect_redis(endpoint: _Endpoint, stack: ExitStack) -> Send:
     import redis
 
     client = redis.Redis.from_url(
-        trust.redis_url(f"{endpoint.url.scheme}://{endpoint.checked_address()}{endpoint.url.path}"),
+        trusted_authorities.redis_url(
+            f"{endpoint.url.scheme}://{endpoint.checked_address()}{endpoint.url.path}"
+        ),
         username=endpoint.user or None,
         password=endpoint.secret or None,
         socket_timeout=TIMEOUT_SECONDS,

@@ -12,9 +12,10 @@ from django.db.models import QuerySet
 
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule, choose_rule, sort_by_priority
-from replication.log import bodies, entries
+from replication.log import bodies, entry_conversion
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind
 from replication.regions import pairing_keys
+from replication.regions.read_through.region_requests import serve_encrypted
 from replication.regions.region_endpoints import (
     READ_ENTRY,
     READ_PIECE,
@@ -23,7 +24,6 @@ from replication.regions.region_endpoints import (
     PieceRequest,
 )
 from replication.regions.secrets_between_regions import seal_for_region
-from replication.regions.serving.region_requests import serve_encrypted
 from replication.regions.transforms.core import event_rewriting
 from replication.repair import read_repair
 from rs3gw.storage import selectors
@@ -100,7 +100,7 @@ def _readable_versions(
         version = selectors.find_entry(bucket, key, question["version_id"])
         if version is None:
             continue
-        event = entries.event_from_entry(
+        event = entry_conversion.event_from_entry(
             version, bucket, origin_region=version.origin_region or local
         )
         if choose_rule(ranked, event, own_region=local) is rule:

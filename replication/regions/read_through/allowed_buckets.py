@@ -19,8 +19,8 @@ from replication.core.rules import Rule
 from replication.log.errors import ControlError
 from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions.read_through import region_requests
 from replication.regions.region_endpoints import FORWARD_OFFER, OFFER, ForwardedOffer, Offer
-from replication.regions.serving import region_requests
 from rs3gw.storage import commit
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.models import Bucket

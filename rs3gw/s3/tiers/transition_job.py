@@ -16,16 +16,16 @@ from django.conf import settings
 
 from replication.jobs.controls import prune_finished_jobs, start_local
 from replication.jobs.turns import Turn
-from replication.log import bodies, moved_bodies
+from replication.log import bodies, tiered_bodies
 from replication.log.core.body_placement import BodyAction
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
 from replication.regions import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
-from replication.repair.healing import body_checks, body_requests, transfers
+from replication.repair.healing import body_checks, body_requests, fetch_and_rebalance
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.expiry_decisions import rules_transitioning_to
-from rs3gw.s3.lifecycle.run import is_lifecycle_leader
+from rs3gw.s3.lifecycle.expiry_run import is_lifecycle_leader
 from rs3gw.s3.lifecycle.version_groups import (
     can_transition,
     lifecycle_rules,
@@ -144,7 +144,7 @@ class _JobRun:
         return True
 
     def _move(self, entry: Entry, tier: StorageClass) -> None:
-        former = moved_bodies.tier_mark(entry.actor, entry.seq)
+        former = tiered_bodies.tier_mark(entry.actor, entry.seq)
         # Another node may have moved it since its page was read.
         current = moved_versions.find_live_version(entry.actor, entry.seq)
         if tier.uid in self.failed or current is None or not can_transition(current, tier):
@@ -181,7 +181,7 @@ class _JobRun:
                     for one in entry.bodies()
                     if body_checks.required_action(*one) == BodyAction.FETCH
                 ]
-                transfers.queue_missing(lacking, is_urgent=False)
+                fetch_and_rebalance.queue_missing(lacking, is_urgent=False)
             self.set_position(position)
             if not self.turn.should_continue():
                 return False
@@ -195,12 +195,12 @@ class _JobRun:
                 continue
             with suppress(FileNotFoundError):
                 arrived_at = blobs.file_path(sha256).stat().st_mtime
-            if arrived_at >= cutoff or moved_bodies.is_needed_on_disk(sha256):
+            if arrived_at >= cutoff or tiered_bodies.is_needed_on_disk(sha256):
                 continue
             # A file that came after the move, from healing or a backup, may be the only good copy.
             self._repair_copy(tier, copy, size, reads=arrived_at > moved_at)
             with unused_bodies.try_collector_lock() as may_drop:
-                is_spare = may_drop and not moved_bodies.is_needed_on_disk(sha256)
+                is_spare = may_drop and not tiered_bodies.is_needed_on_disk(sha256)
                 if is_spare and body_upkeep.drop(sha256, older_than=cutoff):
                     tier.add(freed_bytes=size)
                     self.job.dropped_bodies += 1
@@ -241,10 +241,10 @@ class _JobRun:
 
         Reads use any copy of a body, so `old` may be the last good one unnoticed.
         """
-        dot = moved_bodies.find_tiered_version(old.sha256)
+        dot = tiered_bodies.find_tiered_version(old.sha256)
         if dot is None:
             return True
-        entry, mark = moved_versions.find_live_version(*dot), moved_bodies.tier_mark(*dot)
+        entry, mark = moved_versions.find_live_version(*dot), tiered_bodies.tier_mark(*dot)
         copy, tier = Copy(old.sha256, *dot, mark.move), self.tiers.get(mark.uid)
         if (
             entry is None

@@ -7,7 +7,7 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
-from replication.log import entries
+from replication.log import entry_conversion
 from replication.models import AppliedActor
 from replication.regions.gate.core import locks
 from replication.regions.gate.core.refusal import Refusal
@@ -15,8 +15,8 @@ from replication.regions.refusals.core import KEPT_BY_HISTORY
 from rs3gw.common import clock, database
 from rs3gw.storage import past_versions, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribute, supersedes
+from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.placing import is_removed
 from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, join
 from rs3gw.storage.core.version_at_time import versions_visible_since
 from rs3gw.storage.models import Bucket
@@ -52,7 +52,7 @@ def check_change(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | 
 
     Call this in the transaction that applies it: the event before it may have ended a lock.
     """
-    if event.kind in entries.ATTRIBUTE_NAMES:
+    if event.kind in entry_conversion.ATTRIBUTE_NAMES:
         return _check_attribute(event, bucket)
     checked = check_replacement(event, bucket)
     if not isinstance(checked, Refusal) and "changes" in checked.payload:
@@ -68,7 +68,7 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
     """
     if not bucket.history and not _has_lock(bucket, event):
         return event
-    change = entries.entry_from_event(event, bucket)
+    change = entry_conversion.entry_from_event(event, bucket)
     siblings = rows.read_siblings(bucket.pk, event.key)
     for old in rows.read_entries([one.row_id for one in _replaced_siblings(siblings, change)]):
         protection = protection_reason(bucket, _without_bypassed_retention(old, change))
@@ -157,7 +157,7 @@ def _protection_refusal(old: Entry, change: Entry, protection: str) -> Refusal:
 
 
 def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
-    version, attribute = entries.attribute_from_event(event)
+    version, attribute = entry_conversion.attribute_from_event(event)
     entry = _version_at(bucket, event.key, version)
     if entry is None:
         # The event names its version by the dot, and the gate has admitted it to one bucket only.
@@ -172,11 +172,11 @@ def _check_attribute(event: ReplicationEvent, bucket: Bucket) -> ReplicationEven
 def _without_weaker_locks(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent:
     """Return a version that brings its later changes along, without those that are refused."""
     stored = _version_at(bucket, event.key, VersionDot(event.actor, event.seq))
-    entry = stored or entries.entry_from_event(event, bucket)
+    entry = stored or entry_conversion.entry_from_event(event, bucket)
     checked = filter(
-        None, (_admit_lock_change(entry, one) for one in entries.changed_attributes(event))
+        None, (_admit_lock_change(entry, one) for one in entry_conversion.changed_attributes(event))
     )
-    return entries.with_changed_attributes(event, list(checked))
+    return entry_conversion.with_changed_attributes(event, list(checked))
 
 
 def _admit_lock_change(entry: Entry, change: Attribute) -> Attribute | None:

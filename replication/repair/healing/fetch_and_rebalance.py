@@ -17,7 +17,7 @@ from django.db.models import F, QuerySet
 from cluster.core.node import NodeInfo
 from cluster.transport import PeerError
 from replication.jobs.turns import Turn
-from replication.log import bodies, moved_bodies
+from replication.log import bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.log.core.body_placement import may_drop_replica
 from replication.log.sending.throttling import TransferInterrupted
@@ -161,7 +161,7 @@ def _fetch(
 
 def _fetch_from_storage_class(turn: Turn[HealingJob], item: HealingItem) -> FetchOutcome:
     """Fetch a body that no node has from a storage class."""
-    chunks = moved_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
+    chunks = tiered_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
     try:
         staged = blobs.stage_raw(body_requests.pace.paced(chunks, turn.is_halted))
         if staged.sha256_hex != item.sha256:

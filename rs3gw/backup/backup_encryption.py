@@ -9,7 +9,7 @@ from pathlib import Path
 
 from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
-from rs3gw.backup.core.records import BackupDamaged, BackupError
+from rs3gw.backup.core.backup_format import BackupDamaged, BackupError
 from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.text_files import BOM, decode_text
 from rs3gw.storage.core import encrypted_bodies

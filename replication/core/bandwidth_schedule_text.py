@@ -3,7 +3,14 @@
 import re
 from itertools import groupby
 
-from replication.core.schedule import DAYS, RATE_MAX, RATE_MIN, WINDOWS_MAX, BadLimit, Window
+from replication.core.bandwidth_schedule import (
+    DAYS,
+    RATE_MAX,
+    RATE_MIN,
+    WINDOWS_MAX,
+    BadLimit,
+    Window,
+)
 from rs3gw.common import typed_values
 from rs3gw.common.typed_values import TIME_OF_DAY, Unreadable
 from rs3gw.common.units import format_exact_rate

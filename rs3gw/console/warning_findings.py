@@ -16,13 +16,13 @@ from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
 from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
-from rs3gw.common import clock, confirmation
+from rs3gw.common import clock, node_confirmation
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.console import nodes
 from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import Finding, abbreviated_list, format_change_count
-from rs3gw.console.work import JobSummary
+from rs3gw.console.running_work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.storage import quota_usage
 
@@ -49,7 +49,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
 
 def unconfirmed_node_finding() -> Finding | None:
     """Return the headline of a restored or copied node, which explains its other findings."""
-    mark = confirmation.unconfirmed_mark()
+    mark = node_confirmation.unconfirmed_mark()
     if mark is None:
         return None
     return Finding(

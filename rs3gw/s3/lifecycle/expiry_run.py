@@ -25,7 +25,7 @@ from replication.log.writes import bucket_consistency, multipart_uploads, object
 from replication.regions import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.regions.standby.lifecycle_limits import ExpiryLimit
-from rs3gw.common import clock, confirmation
+from rs3gw.common import clock, node_confirmation
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import capture
 from rs3gw.s3.core import object_lock
@@ -80,7 +80,7 @@ class _VersionChanged(Rs3gwError):
 
 def run() -> None:
     """Do the next part of the work, unless another thread does or this node is unconfirmed."""
-    if not confirmation.is_confirmed() or not _running.acquire(blocking=False):
+    if not node_confirmation.is_confirmed() or not _running.acquire(blocking=False):
         return
     try:
         deadline = clock.monotonic() + SECONDS_PER_RUN_MAX
@@ -105,7 +105,7 @@ def run_now(bucket: Bucket, *, after: str = "") -> RunResult:
         NodeUnconfirmed, WriteRefused: This node cannot delete now.
         S3Error: The bucket's versions are being imported.
     """
-    confirmation.require_confirmed()
+    node_confirmation.require_confirmed()
     if bucket.writes_held_for:
         raise WritesHeld(bucket.writes_held_for)
     if not mirror_terms.is_main_for(bucket):

@@ -18,10 +18,10 @@ from cluster import conf, transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call, call_many
 from replication.core.events import ReplicationEvent
-from replication.log import bodies, bucket_state, entries, registers
+from replication.log import bodies, bucket_state, entry_conversion, registers
 from replication.log.bucket_state import BucketResolver
 from replication.log.core.applied_sequences import AppliedRanges
-from replication.log.core.envelope import Batch, decode_batch, encode_batch
+from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch
 from replication.log.member_endpoints import (
     ENTRY_PAGE,
     READ_REGISTERS,
@@ -89,7 +89,7 @@ def batch_from_entries(page: Sequence[Entry]) -> Batch:
     buckets = Bucket.objects.in_bulk({entry.bucket_id for entry in page})
     changed = version_attributes.dots_with_attributes((entry.actor, entry.seq) for entry in page)
     events = tuple(
-        entries.event_from_entry(
+        entry_conversion.event_from_entry(
             entry,
             buckets[entry.bucket_id],
             origin_region=entry.origin_region or settings.RS3GW_REGION,
@@ -111,7 +111,7 @@ def batch_from_entries(page: Sequence[Entry]) -> Batch:
 
 
 def inline_bodies_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
-    named = [body for event in events for body in entries.event_bodies(event)]
+    named = [body for event in events for body in entry_conversion.event_bodies(event)]
     return rows.read_inline_bodies(
         sorted({sha256 for sha256, size in named if bodies.is_inline(size)})
     )
@@ -209,12 +209,14 @@ def merge_page(batch: Batch) -> None:
         place = None if (event.actor, event.seq) in written else places.find(event)
         if place is None:
             continue
-        for sha256, _ in entries.event_bodies(event):
+        for sha256, _ in entry_conversion.event_bodies(event):
             inline = batch.inline_bodies.get(sha256)
             if inline is not None and rows.matches_hash(sha256, inline):
                 rows.upsert_inline(sha256, inline)
-        versions.merge_replica(entries.entry_from_event(event, place.bucket), may_be_elsewhere=True)
-        for attribute in entries.changed_attributes(event):
+        versions.merge_replica(
+            entry_conversion.entry_from_event(event, place.bucket), may_be_elsewhere=True
+        )
+        for attribute in entry_conversion.changed_attributes(event):
             version_attributes.write(VersionDot(event.actor, event.seq), attribute)
         places.recompute_if_needed(place)
 
