@@ -12,6 +12,7 @@ from django.db.models import Q, Sum
 
 from replication.core.index_digest import Cause
 from replication.core.rules import Rule
+from replication.log.status import rule_index
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind, JobState
 from replication.regions.copying.copy_removal import former_rules
 from replication.regions.core.copy_comparison import MISPLACED
@@ -45,7 +46,10 @@ def incomplete_rules() -> list[tuple[Rule, Coverage]]:
     copying = Q(kind=CopyKind.BACKFILL) & ~Q(state=JobState.DONE, left=0)
     jobs = CopyJob.objects.filter(copying | Q(kind=CopyKind.LEAVE, state__in=OPEN_STATES))
     rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, name__in=jobs.values("rule"))
-    rules = [row.to_rule() for row in rows.select_related("region")]
+    names = rows.values_list("region__name", "name")
+    enabled = rule_index.enabled_rules() if names else {}
+    found = (enabled.get(region, rule_index.NO_RULES).by_name.get(name) for region, name in names)
+    rules = [rule for rule in found if rule is not None]
     covered = coverage_by_rule(rules) if rules else {}
     return [(one, covered[one.name]) for one in rules if covered[one.name] is not Coverage.COMPLETE]
 
