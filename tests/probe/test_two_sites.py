@@ -16,7 +16,7 @@ SECONDS = 60
 NOTICE_SECONDS = 30
 APP_KEY = ("APPKEY0000000000", "the-secret-of-the-first-app")
 LATE_KEY = ("LATEKEY000000000", "the-secret-of-the-second-app")
-MIRRORED_SECTIONS = ("buckets", "accounts", "users", "access_keys", "policies", "groups")
+MIRRORED_SECTIONS = ("buckets", "users", "access_keys")
 
 
 @pytest.fixture(scope="module")
@@ -79,7 +79,7 @@ def state_of(machine, key):
     """Return all that both regions must have in common."""
     s3, configuration = machine.s3(key), machine.api("GET", "/api/config")
     names = [row["Name"] for row in s3.list_buckets()["Buckets"]]
-    settings = {section: configuration.get(section) for section in MIRRORED_SECTIONS}
+    settings = {section: configuration[section] for section in MIRRORED_SECTIONS}
     return {"keys": {name: keys_in(s3, name) for name in names}, **settings}
 
 
@@ -131,6 +131,9 @@ def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines):
     assert_refuses_writes(west, main=EAST)
     east.s3(LATE_KEY).put_object(Bucket="invoices", Key="second", Body=b"made in the east")
     assert_same_state(east, west)
+    assert east.api("GET", "/api/config")["buckets"]["invoices"]["quota_bytes"] == 2**20
+    differences = f"/api/mirrors/{WEST}/differences"
+    wait_until(lambda: not east.api("GET", differences)["different"], SECONDS, "equal accounts")
     for machine in (east, west):
         s3 = machine.s3(APP_KEY)
         assert {key: read(s3, "orders", key) for key in load.acknowledged} == load.acknowledged
