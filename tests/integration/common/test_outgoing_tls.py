@@ -225,11 +225,11 @@ def test_refused_connection_has_readable_error(name, monkeypatch):
 def test_every_module_that_opens_connections_uses_the_shared_ca_bundle():
     opens = re.compile(
         r"create_default_context|PROTOCOL_TLS_CLIENT|HTTPSConnection\(|HTTPSHandler\(|urlopen\("
-        r"|\bRedis\(|from_url\(|\"broker_url\"|\.client\(\s*\"s3|create_client\(|amqp\.Connection|nats\.aio"
+        r"|\b(Redis|from_url)\(|\"broker_url\"|\.client\(\s*\"s3|create_client\(|amqp\.Connection|nats\.aio"
         r"|\brequests\.(get|put|post|head|delete|request|Session)\(|smtplib\.SMTP|SpanExporter\("
         r"|PoolManager\(|PyJWKClient|import (httpx|aiohttp)"
     )
-    shares = re.compile(r"\btrust\.\w+\(|\btrusting\(")
+    shares = re.compile(r"\btrusted_authorities\.\w+\(|\btrusting\(")
     never_checks = re.compile(r"CERT_NONE|_create_unverified|verify=False|check_hostname=False")
     # The source itself, a port that serves, and a tool that has its own authority.
     exempt = (

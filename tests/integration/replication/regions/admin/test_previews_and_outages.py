@@ -173,8 +173,8 @@ def test_sync_status_command_explains_why_region_is_not_in_sync(objects, region,
     with pytest.raises(SystemExit):
         call_command("sync_status")
     said = capsys.readouterr().out
-    assert said.startswith("eu-west-1: not known to be in sync")
-    assert "never compared" in said
+    assert said.startswith("eu-west-1: not in sync")
+    assert "existing objects are not all copied: 1." in said
 
 
 def test_edit_that_orphans_replicas_needs_confirmation_with_count(console, objects, region):
