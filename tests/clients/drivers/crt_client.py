@@ -47,4 +47,6 @@ class Boto3Crt(Boto3):
         self._manager.upload(str(path), bucket, key).result()
 
     def download(self, bucket, key, path):
-        self._manager.download(bucket, key, str(path)).result()
+        # The file gets its name after `result` has returned; leaving the block waits for that.
+        with self._manager:
+            self._manager.download(bucket, key, str(path)).result()
