@@ -12,6 +12,11 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import EU, U
 from tests.property.regions.sites import Network
 
 
+def pytest_ignore_collect(config):
+    """Leave these tests out on PostgreSQL: each region is a copy of an SQLite database."""
+    return config.getoption("--database") == "postgres" or None
+
+
 @pytest.fixture(scope="module")
 def first_region(tmp_path_factory):
     directory = tmp_path_factory.mktemp("regions")
