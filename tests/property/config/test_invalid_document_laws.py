@@ -43,6 +43,7 @@ SOUND = {
     "policies": ("readers", {}),
     "groups": ("staff", {}),
     "drills": ("eu-west-1", {"interval_seconds": 604_800}),
+    "mirrors": ("eu-west-1", {"exclude": ["tmp-*"]}),
     "storage_classes": ("GLACIER", {"endpoint": "archive", "bucket": "old-objects"}),
     "notification_targets": ("bus", {"endpoint": "nats://127.0.0.1:9", "topic": "s3"}),
 }
