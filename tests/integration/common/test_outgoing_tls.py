@@ -1,6 +1,7 @@
 """Every client checks certificates and trusts the same authorities, and says why it failed."""
 
 import contextlib
+import gc
 import re
 import socket
 import socketserver
@@ -170,8 +171,12 @@ CLIENTS = {
 }
 
 
+# nats-py leaves its socket to the garbage collector if the server hangs up while TLS is closing.
+@pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")
 @pytest.mark.parametrize("name", CLIENTS)
-def test_private_ca_is_trusted_only_when_configured(name, files, monkeypatch):
+def test_private_ca_is_trusted_only_when_configured(name, files, monkeypatch, request):
+    if name == "nats":
+        request.addfinalizer(gc.collect)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(files.cert, files.key)
 
