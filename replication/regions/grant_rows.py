@@ -13,13 +13,13 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster
+from cluster.core.node import GATE_FEATURE
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
 from replication.models import ClaimedBucket, ReplicationGrant, Unsent
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
 
-FEATURE = "gate"
 GRANT_SCOPE = "replication_grant"
 CLAIM_SCOPE = "claimed_bucket"
 # The account of a user, which is itself for an account; None for an unknown user.
@@ -69,7 +69,7 @@ def publish_unsent(*, author: str = "") -> bool:
     unsent = {scope: model.objects.exclude(unsent="") for scope, model in tables.items()}
     if not any(rows.exists() for rows in unsent.values()):
         return True
-    if cluster.nodes_without(FEATURE) or cluster.write_refusal_reason():
+    if cluster.nodes_without(GATE_FEATURE) or cluster.write_refusal_reason():
         return False
     for scope, rows in unsent.items():
         for key in list(rows.values_list("pk", flat=True)):

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
+from cluster.core.node import GATE_FEATURE
 from replication.core.events import COPIED, OF_ORIGINAL, ORIGINAL, PLACED, REFILLS, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.log import bucket_state, entry_conversion, event_log, notification_hooks
@@ -29,7 +30,6 @@ from rs3gw.storage.core.siblings import NO_DOT, Dot, Sibling, Stamp, join
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.version_attributes import VersionDot
 
-FEATURE = "gate"
 # Key of a payload: the copy was withdrawn from its former place, and takes its dot along.
 MOVES = "moves"
 # Returns a change as it may be applied to a bucket, or the refusal.
@@ -172,7 +172,7 @@ def preserve_relocated_copy(event: ReplicationEvent, places: BucketResolver) -> 
     is_own = row.origin_region == settings.RS3GW_REGION
     if place is None or is_own or row.is_at(place.bucket, event.key):
         return None
-    if cluster_selectors.nodes_without(FEATURE):
+    if cluster_selectors.nodes_without(GATE_FEATURE):
         return None
     bucket = Bucket.objects.get(pk=row.bucket_id)
     siblings = rows.read_siblings(bucket.pk, row.key)
@@ -214,7 +214,7 @@ def _write_version(
     result = join(same, versions.sibling_of(entry_conversion.entry_from_event(event, bucket)))
     if result.outcome != "applied":
         return StandInResult(result.outcome)
-    if old_members := cluster_selectors.nodes_without(FEATURE):
+    if old_members := cluster_selectors.nodes_without(GATE_FEATURE):
         return _refuse_until_upgrade(event, old_members)
     checked = protect(event, bucket)
     if isinstance(checked, ItemResult):

@@ -11,9 +11,9 @@ from functools import cache
 from typing import Any
 
 from cluster import selectors as cluster_selectors
+from cluster.core.node import GATE_FEATURE
 from replication.core.index_digest import Item
 from replication.log import bucket_state
-from replication.log.receiving import stand_ins
 from replication.log.status.selectors import bucket_rules
 from replication.regions.copying import local_versions
 from replication.regions.copying.local_versions import Dot, Page
@@ -93,7 +93,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         return {"is_equal": not page.until and checksum_of(their_writes) == (total, count)}
     covered = [item for item in items if not page.until or item.key <= page.until]
     # Versions return as stand-ins, which older members rule out.
-    refills = span.refills and not cluster_selectors.nodes_without(stand_ins.FEATURE)
+    refills = span.refills and not cluster_selectors.nodes_without(GATE_FEATURE)
     deleted = EMPTY_CLOCK if refills else _clock_of_deleted_copy(name, incarnation)
     missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
     lacking = set(missed) if bucket is None else _missing_items(bucket, missed, asker)
@@ -204,7 +204,7 @@ def _missing_items(bucket: Bucket, items: Sequence[Item], asker: _Requester) -> 
 
 def _items_waiting_for_upgrade(lacking: Collection[Item]) -> set[Item]:
     """Return the lacking items that need a stand-in, if older members rule that out."""
-    if not lacking or not cluster_selectors.nodes_without(stand_ins.FEATURE):
+    if not lacking or not cluster_selectors.nodes_without(GATE_FEATURE):
         return set()
     elsewhere = local_versions.stored_locations([(item.actor, item.seq) for item in lacking])
     return {item for item in lacking if (item.actor, item.seq) in elsewhere}

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from cluster import selectors as cluster
+from cluster.core.node import GATE_FEATURE
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import (
@@ -156,5 +157,5 @@ def enabled_rules(*, account: str, region: str) -> list[BucketReplicationConfig]
 
 
 def _require_upgraded() -> None:
-    if older := cluster.nodes_without(grant_rows.FEATURE):
+    if older := cluster.nodes_without(GATE_FEATURE):
         raise ControlError(f"Upgrade {', '.join(older)} first: its release has no grants.")

@@ -1,17 +1,17 @@
 """Stores a refusal on all nodes of this region, or on this one alone during an upgrade."""
 
 from cluster import selectors as cluster
+from cluster.core.node import GATE_FEATURE
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
 from rs3gw.storage import commit
 
-FEATURE = "gate"
 TEXT_CHARS_MAX = 1024
 
 
 def nodes_needing_upgrade() -> list[str]:
     """Return the nodes of this region whose release does not know refusals."""
-    return cluster.nodes_without(FEATURE)
+    return cluster.nodes_without(GATE_FEATURE)
 
 
 def store_register(

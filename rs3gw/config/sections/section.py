@@ -105,11 +105,6 @@ def sorted_names(fields: Fields, *lists: str) -> dict[str, list[str]]:
     return {name: sorted(set(fields[name])) for name in lists}
 
 
-def without_defaults(value: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields that differ from their defaults."""
-    return {name: item for name, item in value.items() if item != defaults.get(name)}
-
-
 def check_fields(row: Model, names: set[str]) -> None:
     """Check values by the fields of a model, as forms and REST do; raise `BadField`."""
     try:
