@@ -77,6 +77,7 @@ MIDDLEWARE = [
     "rs3gw.audit.middleware.AuditMiddleware",
     "rs3gw.shared_people.middleware.share_people",
     "rs3gw.people.middleware.second_factor",
+    "rs3gw.people.current_login.middleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "django_prometheus.middleware.PrometheusAfterMiddleware",
 ]

@@ -36,6 +36,7 @@ from replication.regions import (
     bucket_copies,
     grant_rows,
     mirror_terms,
+    own_people,
     pairing_keys,
     rule_owners,
     share_agreements,
@@ -49,7 +50,7 @@ from replication.regions.copying.job_scheduler import (
     with_region_connection,
 )
 from replication.regions.failover import drills, main_sites, report_exchange
-from replication.regions.gate import s3_rules, shared_settings
+from replication.regions.gate import s3_rules, shared_login_checks, shared_settings
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
 from replication.regions.mirrors import mirror_states
@@ -75,7 +76,7 @@ from rs3gw.notifications import (
     status,
     targets,
 )
-from rs3gw.people import one_time_codes
+from rs3gw.people import current_login, one_time_codes
 from rs3gw.people import services as people
 from rs3gw.s3 import arriving_changes, quota_checks
 from rs3gw.s3.accounts import access_keys, groups_and_policies, last_use, sessions, users
@@ -158,6 +159,8 @@ def _connect_log() -> None:
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
     report_exchange.count_unreturned_writes.connect(bucket_copies.counts_missing_at_source)
     region_hooks.gate.connect(Gate)
+    region_hooks.check_setting.connect(shared_login_checks.check_setting)
+    region_hooks.check_deletion.connect(shared_login_checks.check_deletion)
     region_hooks.bucket_created.connect(outgoing_settings.reset_earlier_settings)
     lane_routes.region_route.connect(region_routes.region_route)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
@@ -205,6 +208,7 @@ def _connect_notifications() -> None:
 
 def _connect_shared_settings() -> None:
     people.publish_revocation.connect(token_registers.publish_revocation)
+    current_login.is_region_protected.connect(own_people.is_region_protected)
     one_time_codes.claim_time_step.connect(used_codes.claim_time_step)
     share_agreements.mark_shared_people.connect(people_registers.publish_changes)
     share_agreements.mark_shared_targets.connect(shared_targets.assign_owning_region)

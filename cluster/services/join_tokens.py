@@ -30,6 +30,7 @@ from cluster.services.errors import ClusterConflict, require_enabled
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
+from rs3gw.people import current_login
 
 logger = logging.getLogger(__name__)
 SECTION = "tokens"
@@ -53,6 +54,7 @@ def create(
     *, lifetime_seconds: float, is_preapproved: bool = False, author: str
 ) -> tuple[Row, str]:
     """Create a token for one new node; return its row and its text, which cannot be read again."""
+    current_login.require_own_person("add a node")
     require_enabled()
     if not LIFETIME_SECONDS_MIN <= lifetime_seconds <= LIFETIME_SECONDS_MAX:
         raise ClusterConflict("A join token can be valid for one minute to 30 days.")
@@ -94,6 +96,7 @@ def revoke(token_id: str, *, author: str) -> Row:
 
 def approve(token_id: str, *, author: str) -> Row:
     """Approve the node that waits with a token."""
+    current_login.require_own_person("add a node")
     return _record_decision(_find_waiting(token_id), TokenState.APPROVED, author)
 
 

@@ -66,6 +66,8 @@ PLACED = "placed"
 REFILLS = "refills"
 # Key of a payload: a mirror sends this change of a bucket. The receiver's gate checks that.
 MIRRORED = "mirrored"
+# Key of a payload: time and text of the last values that a protective setting had at its sender.
+REPLACES = "replaces"
 # Key of a payload: the mirror's other region has sent the notifications of this change.
 NOTIFIED = "notified"
 # Keys of payloads that stay inside a region: the change that a stand-in's event repeats, and the

@@ -50,3 +50,6 @@ check_new_bucket: Slot[[str], None] = Slot()
 gate: Slot[[Batch, str], Gate] = Slot()
 # Called after this node has created a bucket.
 bucket_created: Slot[[Bucket], None] = Slot()
+# These raise an error if the acting person may not give a setting this text, or delete a bucket.
+check_setting: Slot[[Bucket, str, str], None] = Slot()
+check_deletion: Slot[[Bucket], None] = Slot()

@@ -18,7 +18,7 @@ from replication.regions.core.mirror_agreement import (
     Mirror,
     parse_mirror,
 )
-from rs3gw.common import cache
+from rs3gw.common import cache, hlc
 from rs3gw.storage.models import Bucket
 
 __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
@@ -109,6 +109,37 @@ def mirror_history_with(region: str) -> Sequence[Mirror]:
     revisions = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=region)
     values = revisions.order_by("hlc").values_list("value", flat=True)
     return [parse_mirror(region, value) for value in values if value]
+
+
+def accepted_mirror_history() -> Sequence[Mirror]:
+    """Return the latest mirror that this region has accepted from each origin, even if it ended."""
+    revisions = RegisterRevision.objects.filter(register__scope=SCOPE, is_deleted=False)
+    values = revisions.order_by("hlc").values_list("register__name", "value")
+    latest = {region: value for region, value in values if value["origin"] == region}
+    return [parse_mirror(region, value) for region, value in latest.items()]
+
+
+def taken_over_ms(mirror: Mirror) -> int:
+    """Return when this region became main, by its own clock; 0 if it is or ended as the standby."""
+    return _recorded_as_main_ms(mirror, settings.RS3GW_REGION)
+
+
+def handed_over_ms(mirror: Mirror) -> int:
+    """Return when this region learned that the other one has taken over; 0 if it has not."""
+    return _recorded_as_main_ms(mirror, mirror.region)
+
+
+def _recorded_as_main_ms(mirror: Mirror, region: str) -> int:
+    name = _register_name(mirror)
+    revisions = RegisterRevision.objects.filter(
+        register__scope=DECISION_SCOPE, register__name=name, is_winner=True, is_deleted=False
+    )
+    since_hlc = 0
+    for written_hlc, decision in revisions.order_by("-hlc").values_list("hlc", "value"):
+        if _resolve_roles(mirror, decision).main != region:
+            break
+        since_hlc = written_hlc
+    return hlc.physical_ms(since_hlc)
 
 
 def sends_all_buckets(mirror: Mirror) -> bool:

@@ -97,6 +97,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
         BucketNotEmpty: It holds objects or uploads.
         BucketStillFilling: Changes of other nodes in it are on their way here.
     """
+    region_hooks.check_deletion(bucket)
     mode = bucket_consistency.write_mode(bucket)
     write_modes.preflight(mode)
     shard = clock_shards.shard_of(bucket.name, "")
@@ -193,6 +194,7 @@ def save_quota(*, bucket: Bucket, quota: Quota, author: str = "") -> None:
 def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: str) -> None:
     if name not in SETTINGS:
         raise ControlError(f"A bucket has no setting {name!r}.")
+    region_hooks.check_setting(bucket, name, str(value["text"]) if value else "")
     if SETTINGS[name].scope is Scope.NODE:
         commit.run(lambda: registers.write_local(setting_scope(bucket), name, value, author))
         return

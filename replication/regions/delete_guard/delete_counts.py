@@ -45,13 +45,16 @@ def default_limits() -> GuardLimits:
 def bucket_limits(bucket: Bucket) -> GuardLimits:
     scopes = [f"bucket:{one.incarnation}" for one in bucket_state.undeleted_generations(bucket)]
     value = registers.read_newest(scopes, SETTING)
-    if value is None:
-        return default_limits()
+    return parse_limits(str(value["text"]) if value else "")
+
+
+def parse_limits(text: str) -> GuardLimits:
+    """Return the limits of a stored setting; "" gives the defaults."""
     try:
-        return core.limits_from_json(json.loads(str(value["text"])), default_limits())
+        return core.limits_from_json(json.loads(text or "{}"), default_limits())
     except (ValueError, AttributeError) as error:
         # Another release wrote this setting; the default limits still protect the bucket.
-        logger.error("the delete guard of %s cannot be read: %s", bucket.name, error)  # noqa: TRY400
+        logger.error("the delete guard %s cannot be read: %s", text, error)  # noqa: TRY400
         return default_limits()
 
 

@@ -32,6 +32,7 @@ from replication.models import (
     HeldDelete,
     HoldState,
 )
+from replication.regions import own_people
 from replication.regions.delete_guard import core, delete_counts
 from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
 from rs3gw.common import clock, identity
@@ -45,6 +46,8 @@ ENDED = (HoldState.RELEASED, HoldState.REJECTED)
 
 
 def release_deletes(hold: DeleteHold, *, author: str) -> None:
+    if not hold.is_outgoing and (bucket := selectors.find_bucket(hold.bucket)):
+        own_people.require("release held deletes", bucket)
     _record_decision(hold, HoldState.RELEASED, author)
 
 

@@ -4,20 +4,18 @@ Settings are applied, except those that protect the bucket less. Those, and the 
 are held for an admin of this region.
 """
 
-import json
 from dataclasses import replace
 
-from replication.core.events import MIRRORED, NOTIFIED, EventKind, ReplicationEvent
+from replication.core.events import MIRRORED, NOTIFIED, REPLACES, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.local_only_changes import is_sent_by_mirror
 from replication.core.setting_table import SETTINGS, Standby
-from replication.log import bucket_state
+from replication.log import bucket_state, entry_conversion
 from replication.log.notification_hooks import NOTIFY
 from replication.log.writes import bucket_writes
 from replication.models import AppliedActor
 from replication.regions import mirror_terms
 from replication.regions.delete_guard import delete_counts
-from replication.regions.delete_guard.core import limits_from_json
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core import weakening
 from replication.regions.gate.core.refusal import Refusal
@@ -113,12 +111,27 @@ def describe_weakening(event: ReplicationEvent, bucket: Bucket, mirror: Mirror) 
     if not stored_hlc and hlc.physical_ms(event.hlc) < mirror.since_ms:
         # The admin here has accepted the mirror with the settings that it had then.
         return ""
-    return _compare_protection(name, bucket, event)
+    text = str(event.payload["text"]) if event.kind == EventKind.PUT_BUCKET_SETTING else ""
+    in_transit = _values_in_transit(event, bucket, stored_hlc)
+    reasons = (_compare_protection(name, former, text) for former in in_transit)
+    return describe_weaker_value(bucket, name, text) or next(filter(None, reasons), "")
 
 
-def _compare_protection(name: str, bucket: Bucket, event: ReplicationEvent) -> str:
-    current = bucket_writes.get_bucket_setting(bucket, name) or ""
-    new = str(event.payload["text"]) if event.kind == EventKind.PUT_BUCKET_SETTING else ""
+def _values_in_transit(event: ReplicationEvent, bucket: Bucket, stored_hlc: int) -> list[str]:
+    """Return the earlier values of a setting that another node here may have, but not this one."""
+    if entry_conversion.is_copy(event) or not event.payload.get(REPLACES):
+        return []
+    held = held_changes.read(bucket, changed_setting_name(event))
+    seen_hlc = max(stored_hlc, held["hlc"] if held else 0)
+    return [str(text) for set_hlc, text in event.payload[REPLACES] if set_hlc > seen_hlc]
+
+
+def describe_weaker_value(bucket: Bucket, name: str, text: str) -> str:
+    """Describe how a setting's text protects less than the one in effect; "" if it does not."""
+    return _compare_protection(name, bucket_writes.get_bucket_setting(bucket, name) or "", text)
+
+
+def _compare_protection(name: str, current: str, new: str) -> str:
     match name:
         case "history":
             return weakening.describe_weaker_history(
@@ -132,7 +145,6 @@ def _compare_protection(name: str, bucket: Bucket, event: ReplicationEvent) -> s
                 *(parse(one) if one else None for one in (current, new))
             )
         case "delete_guard":
-            limits = limits_from_json(json.loads(new or "{}"), delete_counts.default_limits())
-            return weakening.describe_weaker_guard(delete_counts.bucket_limits(bucket), limits)
+            return weakening.describe_weaker_guard(*map(delete_counts.parse_limits, (current, new)))
     # A setting without a comparison of its own.
     return "" if current in ("", new) else f"Change the setting {SETTINGS[name].label}."

@@ -23,6 +23,7 @@ from replication.regions.mirrors import (
 from replication.regions.mirrors.core import Offer, State
 from replication.regions.mirrors.progress import NoSuchMirror
 from rs3gw.common import clock
+from rs3gw.people import current_login
 
 # The other nodes of a region learn a new pairing key a moment after the one that paired.
 NEW_KEY_WAIT_SECONDS = 5.0
@@ -161,6 +162,7 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
         if state.mirror or (state.open_offer and state.open_offer.origin != region):
             raise ControlError(f"This region made the offer. Accept it in {region}.")
         raise NoSuchMirror(region)
+    current_login.require_own_person("accept the terms of a mirror")
     if offer_id not in ("", present.offer_id):
         raise StaleEdit(f"{region} has changed its offer. Check the new terms, and accept again.")
     report = _call_region(region, lambda _: progress.fetch_report(region, for_offer=True))

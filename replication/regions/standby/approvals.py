@@ -8,6 +8,7 @@ from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.writes import bucket_writes, write_modes
+from replication.regions import own_people
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import (
     APPROVED,
@@ -28,8 +29,10 @@ def approve(change_id: str, *, author: str) -> HeldChange:
 
     Raises:
         ControlError: No such change waits, or it cannot be applied.
+        OwnPersonNeeded: The acting login came through the mirror.
     """
     stored = _find(change_id)
+    own_people.require("approve held changes", stored.bucket)
     write_modes.require_writable()
     if stored.value["kind"] == DELETION:
         if selectors.is_bucket_empty(stored.bucket) and not stored.bucket.history:

@@ -5,17 +5,19 @@ from dataclasses import replace
 
 from django.conf import settings
 
-from replication.core.events import MIRRORED, EventKind, ReplicationEvent
+from replication.core.events import MIRRORED, REPLACES, EventKind, ReplicationEvent
 from replication.core.local_only_changes import is_sent_by_mirror
 from replication.core.rules import Rule
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state, registers
 from replication.log.writes import bucket_writes
-from replication.models import Register
+from replication.models import Register, RegisterRevision
 from replication.regions import mirror_terms
 from replication.regions.mirror_terms import WRITES_BOTH, Mirror
 from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket
+
+REPLACED_VALUES_MAX = 10
 
 
 def marked(event: ReplicationEvent, rules: Sequence[Rule]) -> ReplicationEvent:
@@ -27,12 +29,31 @@ def marked(event: ReplicationEvent, rules: Sequence[Rule]) -> ReplicationEvent:
     if event.key or not is_sent_by_mirror(event.kind, event.payload):
         return event
     # A change that arrived through one mirror is not sent as such through every rule.
-    payload = {name: value for name, value in event.payload.items() if name != MIRRORED}
+    payload = {
+        name: value for name, value in event.payload.items() if name not in (MIRRORED, REPLACES)
+    }
     mirror = mirror_terms.active_mirror_with(rules[0].region) if rules else None
     keeps_name = all(rule.target_bucket == rule.bucket for rule in rules)
     if mirror is not None and keeps_name and _does_mirror_send(event, mirror):
         payload[MIRRORED] = True
+        if replaced := _replaced_values(event, mirror):
+            payload[REPLACES] = replaced
     return replace(event, payload=payload)
+
+
+def _replaced_values(event: ReplicationEvent, mirror: Mirror) -> list[list[object]]:
+    """Return the earlier values of a protective setting, which the receiving node may lack."""
+    setting = SETTINGS.get(str(event.payload.get("name", "")))
+    if setting is None or setting.standby is not Standby.SAME_UNLESS_WEAKER:
+        return []
+    revisions = RegisterRevision.objects.filter(
+        register__scope=f"bucket:{event.bucket_incarnation}",
+        register__name=setting.name,
+        hlc__range=(hlc.pack(mirror_terms.main_since_ms(mirror)), event.hlc - 1),
+        is_deleted=False,
+    )
+    newest = revisions.order_by("-hlc").values_list("hlc", "value")[:REPLACED_VALUES_MAX]
+    return [[set_hlc, value["text"]] for set_hlc, value in newest]
 
 
 def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:

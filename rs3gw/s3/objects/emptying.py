@@ -4,6 +4,7 @@ from contextlib import suppress
 from datetime import datetime
 
 from replication.jobs.turns import Turn
+from replication.log import region_hooks
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes, multipart_uploads
 from replication.models import CopyJob, CopyKind
@@ -28,6 +29,8 @@ def start(
         raise ControlError(
             f"{bucket.name} keeps its history. Delete the objects instead, or turn history off."
         )
+    # The job runs without the person who started it.
+    region_hooks.check_deletion(bucket)
     options = {"delete_bucket": str(bucket.incarnation)} if delete_bucket else {}
     return bulk_jobs.start(CopyKind.EMPTY, bucket, prefix, options, author)
 

@@ -415,3 +415,28 @@ def test_write_at_the_standby_is_notified_by_the_main_region(regions, notified):
         put(photos(), "written at the standby")
         deliver(EAST)
     assert notified == [EAST]
+
+
+def test_standby_write_in_transit_at_a_failover_is_notified_once(regions, notified):
+    start_mirror(regions, writes="both")
+    with regions.at(WEST):
+        add_rule(EAST)
+        put(photos(), "in transit")
+    switch_to_west(regions)
+    with regions.at(WEST):
+        put(photos(), "after")
+        deliver(EAST)
+    assert notified == [WEST, EAST]
+
+
+def test_weaker_setting_waits_at_a_node_that_lacks_the_stronger_one(mirrored):
+    keep_history(7)
+    deliver(WEST)
+    keep_history(30)
+    # Another node of the standby has received this change.
+    ReplicationEventRecord.objects.all().delete()
+    keep_history(14)
+    keep_history(20)
+    deliver(WEST)
+    with mirrored.at(WEST):
+        assert (history_days(), waiting()) == (7, ["history"])

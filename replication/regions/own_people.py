@@ -1,0 +1,47 @@
+"""Decides which changes need one of a standby's own people instead of a shared login.
+
+Whoever controls a mirror's origin controls the logins that it shares, and can end the mirror or
+force a fail-over. So the protection outlasts the mirror, and the first days after a fail-over.
+"""
+
+from dataclasses import replace
+
+from replication.regions import mirror_terms
+from rs3gw.common import clock
+from rs3gw.people import current_login
+from rs3gw.storage.models import Bucket
+
+# Long enough for the region's own people to notice a fail-over at a weekend.
+AFTER_FAILOVER_SECONDS = 72 * 3600
+
+
+def require(action: str, bucket: Bucket) -> None:
+    """Raise `OwnPersonNeeded` if a shared login would weaken the protection of a copy."""
+    if refuses(bucket):
+        raise current_login.OwnPersonNeeded(action)
+
+
+def refuses(bucket: Bucket) -> bool:
+    """Return whether the acting person may not weaken the protection of a bucket."""
+    return current_login.is_shared() and any(
+        _is_or_was_copy(mirror, bucket) and _protects(mirror, clock.to_ms(bucket.created_at))
+        for mirror in mirror_terms.accepted_mirror_history()
+    )
+
+
+def is_region_protected() -> bool:
+    """Return whether this region is or lately was the standby of a mirror that it accepted."""
+    return any(_protects(mirror, 0) for mirror in mirror_terms.accepted_mirror_history())
+
+
+def _is_or_was_copy(mirror: mirror_terms.Mirror, bucket: Bucket) -> bool:
+    # The origin can leave a bucket out, which must not lift its protection.
+    return mirror_terms.includes_bucket(replace(mirror, include=(), exclude=()), bucket)
+
+
+def _protects(mirror: mirror_terms.Mirror, created_ms: int) -> bool:
+    taken_over_ms = mirror_terms.taken_over_ms(mirror)
+    if not taken_over_ms:
+        return True
+    is_recent = clock.now_ms() < taken_over_ms + AFTER_FAILOVER_SECONDS * 1000
+    return is_recent and created_ms <= taken_over_ms

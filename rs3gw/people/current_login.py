@@ -1,0 +1,59 @@
+"""The person whose request to the admin or the REST API is being handled.
+
+Services ask for it where the same change can come from a page, REST and a configuration file.
+Commands on a node, S3 requests and background tasks have no person.
+"""
+
+from collections.abc import Callable
+from contextvars import ContextVar
+
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.slots import Slot
+from rs3gw.people import services
+
+# Whether this region keeps copies that it protects from the logins of a mirror's origin.
+is_region_protected: Slot[[], bool] = Slot()
+_request: ContextVar[HttpRequest | None] = ContextVar("login request", default=None)
+
+
+class OwnPersonNeeded(Rs3gwError, PermissionDenied):
+    """A login that another region controls may not make this change."""
+
+    code = "AccessDenied"
+
+    def __init__(self, action: str) -> None:
+        super().__init__(
+            f"Your login is shared with another region, so it cannot {action} here. Ask one of "
+            "this region's own people, or run the command on one of its nodes."
+        )
+
+
+def middleware(
+    get_response: Callable[[HttpRequest], HttpResponse],
+) -> Callable[[HttpRequest], HttpResponse]:
+    def respond(request: HttpRequest) -> HttpResponse:
+        # The request is kept instead of its user, whom a REST view identifies only later.
+        token = _request.set(request)
+        try:
+            return get_response(request)
+        finally:
+            _request.reset(token)
+
+    return respond
+
+
+def is_shared() -> bool:
+    """Return whether a person is acting whose login another region knows, and may change."""
+    request = _request.get()
+    if request is None or not request.user.is_authenticated:
+        return False
+    return services.is_shared_with_regions(request.user)
+
+
+def require_own_person(action: str) -> None:
+    """Refuse a shared login an action that would give it control of a standby."""
+    if is_shared() and is_region_protected():
+        raise OwnPersonNeeded(action)
