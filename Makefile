@@ -125,7 +125,14 @@ readme-pictures: setup apt ## the README's pictures, from a demo that runs for 1
 
 ##@ Benchmarks
 
-bench: setup .venv-3.14/.installed .venv-foreign/.installed .venv-bench/.installed ## compare a node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/benchmarks.md
+bench: setup ## compare three nodes with MinIO and Garage; BEFORE=commit adds a column, WORDS=--help lists options; writes into docs/benchmarks.md and the README
+	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
+	$(BIN)/python -m tests.bench.cluster_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
+
+bench-nodes: setup ## measure how throughput grows from 1 to 3 and 5 nodes; writes into docs/benchmarks.md
+	$(BIN)/python -m tests.bench.node_count_bench --write-docs $(WORDS)
+
+bench-single: setup .venv-3.14/.installed .venv-foreign/.installed .venv-bench/.installed ## compare a single node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.server_bench --write-docs
 	$(BIN)/python -m tests.bench.s3_bench --write-docs $(if $(PEERS),--peers $(PEERS))
 
@@ -181,7 +188,7 @@ release: setup programs ## wheel, chart, archives for machines without a network
 	bash docker/release.sh
 
 clean: ## remove environments, caches and build output
-	rm -rf $(VENV) .venv-3.14 .venv-lowest .test-logs .image dist .venv-bench .venv-foreign .venv-schema $(CLIENTS) .clients .programs $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
+	rm -rf $(VENV) .venv-3.14 .venv-lowest .test-logs .image dist .venv-bench .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
 
 help: ## show this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \

@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
 # Install packages of conda-forge into .programs, those that are not there yet:
 # .ci/conda.sh PACKAGE[=VERSION]...
-# Their programs are then in .programs/bin; tests/programs.py finds them.
+# Their programs are then in .programs/bin; tests/programs.py finds them. PROGRAMS_DIR names another folder.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+folder=${PROGRAMS_DIR:-.programs}
 
 missing=()
 for package; do
     # micromamba writes this file once the package is installed.
     [[ $package == *=* ]] && file=${package/=/-}. || file=$package-[0-9]
-    compgen -G ".programs/conda-meta/$file*.json" >/dev/null || missing+=("$package")
+    compgen -G "$folder/conda-meta/$file*.json" >/dev/null || missing+=("$package")
 done
 if ((${#missing[@]} == 0)); then
     exit 0
@@ -20,7 +21,7 @@ command -v micromamba >/dev/null || {
     exit 1
 }
 # With it, micromamba takes the folder for its own, whatever else lies there.
-mkdir -p .programs/conda-meta
-touch .programs/conda-meta/history
-micromamba install --yes --quiet --prefix "$PWD/.programs" \
+mkdir -p "$folder/conda-meta"
+touch "$folder/conda-meta/history"
+micromamba install --yes --quiet --prefix "$PWD/$folder" \
     --override-channels --channel conda-forge "${missing[@]}"

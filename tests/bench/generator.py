@@ -9,7 +9,7 @@ import resource
 import selectors
 import socket
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 PROCESSES = 2
 READ_BYTES = 1 << 20
@@ -27,11 +27,13 @@ class Load:
         requests: For each connection, its whole requests in order.
         seconds: How long they repeat; None to send each once.
         has_body: Whether answers have bodies: those to HEAD have none.
+        repeats: Whether a connection that has time left starts its requests again.
     """
 
     requests: list[list[bytes]]
     seconds: float | None = None
     has_body: bool = True
+    repeats: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +95,9 @@ class _Connection:
                 self._unsent = self._unsent[self.sock.send(self._unsent) :]
         except BlockingIOError:
             return False
+        # Otherwise a server that sends head and body apart waits 40 ms for a delayed ACK. The
+        # kernel clears the option whenever data is sent.
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
         return True
 
     def read(self, scratch):
@@ -149,17 +154,18 @@ class LoadError(Exception):
     """The server did not answer as one does."""
 
 
-def _drive(port, load, start, results):
+def _drive(ports, load, start, results):
     try:
-        results.put(_answers(port, load, start))
+        results.put(_answers(ports, load, start))
     except (AssertionError, OSError) as error:
         results.put(LoadError(str(error)))
 
 
-def _answers(port, load, start):
+def _answers(ports, load, start):
+    repeats = load.repeats and load.seconds is not None
     connections = [
-        _Connection(port, requests, repeats=load.seconds is not None, has_body=load.has_body)
-        for requests in load.requests
+        _Connection(port, requests, repeats=repeats, has_body=load.has_body)
+        for port, requests in zip(ports, load.requests, strict=True)
     ]
     scratch = memoryview(bytearray(READ_BYTES))
     start.wait()
@@ -201,7 +207,12 @@ def _answers(port, load, start):
 
 
 def run(port, load):
-    """Send a load from `PROCESSES` processes and return what came of it.
+    """Send a load to one port; see `run_on`."""
+    return run_on([port] * len(load.requests), load)
+
+
+def run_on(ports, load):
+    """Send a load from `PROCESSES` processes, each connection to its port; return the result.
 
     Raises:
         LoadError: The server hung up or fell silent.
@@ -210,9 +221,10 @@ def run(port, load):
     count = min(PROCESSES, len(load.requests))
     running = []
     for index in range(count):
-        part = Load(load.requests[index::count], load.seconds, load.has_body)
+        part = replace(load, requests=load.requests[index::count])
         results = _context.SimpleQueue()
-        process = _context.Process(target=_drive, args=(port, part, start, results), daemon=True)
+        arguments = (ports[index::count], part, start, results)
+        process = _context.Process(target=_drive, args=arguments, daemon=True)
         process.start()
         running.append((process, results))
     start.set()

@@ -18,12 +18,21 @@ def _trees(pids):
 
 
 def processor_seconds(pids):
-    """Return the processor time that processes and their children have used so far."""
+    """Return the processor time that processes and their children, also ended ones, have used."""
     used = 0.0
     for process in _trees(pids):
         with contextlib.suppress(psutil.NoSuchProcess):
-            used += sum(process.cpu_times()[:2])
+            used += sum(process.cpu_times()[:4])
     return used
+
+
+def written_bytes(pids):
+    """Return how many bytes processes and their children have written to disks so far."""
+    written = 0
+    for process in _trees(pids):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            written += process.io_counters().write_bytes
+    return written
 
 
 def resident_mib(pid):
@@ -35,4 +44,8 @@ def resident_mib(pid):
 
 def taken_mib(pids):
     """Return the memory that processes take together; what they share counts once."""
-    return sum(process.memory_full_info().pss for process in _trees(pids)) / 2**20
+    taken_bytes = 0
+    for process in _trees(pids):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            taken_bytes += process.memory_full_info().pss
+    return taken_bytes / 2**20

@@ -1,5 +1,6 @@
 """What the benchmarks found, as tables of docs/benchmarks.md."""
 
+import argparse
 import os
 import platform
 import sys
@@ -21,6 +22,17 @@ def publish(name, text, is_written):
     sys.stdout.flush()
     if is_written:
         write_table(PAGE, name, text)
+
+
+def positive(kind):
+    """Return a parser of an option that takes an `int` or a `float` above 0."""
+
+    def positive_number(text):
+        if not kind(text) > 0:
+            raise argparse.ArgumentTypeError(f"{text} is not above 0")
+        return kind(text)
+
+    return positive_number
 
 
 def table(columns, rows):

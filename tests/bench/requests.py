@@ -169,9 +169,9 @@ class Round:
         return keys
 
 
-def upload(port, key, parts):
+def upload(port, key, parts, keys=(ACCESS_KEY, SECRET_KEY)):
     """Write one object in parts, one after the other."""
-    client = Client(port)
+    client = Client(port, keys=keys)
     begun = client.ask("POST", BUCKET, key, query=[("uploads", "")]).body.decode()
     upload_id = begun.partition("<UploadId>")[2].partition("</UploadId>")[0]
     listed = ""

@@ -1,6 +1,6 @@
 """Our HTTP server beside granian: one WSGI application, one client, figures side by side.
 
-Run it with `make bench`. Read the ratio; the digits belong to the machine. Client and server share
+Run it with `make bench-single`. Read the ratio; the digits belong to the machine. Both sides share
 it, so that requests a second say as much of the client; what a request costs the server is measured
 as its processor time.
 """

@@ -82,7 +82,10 @@ def signed_headers(method, host, path, query, headers, *, keys=(ACCESS_KEY, SECR
 class Client:
     """One connection to a node; not for several threads."""
 
-    def __init__(self, port, on_sent=None, timeout_seconds=TIMEOUT_SECONDS):
+    def __init__(
+        self, port, on_sent=None, timeout_seconds=TIMEOUT_SECONDS, keys=(ACCESS_KEY, SECRET_KEY)
+    ):
+        self._keys = keys
         self._host = f"127.0.0.1:{port}"
         self._connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout_seconds)
         self._on_sent = on_sent
@@ -104,7 +107,7 @@ class Client:
             NoAnswerError: The connection broke before the answer was complete.
         """
         path, text = target_of(bucket, key, query)
-        signed = signed_headers(method, self._host, path, text, headers or {})
+        signed = signed_headers(method, self._host, path, text, headers or {}, keys=self._keys)
         try:
             if self._connection.sock is None:
                 self._connection.connect()
