@@ -40,7 +40,7 @@ from replication.models import (
 from replication.repair import returned_members
 from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage import clock_shards, commit, rows, versions
+from rs3gw.storage import clock_shards, commit, key_heads, rows, versions
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.models import Bucket, ClockShard, KeptBody
 
@@ -312,8 +312,8 @@ def _target_bucket(row: QuarantinedVersion) -> Bucket:
             f"The bucket {row.bucket!r} was deleted, and another account has its name now. "
             "Discard the object."
         )
-    values = rows.read_siblings(bucket.pk, row.key)
-    if any(v.version_id == row.version_id and not v.is_tombstone for v in values):
+    values = key_heads.read_version(bucket.pk, row.key, row.version_id)
+    if any(not v.is_tombstone for v in values):
         raise ControlError(
             f"{row.bucket}/{row.key} exists again. Delete that object first, or discard this one."
         )

@@ -36,6 +36,7 @@ from rs3gw.storage import (
     clock_shards,
     commit,
     conflict_strategies,
+    key_heads,
     rows,
     version_attributes,
     versions,
@@ -223,8 +224,7 @@ def _has_same_dot(value: Sibling, entry: Entry) -> bool:
 
 
 def _version_siblings(entry: Entry) -> list[Sibling]:
-    siblings = rows.read_siblings(entry.bucket_id, entry.key)
-    return [sibling for sibling in siblings if sibling.version_id == entry.version_id]
+    return key_heads.read_version(entry.bucket_id, entry.key, entry.version_id)
 
 
 def _apply_actions(fates: Sequence[tuple[Entry, RejoinAction]], node: NodeInfo) -> None:

@@ -87,6 +87,19 @@ def fetch_where_in(statement: str, parameters: Sequence[Any], wanted: Sequence[A
     return fetch_all(f"{statement} ({marks})", (*parameters, *wanted, *[wanted[0]] * spare))
 
 
+def fetch_for_each(statement: str, keys: Sequence[str], parameters: Sequence[Any]) -> list[Row]:
+    """Return the rows of a query in which `{keys}` is a table of up to a few hundred texts.
+
+    Its column is `column1`, and it comes before all `parameters`. Unlike `IN`, this lets a subquery
+    stop at the first row of each key. A row may be returned more than once.
+    """
+    if not keys:
+        return []
+    spare = (1 << (len(keys) - 1).bit_length()) - len(keys)
+    table = f"(VALUES {', '.join(['(%s)'] * (len(keys) + spare))})"
+    return fetch_all(statement.format(keys=table), (*keys, *[keys[0]] * spare, *parameters))
+
+
 def execute_many(statement: str, parameters: Sequence[Sequence[Any]]) -> None:
     """Run a statement that returns nothing once for each of these sets of parameters."""
     if parameters and _run(statement, parameters, sqlite3.Connection.executemany) is None:

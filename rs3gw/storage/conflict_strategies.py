@@ -18,7 +18,7 @@ from django.utils.module_loading import import_string
 
 from rs3gw.common import database, hlc
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage import rows
+from rs3gw.storage import key_heads, rows
 from rs3gw.storage.core.conflict_preferences import Candidate
 from rs3gw.storage.core.conflict_winner import Decision, Resolver, Strategy, decide
 from rs3gw.storage.core.objects import Entry
@@ -184,6 +184,6 @@ def to_candidate(entry: Entry) -> Candidate:
 
 def winning_row(bucket_id: int, key: str, version_id: str) -> int | None:
     """Return the id of the winning row of a version; None if there is no such version."""
-    siblings = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
+    siblings = key_heads.read_version(bucket_id, key, version_id)
     best = winner(siblings, winner_picker(bucket_id))
     return None if best is None else best.row_id

@@ -28,23 +28,34 @@ _KEYS = (
     "WHERE bucket_id = %s AND is_latest AND state = 'live' AND key {op} %s {upper} "
     "ORDER BY bucket_id, key LIMIT %s"
 )
+# SQLite uses a partial index only for a condition that is spelled as in its definition.
 _VERSIONS = (
     "SELECT {columns} FROM storage_objectversion "
-    "WHERE bucket_id = %s AND state <> 'tombstone' AND key {op} %s {upper} "
+    "WHERE bucket_id = %s AND NOT (state = 'tombstone') AND key {op} %s {upper} "
     "ORDER BY bucket_id, key, hlc DESC, actor DESC, seq DESC LIMIT %s"
 )
-# The newest version of each key up to a time. The inner condition is spelled as in its index.
+_NEXT_KEY = (
+    "(SELECT n.key FROM storage_objectversion n WHERE n.bucket_id = %s "
+    "AND NOT (n.state = 'tombstone') AND n.key {after} {{upper}} ORDER BY n.key LIMIT 1)"
+)
+_ID_AT = (
+    "(SELECT CASE WHEN {state} THEN n.id END FROM storage_objectversion n WHERE n.bucket_id = %s "
+    "AND NOT (n.state = 'tombstone') AND n.key = k.name AND n.hlc <= {until:d} "
+    "ORDER BY n.hlc DESC, n.actor DESC, n.seq DESC LIMIT 1)"
+)
+# The newest version of each key up to a time. It seeks from key to key, past their other versions.
 _KEYS_AT = (
-    "SELECT {{columns}} FROM storage_objectversion v WHERE bucket_id = %s AND {state} "
-    "AND hlc <= {until:d} AND key {{op}} %s {{upper}} AND NOT EXISTS ("
-    "SELECT 1 FROM storage_objectversion n WHERE n.bucket_id = v.bucket_id AND n.key = v.key "
-    "AND NOT (n.state = 'tombstone') AND n.hlc BETWEEN v.hlc AND {until:d} "
-    "AND (n.hlc, n.actor, n.seq) > (v.hlc, v.actor, v.seq)) ORDER BY bucket_id, key LIMIT %s"
+    "SELECT {{columns}} FROM storage_objectversion WHERE id IN ("  # noqa: S608  (our own SQL)
+    f"WITH RECURSIVE k (name, row_count) AS (SELECT {_NEXT_KEY.replace('{after}', '{{op}} %s')}, 0 "
+    f"UNION ALL SELECT {_NEXT_KEY.replace('{after}', '> k.name')}, "
+    f"k.row_count + CASE WHEN {_ID_AT} IS NULL THEN 0 ELSE 1 END FROM k "
+    "WHERE k.name IS NOT NULL AND k.row_count < %s) "
+    f"SELECT {_ID_AT} FROM k WHERE k.row_count < %s) ORDER BY key"
 )
 _OLDER = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
-    "WHERE bucket_id = %s AND state <> 'tombstone' AND key = %s "
-    "AND (hlc, actor, seq) < (%s, %s, %s) "
+    "WHERE bucket_id = %s AND NOT (state = 'tombstone') AND key = %s "
+    "AND hlc <= %s AND (hlc, actor, seq) < (%s, %s, %s) "
     "ORDER BY hlc DESC, actor DESC, seq DESC LIMIT %s"
 )
 _POSITION = (
@@ -128,8 +139,12 @@ class _Scan(Generic[E]):
         with (
             _sqlite_read_lock if database.thread_connection().vendor == "sqlite" else nullcontext()
         ):
-            batch = database.fetch_all(statement, (self.bucket_id, *bounds, limit))
+            batch = database.fetch_all(statement, self.parameters(bounds, limit))
         return self.convert(batch)
+
+    def parameters(self, bounds: Sequence[str], limit: int) -> tuple[object, ...]:
+        """Return the parameters of the template; `bounds` has the first key, and maybe the end."""
+        return (self.bucket_id, *bounds, limit)
 
     def shows(self, entry: E) -> bool:
         """Return whether a row belongs on the page."""
@@ -157,6 +172,10 @@ class _HistoryScan(_Scan[Entry]):
 
     def shows(self, entry: Entry) -> bool:
         return not entry.is_delete_marker
+
+    def parameters(self, bounds: Sequence[str], limit: int) -> tuple[object, ...]:
+        bucket_id = self.bucket_id
+        return (bucket_id, *bounds, bucket_id, *bounds[1:], bucket_id, limit, bucket_id, limit)
 
 
 def list_keys(
@@ -188,7 +207,7 @@ def _history_scan(bucket: Bucket, prefix: str, as_of: datetime) -> _HistoryScan:
             newest, is_delete_marker=True
         )
 
-    state = "state <> 'tombstone'" if bucket.resolution else "state = 'live'"
+    state = "n.state <> 'tombstone'" if bucket.resolution else "n.state = 'live'"
     template = _KEYS_AT.format(state=state, until=past_versions.max_hlc_at(as_of))
     return _HistoryScan(
         bucket.pk, prefix, template, lambda batch: [winner(rows.to_entry(row)) for row in batch]
@@ -270,7 +289,7 @@ def _older_versions(bucket: Bucket, key: str, version_id: str, limit: int) -> li
 
 def _versions_older_than(bucket_id: int, key: str, dot: Sequence[int], limit: int) -> list[Entry]:
     """Return the versions of a key before the one with this (hlc, actor, seq)."""
-    older = database.fetch_all(_OLDER, (bucket_id, key, *dot, limit))
+    older = database.fetch_all(_OLDER, (bucket_id, key, dot[0], *dot, limit))
     return [entry for entry in map(rows.to_entry, older) if _is_visible_in_listing(entry)]
 
 

@@ -8,13 +8,13 @@ hash. Several rows with one (bucket, key, version id) are siblings: concurrent w
 from typing import Any
 
 from django.db import models
-from django.db.models import Q
+from django.db.models import F, Q
 from django.db.models.signals import post_delete, post_save
 from django.dispatch import receiver
 
 from rs3gw.common import cache
 from rs3gw.storage.core.capabilities import Capabilities
-from rs3gw.storage.core.copy_wanted import HERE
+from rs3gw.storage.core.copy_wanted import HERE, STAND_IN
 from rs3gw.storage.core.quotas import HasQuota
 from rs3gw.storage.fields import KeyField
 
@@ -185,6 +185,17 @@ class ObjectVersion(models.Model):
                 fields=["bucket", "key"],
                 condition=Q(is_latest=True, state="live"),
                 name="storage_ov_listing",
+            ),
+            # Neither has an entry for an object that was written to a bucket without versions.
+            models.Index(
+                *("bucket", "key", F("placing") % 2, "state", "actor", "hlc", "seq"),
+                condition=~Q(version_id="null") & Q(placing__lt=STAND_IN),
+                name="storage_ov_writers",
+            ),
+            models.Index(
+                fields=["bucket", "key"],
+                condition=Q(placing__gte=STAND_IN),
+                name="storage_ov_stand_ins",
             ),
             models.Index(fields=["sha256"], condition=~Q(sha256=""), name="storage_ov_sha256"),
             models.Index(

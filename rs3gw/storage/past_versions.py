@@ -1,11 +1,12 @@
 """Finds the version that a key had at a time, and protects the versions of a bucket's history."""
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from django.conf import settings
 
 from rs3gw.common import clock, hlc
-from rs3gw.storage import conflict_strategies, rows
+from rs3gw.storage import conflict_strategies, key_heads, rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import latest
 from rs3gw.storage.core.version_at_time import History, versions_visible_since
@@ -22,9 +23,8 @@ def entry_at(bucket: Bucket, key: str, moment: datetime) -> Entry | None:
     """Return the object that readers saw at a time; None if there was none."""
     until = max_hlc_at(moment)
     # A permanently deleted version is hidden at earlier times too.
-    values = [
-        s for s in rows.read_siblings(bucket.pk, key) if s.stamp.hlc <= until or s.is_tombstone
-    ]
+    heads = key_heads.read_heads(bucket.pk, key, until_hlc=until)
+    values = [s for s in heads if s.stamp.hlc <= until or s.is_tombstone]
     winner = latest(values, conflict_strategies.winner_picker(bucket.pk))
     if winner is None or winner.is_delete():
         return None
@@ -57,19 +57,20 @@ def validate_point_in_time(bucket: Bucket, moment: datetime) -> None:
         )
 
 
-def protected_version_ids(bucket: Bucket, key: str) -> set[str]:
-    """Return the ids of a key's versions that `check_delete` protects."""
-    return versions_visible_since(
-        rows.read_siblings(bucket.pk, key), max_hlc_at(retention_start(bucket))
-    )
+def protected_version_ids(bucket: Bucket, key: str, version_ids: Sequence[str]) -> set[str]:
+    """Return which of these versions of a key the bucket's history needs."""
+    oldest = max_hlc_at(retention_start(bucket))
+    protected: set[str] = set()
+    for start in range(0, len(version_ids), key_heads.NAMED_VERSIONS_MAX):
+        some = version_ids[start : start + key_heads.NAMED_VERSIONS_MAX]
+        heads = key_heads.read_heads(bucket.pk, key, some, until_hlc=oldest)
+        protected |= versions_visible_since(heads, oldest).intersection(some)
+    return protected
 
 
 def check_delete(bucket: Bucket, key: str, version_id: str) -> None:
     """Refuse to delete a version that the bucket's history needs."""
-    siblings = rows.read_siblings(bucket.pk, key)
     # An unknown version may be on its way here, and the delete would remove it on every node.
-    is_known = any(one.version_id == version_id for one in siblings)
-    if not is_known or version_id in versions_visible_since(
-        siblings, max_hlc_at(retention_start(bucket))
-    ):
+    is_known = bool(key_heads.read_version(bucket.pk, key, version_id))
+    if not is_known or protected_version_ids(bucket, key, [version_id]):
         raise ProtectedByHistory

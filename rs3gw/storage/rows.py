@@ -46,19 +46,22 @@ INSERT_ENTRY = (
     f"VALUES ({', '.join(['%s'] * 26)})"
 )
 _INSERT_PART = "INSERT INTO storage_partreference (version_id, sha256) VALUES (%s, %s)"
-_SIBLING_COLUMNS = (
+# A key with more values than this is read through `rs3gw.storage.key_heads`.
+FEW_VALUES = 8
+SIBLING_COLUMNS = (
     "v.id, v.version_id, v.actor, v.seq, v.hlc, v.context, v.state, v.is_latest, "
     'v."placing", v.listed_sum, v.entry_sum'
 )
 _SIBLINGS = (
-    f"SELECT {_SIBLING_COLUMNS} FROM storage_objectversion v "  # noqa: S608  (our own columns)
+    f"SELECT {SIBLING_COLUMNS} FROM storage_objectversion v "  # noqa: S608  (our own columns)
     "WHERE v.bucket_id = %s AND v.key = %s"
 )
 _STAMP_AND_SIBLINGS = (
-    f"SELECT {_SIBLING_COLUMNS}, b.id, c.actor, c.seq, c.position, c.hlc "  # noqa: S608
+    f"SELECT {SIBLING_COLUMNS}, b.id, c.actor, c.seq, c.position, c.hlc "  # noqa: S608
     "FROM storage_clockshard c LEFT JOIN storage_bucket b ON b.id = %s AND b.name = %s "
     "AND b.owner = %s AND b.versioning = %s AND b.settings_revision = %s AND b.state = 'live' "
-    "LEFT JOIN storage_objectversion v ON v.bucket_id = b.id AND v.key = %s WHERE c.shard = %s"
+    "LEFT JOIN storage_objectversion v ON v.bucket_id = b.id AND v.key = %s WHERE c.shard = %s "
+    f"LIMIT {FEW_VALUES + 1}"
 )
 # Few versions have parts, or attributes that were changed by themselves.
 _DELETE_VERSION = Returning(
@@ -71,7 +74,7 @@ _DELETE_VERSION = Returning(
 )
 _OF_KEY = (
     f"SELECT {ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
-    "WHERE bucket_id = %s AND key = %s AND is_latest"
+    "WHERE bucket_id = %s AND key = %s AND is_latest AND state = 'live'"
 )
 _STAND_INS = (
     f"SELECT {ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
@@ -137,12 +140,15 @@ def observe_clock(shard: int, remote_hlc: int) -> None:
 
 
 def read_siblings(bucket_id: int, key: str) -> list[Sibling]:
-    """Return all values of a key."""
-    return _siblings(bucket_id, key, fetch_all(_SIBLINGS, (bucket_id, key)))
+    """Return all values of a key. There may be very many, so requests use `key_heads`."""
+    return to_siblings(bucket_id, key, fetch_all(_SIBLINGS, (bucket_id, key)))
 
 
 def begin_write(bucket: Bucket, key: str, shard: int) -> tuple[Stamp, int, list[Sibling] | None]:
-    """Like `allocate_stamp`, and return the values of a key too; None if its bucket has changed."""
+    """Like `allocate_stamp`, and return the values of a key too.
+
+    They are None if the bucket has changed, or if there are more than `FEW_VALUES`.
+    """
     physical = hlc.pack(clock.now_ms())
     # Without RETURNING, for which SQLite builds a temporary table.
     execute(_TICK, (physical, physical, shard))
@@ -150,19 +156,21 @@ def begin_write(bucket: Bucket, key: str, shard: int) -> tuple[Stamp, int, list[
     found = fetch_all(_STAMP_AND_SIBLINGS, (*known, key, shard))
     assert found, "init_node has not been run"
     bucket_id, actor, seq, position, stamp = found[0][11:]
-    siblings = [] if found[0][0] is None else _siblings(bucket.id, key, found)
-    return Stamp(actor, seq, stamp), position, None if bucket_id is None else siblings
+    if bucket_id is None or len(found) > FEW_VALUES:
+        return Stamp(actor, seq, stamp), position, None
+    siblings = [] if found[0][0] is None else to_siblings(bucket.id, key, found)
+    return Stamp(actor, seq, stamp), position, siblings
 
 
-def raise_if_key_has_damage(bucket_id: int, key: str) -> None:
-    """Make sure that no damaged row hides a version that was not found."""
-    for sibling in read_siblings(bucket_id, key):
+def raise_if_flag_damaged(siblings: Iterable[Sibling]) -> None:
+    """Make sure that no damaged `is_latest` hides a version that was not found."""
+    for sibling in siblings:
         if sibling.is_latest is None:
-            _raise_damaged(sibling.row_id)
+            raise_damaged(sibling.row_id)
 
 
-def _siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
-    """Check and convert rows that begin with `_SIBLING_COLUMNS`."""
+def to_siblings(bucket_id: int, key: str, found: Iterable[Row]) -> list[Sibling]:
+    """Check and convert rows that begin with `SIBLING_COLUMNS`."""
     siblings, has_stand_ins = [], False
     for row in found:
         row_id, version_id, actor, seq, stamp, context, state, is_latest, placing = row[:9]
@@ -310,7 +318,7 @@ def update_headers(row_id: int, headers: ObjectHeaders) -> None:
     """Replace a version's headers and tags."""
     [row] = read_rows([row_id])
     if not row_sums.is_intact(row):
-        _raise_damaged(row_id)
+        raise_damaged(row_id)
     labels = headers.as_column, row_sums.dump(dict(headers.tags))
     changed = row_sums.normalize_json([*row[:13], labels[0], row[14], labels[1], *row[16:]])
     sums = (None, None) if None in row[24:] else row_sums.row_checksums(changed)
@@ -348,7 +356,7 @@ def matches_hash(sha256: str, data: bytes) -> bool:
 def to_entry(row: Sequence[Any]) -> Entry:
     """Check and convert a row of `ENTRY_COLUMNS`."""
     if not row_sums.is_intact(row):
-        _raise_damaged(row[0])
+        raise_damaged(row[0])
     headers = _headers(row[12], row[13], row[14], row[15])
     return Entry(
         row_id=row[0],
@@ -386,6 +394,7 @@ def _headers(content_type: str, headers: str, metadata: str, tags: str) -> Objec
     return ObjectHeaders.from_json(found, json.loads(metadata), json.loads(tags))
 
 
-def _raise_damaged(row_id: int) -> NoReturn:
+def raise_damaged(row_id: int) -> NoReturn:
+    """Report a damaged row for repair, and raise `EntryDamaged`."""
     damaged_rows.report(row_id)
     raise EntryDamaged(row_id)

@@ -13,7 +13,7 @@ from django.db.models.base import ModelState
 
 from rs3gw.common import database
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage import conflict_strategies, rows, version_attributes
+from rs3gw.storage import conflict_strategies, key_heads, rows, version_attributes
 from rs3gw.storage.core import key_order
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.conflict_winner import (
@@ -47,6 +47,8 @@ _FIND_SQL = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE bucket_id = %s AND key = %s AND "
 )
+# The condition of the index of listings, which has one row for each key.
+_IS_LISTED = "is_latest AND state = 'live'"
 
 
 def get_bucket(name: str) -> Bucket:
@@ -160,8 +162,8 @@ def find_version(bucket: Bucket, key: str, version_id: str | None = None) -> Ent
         None when there is no such version, or when it was deleted.
     """
     if version_id is None:
-        condition = "is_latest = %s"
-        parameters: tuple[object, ...] = (bucket.pk, key, True)
+        condition = _IS_LISTED
+        parameters: tuple[object, ...] = (bucket.pk, key)
     elif version_id == NULL_VERSION and bucket.resolution:
         condition = "id = %s"
         parameters = (bucket.pk, key, conflict_strategies.winning_row(bucket.pk, key, version_id))
@@ -169,11 +171,14 @@ def find_version(bucket: Bucket, key: str, version_id: str | None = None) -> Ent
         condition = "version_id = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT 1"
         parameters = (bucket.pk, key, version_id)
     row = database.fetch_one(_FIND_SQL + condition, parameters)
-    if row is None:
-        rows.raise_if_key_has_damage(bucket.pk, key)
-        return None
-    entry = rows.to_entry(row)
-    if entry.is_tombstone:
+    if row is not None:
+        entry: Entry | None = rows.to_entry(row)
+    else:
+        heads = key_heads.read_heads(bucket.pk, key)
+        rows.raise_if_flag_damaged(heads)
+        markers = [s.row_id for s in heads if s.is_latest and s.is_marker and version_id is None]
+        entry = next(iter(rows.read_entries(markers)), None)
+    if entry is None or entry.is_tombstone:
         return None
     return (
         _with_merged_labels(entry)
@@ -189,9 +194,13 @@ def newest_entries(bucket: Bucket, keys: Sequence[str]) -> dict[str, Entry]:
         some = keys[start : start + KEYS_PER_BATCH]
         statement = (
             f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608
-            f"WHERE bucket_id = %s AND is_latest AND key IN ({', '.join(['%s'] * len(some))})"
+            f"WHERE bucket_id = %s AND {_IS_LISTED} AND key IN ({', '.join(['%s'] * len(some))})"
         )
-        entries = map(rows.to_entry, database.fetch_all(statement, (bucket.pk, *some)))
+        entries = list(map(rows.to_entry, database.fetch_all(statement, (bucket.pk, *some))))
+        found |= {entry.key: entry for entry in entries}
+        deleted = key_heads.existing_keys(bucket.pk, [key for key in some if key not in found])
+        heads = (one for key in deleted for one in key_heads.read_heads(bucket.pk, key))
+        entries = rows.read_entries([one.row_id for one in heads if one.is_latest])
         found |= {entry.key: entry for entry in entries}
     return found
 
@@ -206,7 +215,7 @@ def _uses_merge_strategy(bucket: Bucket) -> bool:
 
 def _with_merged_labels(entry: Entry) -> Entry:
     """Return an entry with the metadata and tags of its concurrent writes."""
-    rivals = conflicting_values(rows.read_siblings(entry.bucket_id, entry.key))
+    rivals = conflicting_values(key_heads.read_heads(entry.bucket_id, entry.key))
     row_ids = [s.row_id for s in rivals if not s.is_delete()]
     if entry.is_delete_marker or entry.row_id not in row_ids:
         return entry
@@ -240,7 +249,7 @@ def is_bucket_empty(bucket: Bucket) -> bool:
     An object that lost against a concurrent delete is not there.
     """
     statement = (
-        "SELECT 1 FROM storage_objectversion WHERE bucket_id = %s AND state <> 'tombstone' "
+        "SELECT 1 FROM storage_objectversion WHERE bucket_id = %s AND NOT (state = 'tombstone') "
         "AND (is_latest OR version_id <> 'null') LIMIT 1"
     )
     return database.fetch_one(statement, (bucket.pk,)) is None

@@ -13,7 +13,14 @@ from django.db.models import F
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.database import execute_many
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
-from rs3gw.storage import commit, conflict_strategies, conflicts, rows, version_attributes
+from rs3gw.storage import (
+    commit,
+    conflict_strategies,
+    conflicts,
+    key_heads,
+    rows,
+    version_attributes,
+)
 from rs3gw.storage.clock_shards import shard_of
 from rs3gw.storage.conflicts import KeyChange
 from rs3gw.storage.core.copy_wanted import HERE
@@ -40,7 +47,6 @@ from rs3gw.storage.models import (
 # Picks some of the values of one version.
 Choose = Callable[[Sequence[Sibling]], Sequence[Sibling]]
 Key = tuple[int, str]
-_EXISTING_KEYS = "SELECT key FROM storage_objectversion WHERE bucket_id = %s AND key IN"
 _PLACE = (
     'SELECT bucket_id, key, version_id, "placing", origin_region FROM storage_objectversion '
     "WHERE actor = %s AND seq = %s"
@@ -77,10 +83,10 @@ def write_entry(
     Args:
         inline: Its small body, if the caller has it in memory.
         seen: Further changes that it replaces, which another node has reported.
-        siblings: The values of its key, if the caller has just read them.
+        siblings: All values of its key, or its heads for this version, if they were just read.
     """
     if siblings is None:
-        siblings = rows.read_siblings(entry.bucket_id, entry.key)
+        siblings = key_heads.read_heads(entry.bucket_id, entry.key, [entry.version_id])
     context = causal_context(siblings) if siblings else EMPTY_CLOCK
     entry.actor, entry.seq, entry.hlc = stamp.actor, stamp.seq, stamp.hlc
     entry.context = context.merge(seen) if seen else context
@@ -127,7 +133,7 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> MergeResult:
 
     Runs inside the caller's transaction. Any order and number of deliveries ends in one state.
     """
-    siblings = rows.read_siblings(entry.bucket_id, entry.key)
+    siblings = key_heads.read_heads(entry.bucket_id, entry.key, [entry.version_id])
     complete = version_attributes.with_stored_attributes(entry)
     if _supersedes_all_siblings(complete, siblings):
         if siblings:
@@ -164,7 +170,8 @@ def _supersedes_all_siblings(entry: Entry, siblings: Sequence[Sibling]) -> bool:
 
 def is_replaced(bucket: Bucket, key: str, change: Sibling) -> bool:
     """Return whether a value on this node has already replaced a change."""
-    return _join_same_version(rows.read_siblings(bucket.pk, key), change).outcome == "superseded"
+    same = key_heads.read_version(bucket.pk, key, change.version_id)
+    return join(same, change).outcome == "superseded"
 
 
 def sibling_of(entry: Entry) -> Sibling:
@@ -183,7 +190,7 @@ def sibling_of(entry: Entry) -> Sibling:
 
 def concurrent_winner_of(entry: Entry) -> ConcurrentWinner | None:
     """Return the value that readers see instead of an already merged change."""
-    siblings = rows.read_siblings(entry.bucket_id, entry.key)
+    siblings = key_heads.read_heads(entry.bucket_id, entry.key, [entry.version_id])
     return concurrent_winner(
         siblings, sibling_of(entry), conflict_strategies.winner_picker(entry.bucket_id)
     )
@@ -240,7 +247,7 @@ def purge_values(
     Runs inside the caller's transaction, which keeps writers of the key out until it ends.
     """
     _lock(bucket_id, key)
-    same = [s for s in rows.read_siblings(bucket_id, key) if s.version_id == version_id]
+    same = key_heads.read_version(bucket_id, key, version_id)
     chosen = {sibling.row_id for sibling in choose(same)}
     if chosen:
         remove_rows(bucket_id, key, chosen)
@@ -254,7 +261,7 @@ def _lock(bucket_id: int, key: str) -> None:
 
 def remove_rows(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
     """Remove values without logging a change, and mark the latest of the remaining ones."""
-    siblings = rows.read_siblings(bucket_id, key)
+    siblings = key_heads.read_heads_without_rows(bucket_id, key, row_ids)
     left = [s for s in siblings if s.row_id not in row_ids]
     before, after = conflicting_values(siblings), conflicting_values(left)
     if before:
@@ -266,7 +273,7 @@ def remove_rows(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
 
 
 def update_latest_flag(bucket_id: int, key: str, siblings: Sequence[Sibling]) -> None:
-    """Mark which of all values of a key readers see, inside the caller's transaction."""
+    """Mark which of the values of a key readers see, inside the caller's transaction."""
     best = latest(siblings, conflict_strategies.winner_picker(bucket_id))
     for sibling in siblings:
         if sibling.is_latest != (sibling is best):
@@ -279,7 +286,7 @@ def reevaluate_conflict(record: ConflictRecord) -> None:
     Runs inside the caller's transaction, which keeps writers of the key out until it ends.
     """
     _lock(record.bucket_id, record.key)
-    siblings = rows.read_siblings(record.bucket_id, record.key)
+    siblings = key_heads.read_heads(record.bucket_id, record.key)
     rivals = conflicting_values(siblings)
     if not rivals:
         conflicts.delete_records([record])
@@ -296,7 +303,7 @@ def keys_without_versions(wanted: Sequence[Key]) -> frozenset[Key]:
             by_bucket[bucket_id].append(key)
     free: set[Key] = set()
     for bucket_id, keys in by_bucket.items():
-        held = {row[0] for row in database.fetch_where_in(_EXISTING_KEYS, (bucket_id,), keys)}
+        held = key_heads.existing_keys(bucket_id, keys)
         free.update((bucket_id, key) for key in keys if key not in held)
     return frozenset(free)
 

@@ -3,7 +3,7 @@
 A dot names one row of the index. But a rule may get another destination while its former copies
 stay, and a version may come by two ways into two buckets. The second place gets a stand-in: a row
 with a dot of this node, which names its original. Among the values of its key it counts as that
-original (`rows.read_siblings`), so later writes, deletes and removals treat it as they would any
+original (`rows.to_siblings`), so later writes, deletes and removals treat it as they would any
 copy. The first place is not touched. Members receive a stand-in as a change of this node.
 """
 
@@ -22,7 +22,7 @@ from replication.log.bucket_state import BucketResolver, ResolvedBucket
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.notification_hooks import NOTIFY
 from rs3gw.common import clock, database, identity
-from rs3gw.storage import clock_shards, rows, version_attributes, versions
+from rs3gw.storage import clock_shards, key_heads, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import Attribute
 from rs3gw.storage.core.copy_wanted import STAND_IN, is_removed
 from rs3gw.storage.core.objects import Entry
@@ -38,7 +38,11 @@ _STORED = (
     'SELECT seq, bucket_id, key, "placing", origin_region FROM storage_objectversion '
     "WHERE actor = %s AND seq IN"
 )
-_KEYS = 'SELECT key FROM storage_objectversion WHERE "placing" >= %s AND bucket_id = %s AND key IN'
+_BY_DOT = f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion WHERE actor = %s AND seq = %s"  # noqa: S608
+_KEYS = (
+    "SELECT key FROM storage_objectversion "  # noqa: S608  (our own number)
+    f'WHERE "placing" >= {STAND_IN} AND bucket_id = %s AND key IN'
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +99,7 @@ def candidate_dots(events: Sequence[ReplicationEvent], places: BucketResolver) -
             found.add((event.actor, event.seq))
     for bucket_id, some in copies.items():
         wanted = sorted({event.key for event in some})
-        keys = {key for (key,) in database.fetch_where_in(_KEYS, (STAND_IN, bucket_id), wanted)}
+        keys = {key for (key,) in database.fetch_where_in(_KEYS, (bucket_id,), wanted)}
         found.update((event.actor, event.seq) for event in some if event.key in keys)
     return frozenset(found)
 
@@ -138,8 +142,7 @@ def apply(
     if row is not None and row.origin_region == settings.RS3GW_REGION:
         # Other regions neither move nor multiply what was written here.
         return StandInResult("superseded")
-    siblings = rows.read_siblings(bucket.pk, event.key)
-    current = next((s for s in siblings if (s.stamp.actor, s.stamp.seq) == dot), None)
+    current = key_heads.find_by_dot(bucket.pk, event.key, dot)
     if event.kind not in entry_conversion.OBJECT_KINDS:
         if current is not None:
             return _change_attribute(event, bucket, current, protect)
@@ -152,7 +155,7 @@ def apply(
         if is_removed(row.placing) and PLACED not in event.payload:
             # The log repeats a write whose copy a rule has removed since. A job decides about it.
             return StandInResult("duplicate")
-    handled = _write_version(event, bucket, siblings, inline, protect)
+    handled = _write_version(event, bucket, inline, protect)
     places.recompute_if_needed(place)
     return handled
 
@@ -175,8 +178,7 @@ def preserve_relocated_copy(event: ReplicationEvent, places: BucketResolver) -> 
     if cluster_selectors.nodes_without(GATE_FEATURE):
         return None
     bucket = Bucket.objects.get(pk=row.bucket_id)
-    siblings = rows.read_siblings(bucket.pk, row.key)
-    [entry] = rows.read_entries([one.row_id for one in siblings if one.row_dot == dot])
+    [entry] = map(rows.to_entry, database.fetch_all(_BY_DOT, dot))
     former = entry_conversion.event_from_entry(entry, bucket, origin_region=row.origin_region)
     own, shard, position = _store_stand_in(
         former, bucket, version_attributes.read(VersionDot(*dot))
@@ -206,11 +208,10 @@ def may_restore_version(event: ReplicationEvent, place: ResolvedBucket) -> bool:
 def _write_version(
     event: ReplicationEvent,
     bucket: Bucket,
-    siblings: Sequence[Sibling],
     inline: Mapping[str, bytes],
     protect: Protect,
 ) -> StandInResult:
-    same = [one for one in siblings if one.version_id == event.version_id]
+    same = key_heads.read_version(bucket.pk, event.key, event.version_id)
     result = join(same, versions.sibling_of(entry_conversion.entry_from_event(event, bucket)))
     if result.outcome != "applied":
         return StandInResult(result.outcome)

@@ -25,6 +25,7 @@ from rs3gw.common.logs import request_ids
 from rs3gw.storage import (
     clock_shards,
     commit,
+    key_heads,
     past_versions,
     rows,
     selectors,
@@ -352,7 +353,8 @@ def _store_deletes(
     current, done = current_bucket(bucket), []
     for delete in deletes:
         try:
-            entry, siblings = delete.make(current), rows.read_siblings(current.id, delete.key)
+            entry = delete.make(current)
+            siblings = key_heads.read_heads(current.id, delete.key, [entry.version_id])
         except Rs3gwError as error:
             delete.result = error
             continue
@@ -452,7 +454,8 @@ class _UnconfirmedWrite:
             rows.observe_clock(self.shard, newer.hlc)
             current = current_bucket(self.bucket)
             # A write whose writer had seen this version must not be undone.
-            if is_superseded(rows.read_siblings(current.id, self.entry.key), dots):
+            heads = key_heads.read_heads(current.id, self.entry.key, [self.entry.version_id])
+            if is_superseded(heads, dots):
                 return self.entry, None
             stamp, position = rows.allocate_stamp(self.shard, clock.now_ms())
             entry = replace(self.entry, bucket_id=current.id, row_id=None)

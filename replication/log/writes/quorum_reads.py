@@ -36,8 +36,8 @@ from replication.log.receiving import copy_on_join
 from replication.log.sending import link_breakers
 from replication.log.status.selectors import frontiers
 from replication.log.writes.session_tokens import is_satisfied
-from rs3gw.common import clock, database, identity, process_state, shared_state
-from rs3gw.storage import rows
+from rs3gw.common import clock, identity, process_state, shared_state
+from rs3gw.storage import key_heads
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -45,10 +45,6 @@ VERSIONS_MAX = 100
 CLAIM_WAIT_SECONDS_MAX = 3.0
 TOKEN_WAIT_SECONDS_MAX = 0.5
 TOKEN_POLL_SECONDS = 0.01
-_OF_KEY = (
-    f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
-    "WHERE bucket_id = %s AND key = %s ORDER BY hlc DESC, actor DESC, seq DESC LIMIT %s"
-)
 _EMPTY_BATCH = Batch(sender_node="", sender_region="", cluster_id="")
 CLAIM_SECONDS = 15.0
 CLAIMS_MAX = 100_000
@@ -58,7 +54,7 @@ QuorumCheck = Callable[[Collection[str]], bool]
 
 def local_versions(bucket: Bucket, key: str) -> list[Entry]:
     """Return all versions of a key on this node, deletes too, the newest first."""
-    return rows.intact_entries(database.fetch_all(_OF_KEY, (bucket.pk, key, VERSIONS_MAX)))
+    return key_heads.newest_entries_of_key(bucket.pk, key, VERSIONS_MAX)
 
 
 def versions_batch(bucket: Bucket, key: str) -> Batch:

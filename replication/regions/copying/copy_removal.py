@@ -50,7 +50,7 @@ from replication.regions.transforms.core.event_rewriting import (
 )
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import clock_shards, commit, rows, selectors
+from rs3gw.storage import clock_shards, commit, key_heads, rows, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.versions import write_entry
@@ -91,8 +91,7 @@ def _write_tombstone(bucket: Bucket, item: Item) -> int | None:
     shard = clock_shards.shard_of(bucket.name, item.key)
     # This locks the key until the transaction ends.
     rows.observe_clock(shard, 0)
-    values = rows.read_siblings(bucket.pk, item.key)
-    if any(value.version_id == item.version_id for value in values):
+    if key_heads.read_version(bucket.pk, item.key, item.version_id):
         return None
     stamp, position = rows.allocate_stamp(shard, clock.now_ms())
     entry = Entry(

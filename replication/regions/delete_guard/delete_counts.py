@@ -18,7 +18,7 @@ from replication.log.senders import OutgoingEvent, Sender
 from replication.models import DeleteHold, HeldDelete, HoldState, ReplicationEventRecord
 from replication.regions.delete_guard import core
 from replication.regions.delete_guard.core import DeleteCounter, GuardLimits
-from rs3gw.common import clock, hlc, identity
+from rs3gw.common import clock, database, hlc, identity
 from rs3gw.storage import commit, selectors
 from rs3gw.storage.core.copy_wanted import decided_hlc
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
@@ -27,6 +27,11 @@ logger = logging.getLogger(__name__)
 SETTING = "delete_guard"
 DELETE_KINDS = frozenset(
     {EventKind.DELETE_OBJECT, EventKind.DELETE_OBJECT_VERSION, EventKind.PUT_DELETE_MARKER}
+)
+_OLD_KEYS = (
+    "SELECT k.column1 FROM {keys} k WHERE EXISTS (SELECT 1 FROM storage_objectversion v "
+    "WHERE v.bucket_id = %s AND v.key = k.column1 AND NOT (v.state = 'tombstone') "
+    "AND v.hlc <= %s AND v.state = 'live')"
 )
 SAMPLE_MAX = 20
 Dot = tuple[int, int]
@@ -175,12 +180,14 @@ def _incoming_deletes_of_old_objects(
     old = ObjectVersion.objects.filter(
         bucket=bucket,
         key__in={event.key for event in deletes},
+        version_id__in={event.version_id for event in deletes},
         state=ObjectState.LIVE,
         hlc__lte=window_hlc,
     )
     rows = list(old.values_list("key", "version_id", "actor", "seq", "headers__original"))
     versions = {(key, version_id) for key, version_id, *_ in rows}
-    keys = {key for key, _ in versions}
+    hidden = sorted({event.key for event in deletes if event.kind == EventKind.PUT_DELETE_MARKER})
+    keys = {key for (key,) in database.fetch_for_each(_OLD_KEYS, hidden, (bucket.pk, window_hlc))}
     dots = {(actor, seq) for _, _, actor, seq, _ in rows}
     dots |= {(original["actor"], original["seq"]) for *_, original in rows if original}
 

@@ -36,7 +36,7 @@ from replication.regions import own_people
 from replication.regions.delete_guard import core, delete_counts
 from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
 from rs3gw.common import clock, identity
-from rs3gw.storage import clock_shards, commit, rows, selectors, versions
+from rs3gw.storage import clock_shards, commit, key_heads, rows, selectors, versions
 from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.models import Bucket
 
@@ -176,7 +176,8 @@ def _rewrite_object(bucket: Bucket, event: ReplicationEvent) -> bool:
     shard = clock_shards.shard_of(bucket.name, event.key)
     # Keeps writers of the key out until the transaction ends.
     rows.observe_clock(shard, 0)
-    values = [v for v in rows.read_siblings(bucket.pk, event.key) if not v.is_tombstone]
+    heads = key_heads.read_heads(bucket.pk, event.key, [event.version_id])
+    values = [v for v in heads if not v.is_tombstone]
     if event.kind != EventKind.PUT_DELETE_MARKER:
         values = [value for value in values if value.version_id == event.version_id]
     best = max(values, key=lambda value: value.stamp.order_key(), default=None)

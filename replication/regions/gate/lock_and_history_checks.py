@@ -13,12 +13,11 @@ from replication.regions.gate.core import locks
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.refusals.core import KEPT_BY_HISTORY
 from rs3gw.common import clock, database
-from rs3gw.storage import past_versions, rows, version_attributes, versions
+from rs3gw.storage import key_heads, past_versions, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribute, supersedes
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, join
-from rs3gw.storage.core.version_at_time import versions_visible_since
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -37,7 +36,9 @@ def protection_reason(bucket: Bucket, entry: Entry) -> str:
         return ""
     if lock := locks.describe_lock(entry.headers.lock, _now_iso()):
         return lock
-    if bucket.history and entry.version_id in _versions_kept_by_history(bucket, entry.key):
+    if bucket.history and past_versions.protected_version_ids(
+        bucket, entry.key, [entry.version_id]
+    ):
         return _HISTORY
     return ""
 
@@ -69,7 +70,7 @@ def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEve
     if not bucket.history and not _has_lock(bucket, event):
         return event
     change = entry_conversion.entry_from_event(event, bucket)
-    siblings = rows.read_siblings(bucket.pk, event.key)
+    siblings = key_heads.read_version(bucket.pk, event.key, change.version_id)
     for old in rows.read_entries([one.row_id for one in _replaced_siblings(siblings, change)]):
         protection = protection_reason(bucket, _without_bypassed_retention(old, change))
         if not protection or (old.is_delete_marker and change.is_delete_marker):
@@ -128,10 +129,9 @@ def _has_lock(bucket: Bucket, event: ReplicationEvent) -> bool:
     return database.fetch_one(_HAS_LOCK, values) is not None
 
 
-def _replaced_siblings(siblings: Sequence[Sibling], entry: Entry) -> Sequence[Sibling]:
-    """Return the values that a change would remove or hide."""
+def _replaced_siblings(same: Sequence[Sibling], entry: Entry) -> Sequence[Sibling]:
+    """Return the values of its version that a change would remove or hide."""
     change = versions.sibling_of(entry)
-    same = [one for one in siblings if one.version_id == change.version_id]
     result = join(same, change)
     if result.outcome != "applied":
         return ()
@@ -213,20 +213,12 @@ def _find_attribute(entry: Entry, name: str) -> Attribute | None:
 
 
 def _version_at(bucket: Bucket, key: str, version: VersionDot) -> Entry | None:
-    siblings = rows.read_siblings(bucket.pk, key)
-    found = [
-        one.row_id for one in siblings if VersionDot(one.stamp.actor, one.stamp.seq) == version
-    ]
-    return next(iter(rows.read_entries(found)), None) if found else None
+    found = key_heads.find_by_dot(bucket.pk, key, (version.actor, version.seq))
+    return next(iter(rows.read_entries([found.row_id])), None) if found else None
 
 
 def _is_stored(version: VersionDot) -> bool:
     return database.fetch_one(_BY_DOT, (version.actor, version.seq)) is not None
-
-
-def _versions_kept_by_history(bucket: Bucket, key: str) -> set[str]:
-    oldest_hlc = past_versions.max_hlc_at(past_versions.retention_start(bucket))
-    return versions_visible_since(rows.read_siblings(bucket.pk, key), oldest_hlc)
 
 
 def _now_iso() -> str:

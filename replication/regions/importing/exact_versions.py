@@ -19,7 +19,7 @@ from replication.regions.importing.core.version_comparison import (
 from replication.regions.importing.fetched_objects import Transfer, import_version
 from replication.repair import read_repair
 from rs3gw.common import clock
-from rs3gw.storage import rows, selectors, version_attributes
+from rs3gw.storage import key_heads, rows, selectors, version_attributes
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, TAGGING, retention_value
 from rs3gw.storage.core.objects import MODIFIED_MS, NULL_VERSION, Entry, ObjectHeaders
 from rs3gw.storage.errors import NoSuchKey
@@ -31,8 +31,10 @@ if TYPE_CHECKING:
 
 def read_key_entries(bucket: Bucket, key: str, version_id: str | None = None) -> list[Entry]:
     """Return all values of a key, or of one of its versions, with tombstones."""
-    siblings = rows.read_siblings(bucket.pk, key)
-    ids = [one.row_id for one in siblings if version_id in (None, one.version_id)]
+    if version_id is None:
+        ids = [one.row_id for one in rows.read_siblings(bucket.pk, key)]
+    else:
+        ids = [one.row_id for one in key_heads.read_version(bucket.pk, key, version_id)]
     step = selectors.KEYS_PER_BATCH
     return [e for at in range(0, len(ids), step) for e in rows.read_entries(ids[at : at + step])]
 

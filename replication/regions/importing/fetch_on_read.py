@@ -44,7 +44,7 @@ from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage import rows, selectors
+from rs3gw.storage import key_heads, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.models import Bucket
 
@@ -112,7 +112,7 @@ def find_at_source(
             if held is None:
                 raise
             return held
-    if held or version_id or rows.read_siblings(bucket.pk, key):
+    if held or version_id or key_heads.has_values(bucket.pk, key):
         # The key has arrived, or was deleted here.
         return held
     with _source_connection(job) as source:

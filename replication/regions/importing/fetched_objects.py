@@ -22,7 +22,7 @@ from replication.regions.importing.core.import_plan import (
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
-from rs3gw.storage import blobs, multipart_parts, rows, selectors
+from rs3gw.storage import blobs, key_heads, multipart_parts, selectors
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
@@ -164,7 +164,7 @@ def _unchanged_condition(bucket: Bucket, key: str) -> Callable[[Entry | None], N
 
     def check(_: Entry | None) -> None:
         local = local_key_state(selectors.newest_entries(bucket, [key]).get(key))
-        exists = local is not None or bool(rows.read_siblings(bucket.pk, key))
+        exists = local is not None or key_heads.has_values(bucket.pk, key)
         if exists and (local is None or not local.mark):
             raise KeyChangedLocally
 

@@ -26,7 +26,7 @@ from replication.regions.region_endpoints import (
 )
 from replication.regions.secrets_between_regions import unseal_from_region
 from rs3gw.common import clock
-from rs3gw.storage import rows, selectors
+from rs3gw.storage import key_heads, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.models import Bucket
 
@@ -101,7 +101,7 @@ def _is_deleted_here(entry: Entry, *, is_current: bool) -> bool:
     """Return whether this region has a delete that the version's writer had not seen."""
     return any(
         one.is_delete() and not entry.context.covers(one.stamp.actor, one.stamp.seq)
-        for one in rows.read_siblings(entry.bucket_id, entry.key)
+        for one in key_heads.read_heads(entry.bucket_id, entry.key, [entry.version_id])
         if one.version_id == entry.version_id
         or (is_current and (one.is_marker or one.version_id == NULL_VERSION))
     )

@@ -58,7 +58,7 @@ from replication.regions.s3_endpoints.resumable_uploads import RemoteObject
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
 from rs3gw.common import clock, hlc
 from rs3gw.common.s3_client.error_responses import is_absent
-from rs3gw.storage import rows, selectors
+from rs3gw.storage import key_heads, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.upload_check import describe_mismatch
@@ -241,7 +241,7 @@ def _was_in_current_incarnation(
 
     The copies of an earlier bucket stay, unless its keys were deleted one by one.
     """
-    is_known = update.was_deleted or bool(rows.read_siblings(update.bucket.pk, update.key))
+    is_known = update.was_deleted or key_heads.has_values(update.bucket.pk, update.key)
     return is_known or _is_written_by_this_region(remote, update, found)
 
 
@@ -347,7 +347,7 @@ def _is_intact(remote: RemoteKey, head: RemoteObject, entry: Entry, rule: Rule) 
 def _is_version_applied(bucket: Bucket, key: str, identity: SourceIdentity) -> bool:
     """Return whether this node's index has applied a version."""
     actor, seq = identity.actor, identity.seq
-    siblings = rows.read_siblings(bucket.pk, key)
+    siblings = key_heads.read_heads(bucket.pk, key)
     if causal_context(siblings).covers(actor, seq):
         return True
     if ClockShard.objects.filter(actor=actor, seq__gte=seq).exists():

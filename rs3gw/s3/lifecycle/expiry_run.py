@@ -34,6 +34,7 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Deletion,
     DeletionKind,
     LifecycleRule,
+    RuleSet,
     should_abort_upload,
 )
 from rs3gw.s3.lifecycle.version_groups import (
@@ -182,7 +183,7 @@ class LifecycleScan:
     def run(self, *, is_acting: bool) -> None:
         """Abort this node's old uploads, and delete expired versions if it `is_acting`."""
         for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
-            rules = lifecycle_rules(bucket) + history_expiry_rules(bucket)
+            rules = RuleSet(lifecycle_rules(bucket) + history_expiry_rules(bucket))
             if bucket.name < self.position.bucket or not any(rule.is_enabled for rule in rules):
                 continue
             # Until all versions have arrived, an old one may look like the current one.
@@ -211,7 +212,7 @@ class LifecycleScan:
 
     def _walk_bucket(self, bucket: Bucket, rules: tuple[LifecycleRule, ...]) -> bool:
         """Apply the rules to each key; return False when the time of this run is over."""
-        deleting = [rule for rule in rules if rule.is_enabled and _has_expiration(rule)]
+        deleting = RuleSet(rule for rule in rules if rule.is_enabled and _has_expiration(rule))
         if not deleting or not mirror_terms.is_main_for(bucket):
             return True
         limit = ExpiryLimit(bucket)

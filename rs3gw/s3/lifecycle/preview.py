@@ -11,8 +11,10 @@ from replication.models import StorageClass
 from replication.regions.importing.import_jobs import is_exact_import_open
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.expiry_decisions import (
+    Deletion,
     DeletionKind,
     LifecycleRule,
+    RuleSet,
     rules_transitioning_to,
     should_abort_upload,
 )
@@ -51,21 +53,18 @@ class Preview:
 
 
 def preview(bucket: Bucket, rules: Sequence[LifecycleRule]) -> Preview:
-    rules = [rule for rule in rules if rule.is_enabled]
-    return _DryRun(bucket, rules).run() if rules else Preview()
+    enabled = RuleSet(rule for rule in rules if rule.is_enabled)
+    return _DryRun(bucket, enabled).run() if enabled else Preview()
 
 
 class _DryRun:
     """Counts the decisions that `LifecycleScan` and the transition job would make."""
 
-    def __init__(self, bucket: Bucket, rules: Sequence[LifecycleRule]) -> None:
+    def __init__(self, bucket: Bucket, rules: RuleSet) -> None:
         self._bucket, self._rules, self._saved_rules = bucket, rules, lifecycle_rules(bucket)
         self._now, self._day_seconds = clock.utcnow(), settings.RS3GW_LIFECYCLE_DAY_SECONDS
         self._targets = {t.name: t for t in StorageClass.objects.filter(brings_back=False)}
         self._moving = rules_transitioning_to(rules, self._targets)
-        self._has_transitions = any(r.transitions or r.noncurrent_transitions for r in rules)
-        self._history_key: str | None = None
-        self._in_history: Collection[str] = ()
         self._due = Preview()
 
     def run(self) -> Preview:
@@ -77,7 +76,7 @@ class _DryRun:
                 break
             due.examined += len(group.entries)
             deleted = self._count_deletions(group)
-            changes_class = self._has_transitions and self._count_transitions(group, deleted)
+            changes_class = self._rules.has_transitions and self._count_transitions(group, deleted)
             if deleted or changes_class:
                 self._name(group.key)
         if any(rule.abort_days is not None for rule in self._rules):
@@ -96,11 +95,13 @@ class _DryRun:
             # The rules pass over locked versions; the preview says how many those are.
             group = replace(group, facts=[replace(one, is_locked=False) for one in group.facts])
         sizes = {e.version_id: e.size_bytes for e in group.entries if not e.is_delete_marker}
-        for deletion in group.deletions(self._rules, self._now, self._day_seconds):
+        deletions = group.deletions(self._rules, self._now, self._day_seconds)
+        in_history = self._kept_by_history(group.key, deletions)
+        for deletion in deletions:
             version_id = deletion.version_id
             if deletion.kind == DeletionKind.EXPIRE_CURRENT:
                 due.objects += 1
-            elif version_id in locked or version_id in self._history_of(group.key):
+            elif version_id in locked or version_id in in_history:
                 due.protected_versions += 1
                 continue
             else:
@@ -109,13 +110,11 @@ class _DryRun:
             deleted.add(version_id)
         return deleted
 
-    def _history_of(self, key: str) -> Collection[str]:
-        if self._bucket.history and key != self._history_key:
-            self._history_key, self._in_history = (
-                key,
-                past_versions.protected_version_ids(self._bucket, key),
-            )
-        return self._in_history
+    def _kept_by_history(self, key: str, deletions: Sequence[Deletion]) -> Collection[str]:
+        if not self._bucket.history:
+            return ()
+        permanent = [one.version_id for one in deletions if one.kind != DeletionKind.EXPIRE_CURRENT]
+        return past_versions.protected_version_ids(self._bucket, key, permanent)
 
     def _count_transitions(self, group: VersionGroup, deleted: Collection[str]) -> bool:
         """Return whether any version that is not `deleted` would get another class."""

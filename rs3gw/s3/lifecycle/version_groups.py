@@ -1,7 +1,6 @@
 """Groups the versions of each key for lifecycle rules, and adds their effects to responses."""
 
 import json
-import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -19,7 +18,9 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     Expiration,
     LifecycleRule,
     NoncurrentExpiration,
+    RuleSet,
     VersionFacts,
+    as_rule_set,
     deletions_for_key,
     expiration_header,
     transitioned_class,
@@ -32,13 +33,14 @@ from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 
 PAGE_ROWS = 1000
+_NO_RULES = RuleSet()
 
 
-def lifecycle_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
+def lifecycle_rules(bucket: Bucket) -> RuleSet:
     config = bucket_settings.for_bucket(bucket)
     if "lifecycle" not in config.texts:
-        return ()
-    return config.parsed("lifecycle", lambda text: from_json(json.loads(text)["rules"]))
+        return _NO_RULES
+    return config.parsed("lifecycle", lambda text: RuleSet(from_json(json.loads(text)["rules"])))
 
 
 def known_classes(bucket: Bucket) -> set[str]:
@@ -86,9 +88,25 @@ class VersionGroup:
 def scan_version_groups(
     bucket: Bucket, rules: Sequence[LifecycleRule], now: datetime, after: str = ""
 ) -> Iterator[VersionGroup]:
-    """Yield the versions below the common prefix of some rules, beginning after a key."""
-    prefix = os.path.commonprefix([rule.key_prefix() for rule in rules])
-    return group_by_key(listing.all_versions(bucket, prefix, after=after), now=now)
+    """Yield the versions below the prefixes of some rules, beginning after a key.
+
+    Of a key with many versions, only the newest are read unless a rule acts on noncurrent ones.
+    """
+    rules = as_rule_set(rules)
+    for prefix in rules.disjoint_prefixes():
+        start: str | None = after
+        while start is not None:
+            entries, start = listing.all_versions(bucket, prefix, after=start), None
+            for group in group_by_key(entries, now=now):
+                if not group.is_last and not _acts_on_noncurrent(rules.for_key(group.key)):
+                    yield replace(group, is_last=True)
+                    start = group.key
+                    break
+                yield group
+
+
+def _acts_on_noncurrent(rules: Sequence[LifecycleRule]) -> bool:
+    return any(rule.noncurrent_expiration or rule.noncurrent_transitions for rule in rules)
 
 
 def group_by_key(
@@ -140,8 +158,7 @@ def _is_locked(entry: Entry, now: datetime) -> bool:
 
 def has_transitions(bucket: Bucket) -> bool:
     """Return whether rules of a bucket change storage classes."""
-    rules = lifecycle_rules(bucket)
-    return any(rule.transitions or rule.noncurrent_transitions for rule in rules)
+    return lifecycle_rules(bucket).has_transitions
 
 
 def with_storage_classes(bucket: Bucket, entries: Sequence[Entry]) -> Sequence[Entry]:

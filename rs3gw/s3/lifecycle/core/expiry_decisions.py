@@ -4,11 +4,13 @@ Nothing here deletes: `lifecycle.expiry_run` carries the decisions out.
 """
 
 import math
+from bisect import bisect_right
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from email.utils import formatdate
 from enum import StrEnum
+from functools import cached_property
 from urllib.parse import quote
 
 DAY_SECONDS = 86_400
@@ -96,6 +98,45 @@ class LifecycleRule:
         return self.effective_filter().prefix or ""
 
 
+class RuleSet(tuple[LifecycleRule, ...]):
+    """Rules in their order, with an index by prefix."""
+
+    @cached_property
+    def _positions_by_prefix(self) -> Mapping[str, Sequence[int]]:
+        positions: dict[str, list[int]] = {}
+        for position, rule in enumerate(self):
+            if rule.is_enabled:
+                positions.setdefault(rule.key_prefix(), []).append(position)
+        return positions
+
+    @cached_property
+    def _prefix_lengths(self) -> Sequence[int]:
+        return sorted({len(prefix) for prefix in self._positions_by_prefix})
+
+    @cached_property
+    def has_transitions(self) -> bool:
+        return any(rule.transitions or rule.noncurrent_transitions for rule in self)
+
+    def for_key(self, key: str) -> list[LifecycleRule]:
+        """Return the enabled rules whose prefix matches a key, in their order."""
+        lengths = self._prefix_lengths[: bisect_right(self._prefix_lengths, len(key))]
+        found = [at for size in lengths for at in self._positions_by_prefix.get(key[:size], ())]
+        return [self[position] for position in sorted(found)]
+
+    def disjoint_prefixes(self) -> list[str]:
+        """Return the fewest prefixes that cover the keys of all enabled rules, in key order."""
+        prefixes: list[str] = []
+        for prefix in sorted(self._positions_by_prefix):
+            if not prefixes or not prefix.startswith(prefixes[-1]):
+                prefixes.append(prefix)
+        return prefixes
+
+
+def as_rule_set(rules: Iterable[LifecycleRule]) -> RuleSet:
+    """Return rules with their index; pass a `RuleSet` for each key, so that it is built once."""
+    return rules if isinstance(rules, RuleSet) else RuleSet(rules)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VersionFacts:
     """The attributes of one version that lifecycle rules evaluate.
@@ -152,7 +193,7 @@ def deletions_for_key(  # noqa: PLR0913  (the facts of one decision)
         newer_noncurrent: Number of noncurrent versions that are newer than these.
         is_whole: Whether these are all versions of the key.
     """
-    active = _active_rules(rules, key)
+    active = as_rule_set(rules).for_key(key)
     is_alone = is_whole and newer_noncurrent == 0 and len(versions) == 1
     time = _Clock(now.timestamp(), day_seconds)
     deletions = []
@@ -177,10 +218,6 @@ def _due_time(since: datetime, days: int, day_seconds: float) -> float:
     """Return when something becomes `days` old, in seconds since 1970."""
     due = since.timestamp() + days * day_seconds
     return math.ceil(due / DAY_SECONDS) * DAY_SECONDS if day_seconds == DAY_SECONDS else due
-
-
-def _active_rules(rules: Iterable[LifecycleRule], key: str) -> list[LifecycleRule]:
-    return [rule for rule in rules if rule.is_enabled and key.startswith(rule.key_prefix())]
 
 
 def _decide_version(
@@ -257,7 +294,7 @@ def should_abort_upload(
         rule.abort_days is not None
         and not rule.effective_filter().has_tags_or_sizes()
         and time.is_days_old(initiated_at, rule.abort_days)
-        for rule in _active_rules(rules, key)
+        for rule in as_rule_set(rules).for_key(key)
     )
 
 
@@ -278,7 +315,7 @@ def expiration_header(
         size_bytes=size_bytes,
     )
     expiries = []
-    for rule in _matching_rules(_active_rules(rules, key), facts):
+    for rule in _matching_rules(as_rule_set(rules).for_key(key), facts):
         expiration = rule.expiration
         if expiration is not None and expiration.date is not None:
             expiries.append((expiration.date.timestamp(), rule.rule_id))
@@ -303,7 +340,7 @@ def transitioned_class(
     """Return the class that transitions have given to a version; "" for none."""
     time = _Clock(now.timestamp(), day_seconds)
     reached = []
-    for rule in _matching_rules(_active_rules(rules, key), facts):
+    for rule in _matching_rules(as_rule_set(rules).for_key(key), facts):
         since = facts.last_modified if facts.is_latest else facts.became_noncurrent_at
         for step in rule.transitions if facts.is_latest else rule.noncurrent_transitions:
             if since is None or newer_noncurrent < (step.newer_versions or 0):
@@ -317,9 +354,7 @@ def transitioned_class(
     return max(reached)[2] if reached and not facts.is_delete_marker else ""
 
 
-def rules_transitioning_to(
-    rules: Iterable[LifecycleRule], names: Container[str]
-) -> list[LifecycleRule]:
+def rules_transitioning_to(rules: Iterable[LifecycleRule], names: Container[str]) -> RuleSet:
     """Return the enabled rules with transitions to these classes, without their other ones."""
     moving = []
     for rule in rules:
@@ -327,4 +362,4 @@ def rules_transitioning_to(
         older = tuple(step for step in rule.noncurrent_transitions if step.storage_class in names)
         if rule.is_enabled and (current or older):
             moving.append(replace(rule, transitions=current, noncurrent_transitions=older))
-    return moving
+    return RuleSet(moving)

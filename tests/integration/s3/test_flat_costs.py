@@ -1,0 +1,97 @@
+"""The cost of a request does not grow with data that it does not touch.
+
+Costs are counted in instructions of SQLite.
+"""
+
+from datetime import timedelta
+
+import pytest
+from botocore.exceptions import ClientError
+from django.db import connection
+
+from replication.log.writes import quorum_reads
+from rs3gw.common import clock, hlc, identity
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import clock_shards, key_heads, listing, selectors, versions
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import causal_context
+from rs3gw.storage.core.version_at_time import History
+from rs3gw.storage.models import Bucket
+from tests.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
+from tests.integration.s3.in_process import client_of_views
+from tests.large_data import add_versions, sqlite_steps
+
+pytestmark = pytest.mark.skipif(connection.vendor != "sqlite", reason="counts steps of SQLite")
+
+
+@pytest.fixture
+def s3(db):
+    identity.ensure()
+    clock_shards.init_clock()
+    return client_of_views()
+
+
+def refused(call, **arguments):
+    with pytest.raises(ClientError):
+        call(**arguments)
+
+
+def key_operations(s3, bucket, version_ids):
+    """Return calls, by name, that each work on a few versions of the key `k`."""
+    at = {"Bucket": bucket.name, "Key": "k"}
+    oldest = [{"Key": "k", "VersionId": one} for one in version_ids[:3]]
+    tags = {"TagSet": [{"Key": "a", "Value": "b"}]}
+    yesterday = clock.utcnow() - timedelta(days=1)
+
+    def merge(actor, context):
+        stamp = {"actor": actor + bucket.pk, "seq": 1, "hlc": hlc.pack(clock.now_ms())}
+        entry = Entry(bucket_id=bucket.pk, key="k", version_id=f"v{actor}", **stamp)
+        entry.context = context or causal_context(key_heads.read_heads(bucket.pk, "k"))
+        versions.merge_entry(entry, inline=None)
+
+    return {
+        "HEAD": lambda: s3.head_object(**at),
+        "GET a version": lambda: s3.get_object(**at, VersionId=version_ids[5]),
+        "GET no version": lambda: refused(s3.get_object, **at, VersionId="0" * 32),
+        "tags": lambda: s3.put_object_tagging(**at, Tagging=tags),
+        "list objects": lambda: s3.list_objects_v2(Bucket=bucket.name),
+        "list the past": lambda: listing.list_keys(bucket=bucket, as_of=yesterday),
+        "list versions": lambda: s3.list_object_versions(Bucket=bucket.name, MaxKeys=5),
+        "list older versions": lambda: s3.list_object_versions(
+            Bucket=bucket.name, MaxKeys=5, KeyMarker="k", VersionIdMarker=version_ids[20]
+        ),
+        "quorum read": lambda: quorum_reads.versions_batch(bucket, "k"),
+        "PUT": lambda: s3.put_object(**at, Body=b"x"),
+        "delete a version": lambda: s3.delete_object(**at, VersionId=version_ids[10]),
+        "delete versions": lambda: s3.delete_objects(
+            Bucket=at["Bucket"], Delete={"Objects": oldest}
+        ),
+        "DELETE": lambda: s3.delete_object(**at),
+        "HEAD of a deleted key": lambda: refused(s3.head_object, **at),
+        "newest entries": lambda: selectors.newest_entries(bucket, ["k"]),
+        "look for new keys": lambda: versions.keys_without_versions([(bucket.pk, "k")]),
+        "merge": lambda: merge(1000, None),
+        "merge a conflict": lambda: merge(2000, VectorClock({1: 1})),
+        "PUT over a conflict": lambda: s3.put_object(**at, Body=b"x"),
+    }
+
+
+@pytest.mark.parametrize("kind", ["Enabled", "Suspended", "history"])
+def test_cost_of_a_key_does_not_grow_with_its_versions(s3, kind):
+    costs = []
+    for count in (330, 1500):
+        name = f"versions-{count}"
+        s3.create_bucket(Bucket=name)
+        Bucket.objects.filter(name=name).update(
+            versioning=kind.replace("history", "Enabled"),
+            history=History(days=7).to_text() if kind == "history" else "",
+        )
+        bucket = selectors.get_bucket(name)
+        version_ids = add_versions(bucket, "k", count, deleted=count)
+        costs.append({})
+        for operation, call in key_operations(s3, bucket, version_ids).items():
+            with sqlite_steps() as steps:
+                call()
+            costs[-1][operation] = steps.count
+    few, many = costs
+    assert {name: (few[name], many[name]) for name in few if many[name] > 1.4 * few[name]} == {}

@@ -1,0 +1,107 @@
+"""Fills a node's database quickly, and counts the work of SQLite."""
+
+import uuid
+from contextlib import contextmanager
+from types import SimpleNamespace
+
+from django.db import connection
+
+from rs3gw.common import clock, database, hlc, ids
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import key_heads, rows
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import causal_context
+from rs3gw.storage.models import Bucket, BucketUsage
+
+EMPTY_SHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
+DAY_MS = 86_400_000
+
+
+@contextmanager
+def sqlite_steps():
+    """Count the instructions that SQLite runs for this thread, in `count`."""
+    steps = SimpleNamespace(count=0)
+
+    def step():
+        steps.count += 1
+
+    connection.ensure_connection()
+    connection.connection.set_progress_handler(step, 1)
+    try:
+        yield steps
+    finally:
+        connection.connection.set_progress_handler(None, 1)
+
+
+def _new_writer():
+    return uuid.uuid4().int >> 66
+
+
+def _empty_object(bucket, key, **fields):
+    return Entry(bucket_id=bucket.pk, key=key, etag=EMPTY_ETAG, sha256=EMPTY_SHA256, **fields)
+
+
+def add_versions(bucket, key, count, *, age_days=30, deleted=0):
+    """Give a key empty versions from three writers in turn; return their ids, the oldest first.
+
+    `deleted` tombstones of other versions follow them.
+    """
+    writers = [_new_writer() for _ in range(3)]
+    context = causal_context(key_heads.read_heads(bucket.pk, key))
+    first = hlc.pack(clock.now_ms() - age_days * DAY_MS)
+    entries = []
+    for number in range(count + deleted):
+        actor = writers[number % 3]
+        entries.append(
+            _empty_object(
+                bucket,
+                key,
+                version_id=ids.new_version_id(),
+                actor=actor,
+                seq=number + 1,
+                hlc=first + number,
+                context=context,
+                is_tombstone=number >= count,
+            )
+        )
+        context = context.merge(VectorClock({actor: number + 1}))
+    values = [rows.entry_values(e, is_latest=e.seq == count) for e in entries]
+    database.execute_many(rows.INSERT_ENTRY, values)
+    rows.upsert_inline(EMPTY_SHA256, b"")
+    return [entry.version_id for entry in entries[:count]]
+
+
+def add_objects(bucket, keys):
+    """Give each of these new keys an empty object that is a month old."""
+    actor, stamp = _new_writer(), hlc.pack(clock.now_ms() - 30 * DAY_MS)
+    entries = [
+        _empty_object(bucket, key, actor=actor, seq=number + 1, hlc=stamp + number)
+        for number, key in enumerate(keys)
+    ]
+    database.execute_many(
+        rows.INSERT_ENTRY, [rows.entry_values(entry, is_latest=True) for entry in entries]
+    )
+    rows.upsert_inline(EMPTY_SHA256, b"")
+
+
+def add_buckets(names, *, owner="root", is_counted=False):
+    """Add empty buckets, and return them."""
+    actor, now = _new_writer(), clock.utcnow()
+    Bucket.objects.bulk_create(
+        Bucket(
+            name=name,
+            incarnation=uuid.uuid4(),
+            owner=owner,
+            region="us-east-1",
+            created_at=now,
+            create_actor=actor,
+            create_seq=number + 1,
+            create_hlc=hlc.pack(clock.now_ms()),
+        )
+        for number, name in enumerate(names)
+    )
+    buckets = list(Bucket.objects.filter(create_actor=actor))
+    if is_counted:
+        BucketUsage.objects.bulk_create(BucketUsage(bucket=b, measured_at=now) for b in buckets)
+    return buckets
