@@ -87,8 +87,8 @@ def fetch_where_in(statement: str, parameters: Sequence[Any], wanted: Sequence[A
     return fetch_all(f"{statement} ({marks})", (*parameters, *wanted, *[wanted[0]] * spare))
 
 
-def fetch_for_each(statement: str, keys: Sequence[str], parameters: Sequence[Any]) -> list[Row]:
-    """Return the rows of a query in which `{keys}` is a table of up to a few hundred texts.
+def fetch_for_each(statement: str, keys: Sequence[Any], parameters: Sequence[Any]) -> list[Row]:
+    """Return the rows of a query in which `{keys}` is a table of up to a few hundred keys.
 
     Its column is `column1`, and it comes before all `parameters`. Unlike `IN`, this lets a subquery
     stop at the first row of each key. A row may be returned more than once.

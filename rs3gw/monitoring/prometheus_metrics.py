@@ -2,9 +2,16 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate
 
+from django.db import connection
 from prometheus_client import generate_latest
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import (
+    CounterMetricFamily,
+    GaugeMetricFamily,
+    HistogramMetricFamily,
+    Metric,
+)
 from prometheus_client.registry import Collector
 
 from cluster import certificates
@@ -19,6 +26,7 @@ from replication.repair.healing import body_health
 from rs3gw.alerts.measuring import failing_channels
 from rs3gw.common import node_confirmation
 from rs3gw.common.slots import Slot
+from rs3gw.common.sqlite import lock_holds
 from rs3gw.monitoring import process_metrics, task_metrics
 from rs3gw.monitoring.link_and_node_states import link_facts
 from rs3gw.notifications import status as notifications
@@ -50,6 +58,7 @@ class NodeCollector(Collector):
         yield from _flow_control_metrics()
         yield from _bucket_metrics()
         yield from _quota_metrics()
+        yield from _write_lock_metrics()
         yield from notifications.metrics()
         yield from task_metrics.collect()
         yield from process_metrics.collect()
@@ -58,6 +67,19 @@ class NodeCollector(Collector):
 def render_metrics() -> bytes:
     """Return the metrics from the database, then those of the web processes."""
     return generate_latest(NodeCollector())
+
+
+def _write_lock_metrics() -> Iterator[Metric]:
+    # PostgreSQL has no lock for the whole database.
+    if lock := getattr(connection, "writer_lock", None):
+        counts, seconds = lock_holds.read(lock.path)
+        bounds = [*map(str, lock_holds.BOUNDS_SECONDS), "+Inf"]
+        yield HistogramMetricFamily(
+            "rs3gw_write_lock_held_seconds",
+            "How long a transaction held SQLite's write lock.",
+            buckets=list(zip(bounds, accumulate(counts), strict=True)),
+            sum_value=seconds,
+        )
 
 
 def _gauge(name: str, text: str, value: float) -> Metric:

@@ -5,8 +5,8 @@ So writes that overlap or arrive within the same second may exceed a quota toget
 other nodes are never refused. Parts of unfinished uploads count on the node that has them.
 """
 
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, field
 from typing import Literal
 
 from rs3gw.common import clock, process_state
@@ -15,8 +15,9 @@ from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import S3User
 from rs3gw.s3.request import S3Request
-from rs3gw.storage import multipart_parts, selectors, usage
+from rs3gw.storage import multipart_parts, selectors
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
+from rs3gw.storage.live_usage import LiveUsage
 from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.quota_usage import QuotaUsage
 
@@ -26,9 +27,37 @@ CACHE_ENTRIES_MAX = 10_000
 
 @dataclass(slots=True)
 class _CachedUsage:
-    amount: Amount
-    read_at: float
-    is_exact: bool
+    stored: LiveUsage
+    amount: Amount = field(default_factory=Amount)
+    expires_at: float = float("-inf")
+    is_exact: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class _Scope:
+    """The quota of a bucket, or of its account."""
+
+    kind: Literal["bucket", "account"]
+    name: str
+    quota: Quota
+
+    @property
+    def label(self) -> str:
+        return f"The {self.kind} {self.name}"
+
+    def bytes_of_parts(self) -> int:
+        if self.kind == "bucket":
+            return multipart_parts.bytes_of_parts(upload__bucket__in=self.bucket_ids())
+        return multipart_parts.bytes_of_account_parts(self.name)
+
+    def read(self, stored: LiveUsage, *, is_exact: bool = False) -> Amount:
+        return stored.read(is_exact=is_exact) + Amount(0, self.bytes_of_parts())
+
+    def bucket_ids(self) -> list[int]:
+        if self.kind == "bucket":
+            return [bucket.pk] if (bucket := selectors.find_bucket(self.name)) else []
+        owned = Bucket.objects.filter(owner=self.name, state__in=selectors.SERVED_STATES)
+        return list(owned.order_by().values_list("pk", flat=True))
 
 
 _usage_cache: dict[str, _CachedUsage] = process_state.resettable({})
@@ -91,8 +120,9 @@ def check_completion(bucket: Bucket, upload: MultipartUpload, size_bytes: int) -
 
 def invalidate_usage(bucket: Bucket) -> None:
     """Drop the cached usage of a bucket and its account, so the next write reads it again."""
-    for kind, name, _, _ in _applicable_quotas(bucket):
-        _usage_cache.pop(_quota_label(kind, name), None)
+    for scope in _applicable_quotas(bucket):
+        if known := _usage_cache.get(scope.label):
+            known.expires_at = float("-inf")
 
 
 def _has_quota(bucket: Bucket) -> bool:
@@ -100,32 +130,28 @@ def _has_quota(bucket: Bucket) -> bool:
     return bool(bucket.quota or (owner and owner.quota))
 
 
-def _quota_label(kind: str, name: str) -> str:
-    return f"The {kind} {name}"
-
-
 def _check_quotas(
     bucket: Bucket, key: str, amount: Amount, upload: MultipartUpload | None = None
 ) -> list[tuple[_CachedUsage, Amount]]:
     """Return each quota's usage and the amount that a write adds, or raise QuotaExceeded."""
     accepted = []
-    for kind, name, quota, buckets in _applicable_quotas(bucket):
-        added, label = amount, _quota_label(kind, name)
-        held = _cached_usage(label, buckets, is_exact=False)
+    for scope in _applicable_quotas(bucket):
+        added, quota = amount, scope.quota
+        held = _cached_usage(scope, is_exact=False)
         if quota.problem(held.amount, added):
-            held = _cached_usage(label, buckets, is_exact=True)
+            held = _cached_usage(scope, is_exact=True)
             added -= _replaced_amount(bucket, key)
             # Users know the size of their file, not that of the part that was refused.
             received = multipart_parts.bytes_of_parts(upload=upload) if upload else None
             if problem := quota.problem(held.amount, added, received_bytes=received):
-                advice = _quota_advice(buckets(), received or 0)
-                raise S3Error("QuotaExceeded", f"{label} {problem}. {advice}")
+                advice = _quota_advice(scope.bytes_of_parts() - (received or 0))
+                raise S3Error("QuotaExceeded", f"{scope.label} {problem}. {advice}")
         accepted.append((held, added))
     return accepted
 
 
-def _quota_advice(buckets: Sequence[int], received_bytes: int) -> str:
-    size_bytes = multipart_parts.bytes_of_parts(upload__bucket__in=buckets) - received_bytes
+def _quota_advice(size_bytes: int) -> str:
+    """Return what to do next; `size_bytes` is the size of other unfinished uploads."""
     if size_bytes > 0:
         return (
             f"Unfinished multipart uploads take {format_bytes(size_bytes)}. Abort uploads, delete "
@@ -137,31 +163,30 @@ def _quota_advice(buckets: Sequence[int], received_bytes: int) -> str:
 def usage_of(bucket: Bucket) -> list[QuotaUsage]:
     """Return how full the quotas of a bucket and of its account are."""
     return [
-        QuotaUsage(kind=kind, name=name, quota=quota, held=usage.current_usage(buckets()))
-        for kind, name, quota, buckets in _applicable_quotas(bucket)
+        QuotaUsage(
+            kind=one.kind, name=one.name, quota=one.quota, held=one.read(LiveUsage(one.bucket_ids))
+        )
+        for one in _applicable_quotas(bucket)
     ]
 
 
-def _applicable_quotas(
-    bucket: Bucket,
-) -> Iterator[tuple[Literal["bucket", "account"], str, Quota, Callable[[], Sequence[int]]]]:
+def _applicable_quotas(bucket: Bucket) -> Iterator[_Scope]:
     if bucket.quota:
-        yield "bucket", bucket.name, parse_quota(bucket.quota), lambda: [bucket.pk]
+        yield _Scope("bucket", bucket.name, parse_quota(bucket.quota))
     if (owner := cached_users.find_user(bucket.owner)) and owner.quota:
-        name, quota = bucket.owner, parse_quota(owner.quota)
-        yield "account", name, quota, lambda: [one.pk for one in selectors.list_buckets(name)]
+        yield _Scope("account", bucket.owner, parse_quota(owner.quota))
 
 
-def _cached_usage(
-    name: str, buckets: Callable[[], Sequence[int]], *, is_exact: bool
-) -> _CachedUsage:
+def _cached_usage(scope: _Scope, *, is_exact: bool) -> _CachedUsage:
     """Return the usage, cached for at most `CACHE_SECONDS`."""
-    known, now = _usage_cache.get(name), clock.monotonic()
-    if known is None or now - known.read_at > CACHE_SECONDS or is_exact > known.is_exact:
+    known, now = _usage_cache.get(scope.label), clock.monotonic()
+    if known is None:
         if len(_usage_cache) >= CACHE_ENTRIES_MAX:
             _usage_cache.clear()
-        known = _CachedUsage(usage.current_usage(buckets(), is_exact=is_exact), now, is_exact)
-        _usage_cache[name] = known
+        known = _usage_cache[scope.label] = _CachedUsage(LiveUsage(scope.bucket_ids))
+    if now > known.expires_at or is_exact > known.is_exact:
+        known.amount = scope.read(known.stored, is_exact=is_exact)
+        known.expires_at, known.is_exact = now + CACHE_SECONDS, is_exact
     return known
 
 

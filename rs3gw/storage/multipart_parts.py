@@ -9,7 +9,7 @@ from django.conf import settings
 from django.db import IntegrityError
 from django.db.models import Q, Sum
 
-from rs3gw.common import clock, identity, ids
+from rs3gw.common import clock, database, identity, ids
 from rs3gw.storage import commit, rows
 from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core import checksums
@@ -19,6 +19,12 @@ from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOut
 
 PART_SIZE_MIN_BYTES = 5 * 2**20
 PART_NUMBER_MAX = 10_000
+# CROSS JOIN makes SQLite begin with the uploads: an account may have thousands of buckets.
+_BYTES_OF_ACCOUNT = (
+    "SELECT COALESCE(SUM(p.size_bytes), 0) FROM storage_multipartupload u "
+    "CROSS JOIN storage_bucket b CROSS JOIN storage_uploadpart p WHERE b.id = u.bucket_id "
+    "AND b.owner = %s AND b.state IN ('live', 'delete_conflict') AND p.upload_id = u.id"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +138,11 @@ def bytes_of_parts(**only: object) -> int:
     """Return the size of this node's parts that match a filter, such as `upload=upload`."""
     parts = UploadPart.objects.filter(**only)
     return int(parts.aggregate(size=Sum("size_bytes", default=0))["size"])
+
+
+def bytes_of_account_parts(owner: str) -> int:
+    """Return the size of this node's parts in the buckets of an account."""
+    return int(database.fetch_all(_BYTES_OF_ACCOUNT, (owner,))[0][0])
 
 
 def select_completion_parts(

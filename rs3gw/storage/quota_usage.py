@@ -51,14 +51,11 @@ def all_quotas() -> list[QuotaUsage]:
         )
         for usage in limited
     ]
+    sums = served.values_list("bucket__owner").annotate(Sum("object_count"), Sum("size_bytes"))
+    counted = {owner: Amount(int(objects), int(size)) for owner, objects, size in sums.order_by()}
     for name, text in accounts:
-        held = served.filter(bucket__owner=name).aggregate(
-            objects=Sum("object_count", default=0), size_bytes=Sum("size_bytes", default=0)
-        )
-        held["size_bytes"] += of_account[name]
-        usages.append(
-            QuotaUsage(kind="account", name=name, quota=parse_quota(text), held=Amount(**held))
-        )
+        held = counted.get(name, Amount()) + Amount(0, of_account[name])
+        usages.append(QuotaUsage(kind="account", name=name, quota=parse_quota(text), held=held))
     return usages
 
 

@@ -6,12 +6,8 @@ scans the index in steps. The figures are half a minute old on a small node, hou
 Every change of a bucket adds a row to the index, so a bucket without a new row is not scanned again
 before `RECOUNT_AFTER`. A row gets its id before its commit, so a count only relies on having seen
 the ids up to the newest one of the previous run.
-
-Quotas need what buckets hold now: `current_usage` adds the rows that are newer than the count, and
-the parts of unfinished uploads that are on this node.
 """
 
-from collections.abc import Sequence
 from dataclasses import astuple, dataclass
 from datetime import timedelta
 
@@ -19,7 +15,7 @@ from django.conf import settings
 from django.db.models import Count, F, Min, Q, Sum
 
 from rs3gw.common import clock, database, process_state
-from rs3gw.storage import commit, multipart_parts
+from rs3gw.storage import commit
 from rs3gw.storage.core.copy_wanted import STAND_IN
 from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.quotas import Amount
@@ -32,7 +28,7 @@ TURN_SECONDS = 2.0
 # A new conflict strategy can change the figures without adding a row.
 RECOUNT_AFTER = timedelta(days=1)
 _NEWEST = "SELECT COALESCE(MAX(id), 0) FROM storage_objectversion"
-_CHANGED = "SELECT DISTINCT bucket_id FROM storage_objectversion WHERE id > %s"
+_CHANGED = "SELECT DISTINCT +bucket_id FROM storage_objectversion WHERE id > %s"
 _SHOWN = "bucket_id = %s AND state <> 'tombstone' AND key >= %s"
 _END_OF_STEP = (
     f"SELECT key FROM storage_objectversion WHERE {_SHOWN} "  # noqa: S608  (our own columns)
@@ -53,11 +49,10 @@ _SUMS = (
     f"SELECT {_OBJECTS}, COUNT(*), {_BYTES}, {_ORIGINS} FROM storage_objectversion "  # noqa: S608
     f"WHERE {_SHOWN} AND {_IS_VERSION} AND id <= %s {{upper}}"
 )
-# The plus keeps the planner from reading all rows of the bucket: there are few new ones.
-_NEWER = (
-    f"SELECT {_OBJECTS}, {_BYTES} FROM storage_objectversion "  # noqa: S608
-    f"WHERE id > %s AND +bucket_id = %s AND {_IS_VERSION}"
-)
+_AMOUNT = f"SELECT {_OBJECTS}, {_BYTES} FROM storage_objectversion WHERE {_IS_VERSION}"  # noqa: S608
+# A plus keeps the planner from using the index of that column.
+_RECENT_ROWS = f"{_AMOUNT} AND id > %s AND +bucket_id = %s"
+_BUCKET_ROWS = f"{_AMOUNT} AND +id > %s AND bucket_id = %s"
 UNCOUNTED_ROWS_MAX = 2000
 _UNCOUNTED_LOCAL = (
     "SELECT v.bucket_id, COUNT(*) FROM "  # noqa: S608
@@ -94,7 +89,7 @@ def _fetch_numbers(statement: str, *arguments: object) -> list[int]:
 def measure(*, seconds_max: float = TURN_SECONDS) -> int:
     """Count buckets, the least recently counted first; return how many were finished."""
     started, done = clock.monotonic(), 0
-    _newest.before, _newest.now = _newest.now, _fetch_numbers(_NEWEST)[0]
+    _newest.before, _newest.now = _newest.now, newest_row_id()
     _mark_changed()
     for bucket in _stale_buckets():
         usage, _ = BucketUsage.objects.get_or_create(bucket=bucket)
@@ -115,7 +110,7 @@ def _mark_changed() -> None:
     since = counted.aggregate(least=Min("through_id"))["least"]
     if since is None or since >= _newest.now:
         return
-    changed = [bucket_id for (bucket_id,) in database.fetch_all(_CHANGED, (since,))]
+    changed = changed_buckets(since)
     commit.run(lambda: counted.filter(bucket__in=changed).update(through_id=0))
     if _newest.before > since:
         commit.run(lambda: counted.update(through_id=_newest.before))
@@ -175,41 +170,29 @@ def _finish_count(usage: BucketUsage, origins: Origins) -> None:
     usage.measured_at = clock.utcnow()
 
 
-def current_usage(buckets: Sequence[int], *, is_exact: bool = False) -> Amount:
-    """Return what buckets hold together, with later writes than the count and this node's parts.
+def newest_row_id() -> int:
+    return _fetch_numbers(_NEWEST)[0]
 
-    Objects that were replaced or deleted since then still count, unless `is_exact`: then buckets of
-    up to `STEP_ROWS` versions are counted again.
+
+def changed_buckets(after_id: int) -> list[int]:
+    """Return the ids of the buckets that have index rows after this one."""
+    return [bucket_id for (bucket_id,) in database.fetch_all(_CHANGED, (after_id,))]
+
+
+def sum_rows(bucket_id: int, *, after_id: int = 0, is_recent: bool = False) -> Amount:
+    """Return what the index rows of a bucket after an id hold.
+
+    Args:
+        is_recent: The node has fewer rows after that id than the bucket has in all.
     """
-    if is_exact:
-        _recount(buckets)
-    counted = {usage.bucket_id: usage for usage in BucketUsage.objects.filter(bucket__in=buckets)}
-    total = Amount(0, multipart_parts.bytes_of_parts(upload__bucket__in=buckets))
-    for bucket_id in buckets:
-        usage = counted.get(bucket_id)
-        if usage is None or not usage.counted_to_id:
-            # It was never counted, or by a release that did not note up to which row.
-            usage = BucketUsage()
-        newer = Amount(*_fetch_numbers(_NEWER, usage.counted_to_id, bucket_id))
-        total += Amount(usage.object_count, usage.size_bytes) + newer
-    return total
+    statement = _RECENT_ROWS if is_recent else _BUCKET_ROWS
+    return Amount(*_fetch_numbers(statement, after_id, bucket_id))
 
 
 def uncounted_local_versions() -> dict[int, int]:
     """Return, by bucket id, how many of this region's latest writes are newer than the count."""
     rows = database.fetch_all(_UNCOUNTED_LOCAL, (settings.RS3GW_REGION,))
     return {int(bucket_id): int(count) for bucket_id, count in rows}
-
-
-def _recount(buckets: Sequence[int]) -> None:
-    [newest_id] = _fetch_numbers(_NEWEST)
-    for bucket_id in buckets:
-        usage, _ = BucketUsage.objects.get_or_create(bucket_id=bucket_id)
-        if usage.next_key or usage.version_count > STEP_ROWS:
-            # The worker counts it.
-            continue
-        usage.counting_to_id = newest_id
-        _count_next_batch(usage)
 
 
 def count_under_prefix(bucket: Bucket, prefix: str, **only: object) -> tuple[int, int]:

@@ -20,6 +20,8 @@ from typing import Any
 from django.db import OperationalError
 from django.db.backends.sqlite3 import base
 
+from rs3gw.common import clock
+from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.wal_sync import BEGUN, HAS_FAILED, SYNCED, WRITTEN, WalSync
 
 # FULL: an acknowledged write must survive power loss; NORMAL in WAL mode loses the tail.
@@ -64,8 +66,9 @@ class WriterLock:
     """An flock that one connection holds while it writes."""
 
     def __init__(self, path: str) -> None:
-        self._path = path
+        self.path = path
         self._fd: int | None = None
+        self._acquired_at = 0.0
         self.is_held = False
 
     def acquire(self) -> None:
@@ -77,17 +80,24 @@ class WriterLock:
         assert not self.is_held
         if self._fd is None:
             try:
-                self._fd = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+                self._fd = os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
             except OSError as error:
-                raise OperationalError(f"{self._path} cannot be opened: {error}") from error
+                raise OperationalError(f"{self.path} cannot be opened: {error}") from error
         fcntl.flock(self._fd, fcntl.LOCK_EX)
         self.is_held = True
+        self._acquired_at = clock.monotonic()
 
     def release(self) -> None:
         """Release the lock, if it is held."""
         if self.is_held and self._fd is not None:
             self.is_held = False
-            fcntl.flock(self._fd, fcntl.LOCK_UN)
+            seconds = clock.monotonic() - self._acquired_at
+            try:
+                lock_holds.record(self.path, seconds)
+            finally:
+                fcntl.flock(self._fd, fcntl.LOCK_UN)
+            if seconds > lock_holds.LOGGED_SECONDS:
+                lock_holds.log_long_hold(seconds)
 
     def __enter__(self) -> None:
         self.acquire()

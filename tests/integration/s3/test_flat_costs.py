@@ -10,16 +10,19 @@ from botocore.exceptions import ClientError
 from django.db import connection
 
 from replication.log.writes import quorum_reads
-from rs3gw.common import clock, hlc, identity
+from rs3gw.common import cache, clock, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
+from rs3gw.s3 import quota_checks
+from rs3gw.s3.models import S3User
 from rs3gw.storage import clock_shards, key_heads, listing, selectors, versions
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 from tests.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
 from tests.integration.s3.in_process import client_of_views
-from tests.large_data import add_versions, sqlite_steps
+from tests.large_data import add_buckets, add_objects, add_versions, sqlite_steps
 
 pytestmark = pytest.mark.skipif(connection.vendor != "sqlite", reason="counts steps of SQLite")
 
@@ -95,3 +98,25 @@ def test_cost_of_a_key_does_not_grow_with_its_versions(s3, kind):
             costs[-1][operation] = steps.count
     few, many = costs
     assert {name: (few[name], many[name]) for name in few if many[name] > 1.4 * few[name]} == {}
+
+
+def test_cost_of_a_quota_does_not_grow_with_the_buckets(s3, monkeypatch):
+    monkeypatch.setattr(quota_checks, "CACHE_SECONDS", -1)
+    s3.create_bucket(Bucket="photos")
+    S3User.objects.update_or_create(user_id="root", defaults={"quota": Quota(150).to_text()})
+
+    def write(size):
+        s3.put_object(Bucket="photos", Key=f"key-{size}", Body=b"x" * size)
+
+    costs = []
+    for count in (0, 500):
+        for bucket in add_buckets(f"bucket-{number}" for number in range(count))[:50]:
+            add_objects(bucket, ["a"])
+        cache.invalidate()
+        write(1), write(1), write(1)
+        with sqlite_steps() as accepted:
+            write(1)
+        with sqlite_steps() as rejected:
+            refused(write, size=200)
+        costs.append((accepted.count, rejected.count))
+    assert all(many <= 1.4 * few for few, many in zip(*costs, strict=True)), costs
