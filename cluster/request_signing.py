@@ -5,17 +5,20 @@ The key is derived from the shared secret *and the sender's name*, so a signatur
 A receiver refuses a request that is older than `WINDOW_SECONDS` or whose nonce it has seen.
 """
 
+import fcntl
 import hashlib
 import hmac
+import mmap
+import os
 import threading
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.errors import SignatureError
 
 WINDOW_SECONDS = 300
-NONCES_MAX = 200_000
+NONCES_MAX = 2**18
 UNSIGNED_BODY = "UNSIGNED"
 HEADER_NODE = "X-Rs3gw-Node"
 HEADER_SCOPE = "X-Rs3gw-Cluster"
@@ -34,6 +37,7 @@ HEADERS = (
     HEADER_BODY,
     HEADER_SIGNATURE,
 )
+WRITER_HEADERS = (HEADER_ACTOR, HEADER_EPOCH, HEADER_PROOF)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,12 +116,13 @@ def verify(
     """
     if not secret:
         raise SignatureError("This node has no secret for that cluster.")
-    if any(not headers.get(name) for name in HEADERS):
+    if not all(map(headers.get, HEADERS)):
         raise SignatureError("The request carries no node signature.")
     try:
         unix_seconds = int(headers[HEADER_TIME])
     except ValueError:
         raise SignatureError("The request's time is not a number.") from None
+    actor, epoch = _writer_id_and_epoch(headers)
     request = PeerRequest(
         method=method,
         target=target,
@@ -126,32 +131,28 @@ def verify(
         scope=headers[HEADER_SCOPE],
         unix_seconds=unix_seconds,
         nonce=headers[HEADER_NONCE],
+        actor=actor,
+        epoch=epoch,
     )
     if not _constant_time_equal(_signature(request, secret), headers[HEADER_SIGNATURE]):
         raise SignatureError("The request's signature does not match.")
     if abs(now - unix_seconds) > WINDOW_SECONDS:
         raise SignatureError(f"The sender's clock is {unix_seconds - now:+.0f} s off.")
-    return _verify_writer_headers(request, headers, secret)
+    # Writer id and epoch have their own signature, so that older nodes can still verify the rest.
+    if headers.get(HEADER_ACTOR):
+        wanted = _writer_signature(request, headers[HEADER_SIGNATURE], secret)
+        if not _constant_time_equal(wanted, headers.get(HEADER_PROOF, "")):
+            raise SignatureError("The request's writer id or epoch is not what was signed.")
+    return request
 
 
-def _verify_writer_headers(
-    request: PeerRequest, headers: Mapping[str, str], secret: str
-) -> PeerRequest:
-    """Add the sender's writer id and epoch to a request.
-
-    They have their own signature, so that older nodes can still verify the rest.
-    """
+def _writer_id_and_epoch(headers: Mapping[str, str]) -> tuple[int, int]:
     if not headers.get(HEADER_ACTOR):
-        return request
+        return 0, 0
     try:
-        actor, epoch = int(headers[HEADER_ACTOR]), int(headers.get(HEADER_EPOCH, "0"))
+        return int(headers[HEADER_ACTOR]), int(headers.get(HEADER_EPOCH, "0"))
     except ValueError:
         raise SignatureError("The request's writer id or epoch is not a number.") from None
-    proven = replace(request, actor=actor, epoch=epoch)
-    wanted = _writer_signature(proven, headers[HEADER_SIGNATURE], secret)
-    if not _constant_time_equal(wanted, headers.get(HEADER_PROOF, "")):
-        raise SignatureError("The request's writer id or epoch is not what was signed.")
-    return proven
 
 
 def body_sha256(body: bytes) -> str:
@@ -165,35 +166,48 @@ def _constant_time_equal(wanted: str, given: str) -> bool:
 
 def _signature(request: PeerRequest, secret: str) -> str:
     key = derive_key(secret, f"peer/{request.node_id}")
-    return hmac.new(key, request.text(), hashlib.sha256).hexdigest()
+    return hmac.digest(key, request.text(), "sha256").hex()
 
 
 def _writer_signature(request: PeerRequest, signature: str, secret: str) -> str:
     key = derive_key(secret, f"peer/{request.node_id}")
     text = f"rs3gw-writer-v1\n{signature}\n{request.actor}\n{request.epoch}"
-    return hmac.new(key, text.encode(), hashlib.sha256).hexdigest()
+    return hmac.digest(key, text.encode(), "sha256").hex()
 
 
 class NonceCache:
-    """The nonces of the last window, so that a recorded request cannot be sent again.
+    """The latest nonces, so that a recorded request cannot be sent again.
 
-    The cache rotates two generations every `2 * WINDOW_SECONDS`, or earlier when one is full. That
-    bounds its memory, and is safe because every node-to-node request is idempotent.
+    Processes that are forked later share it. A nonce's hash picks one of many small rings, in which
+    it replaces the oldest. So about `NONCES_MAX` are kept; that bounds the memory, and is safe
+    because every node-to-node request is idempotent.
     """
 
-    def __init__(self) -> None:
-        self._current: set[str] = set()
-        self._previous: set[str] = set()
-        self._turned_at = 0.0
-        self._lock = threading.Lock()
+    _RINGS = 512
+    _HASH_BYTES = 8
+    _RING_BYTES = NONCES_MAX // _RINGS * _HASH_BYTES
 
-    def use(self, nonce: str, *, now: float) -> bool:
+    def __init__(self) -> None:
+        self._hashes = mmap.mmap(-1, self._RINGS * self._RING_BYTES)
+        self._next_offsets = memoryview(mmap.mmap(-1, self._RINGS * 2)).cast("H")
+        self._key = os.urandom(16)
+        self._thread_lock = threading.Lock()
+        # The kernel releases a lock on this file when its process dies.
+        self._lock_file = os.memfd_create("nonces")
+
+    def use(self, nonce: str) -> bool:
         """Remember a nonce; return False when it was used before."""
-        with self._lock:
-            is_old = now - self._turned_at > 2 * WINDOW_SECONDS
-            if is_old or len(self._current) >= NONCES_MAX:
-                self._previous, self._current, self._turned_at = self._current, set(), now
-            if nonce in self._current or nonce in self._previous:
-                return False
-            self._current.add(nonce)
-            return True
+        digest = hashlib.blake2s(nonce.encode(), key=self._key).digest()
+        ring, short = int.from_bytes(digest[-2:]) % self._RINGS, digest[: self._HASH_BYTES]
+        start = ring * self._RING_BYTES
+        with self._thread_lock:
+            fcntl.lockf(self._lock_file, fcntl.LOCK_EX)
+            try:
+                if self._hashes.find(short, start, start + self._RING_BYTES) >= 0:
+                    return False
+                offset = self._next_offsets[ring]
+                self._hashes[start + offset : start + offset + self._HASH_BYTES] = short
+                self._next_offsets[ring] = (offset + self._HASH_BYTES) % self._RING_BYTES
+                return True
+            finally:
+                fcntl.lockf(self._lock_file, fcntl.LOCK_UN)

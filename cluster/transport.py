@@ -10,17 +10,19 @@ connections are limited.
 import contextlib
 import http.client
 import logging
-import secrets
+import os
 import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
+from typing import TypeVar
 
 from cluster import conf, connections
 from cluster.connections import pool
 from cluster.core import protocol_versions as protocol
 from cluster.core.node import NodeInfo
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
+from cluster.http_messages import ResponseReader, ResponseTooLarge, request_head
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
 from rs3gw.common import clock, database, identity, node_confirmation, process_state
 from rs3gw.common.errors import SettingError
@@ -28,6 +30,7 @@ from rs3gw.common.logs import request_ids
 from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
+T = TypeVar("T")
 
 __all__ = [
     "PeerClient",
@@ -54,6 +57,7 @@ _STALE = (
     ssl.SSLEOFError,
     ssl.SSLZeroReturnError,
 )
+_CONNECTION_ERRORS = (OSError, http.client.HTTPException, SettingError)
 
 # The protocol versions in the latest response from each address.
 protocol_versions: dict[str, str] = process_state.resettable({})
@@ -63,8 +67,10 @@ refused_as_removed: Slot[[bytes], None] = Slot()
 
 @dataclass(frozen=True, slots=True)
 class PeerResponse:
+    """A whole response; the names of its `headers` are in lower case."""
+
     status: int
-    headers: http.client.HTTPMessage
+    headers: Mapping[str, str]
     body: bytes
 
 
@@ -88,7 +94,7 @@ class PeerStream:
             raise PeerUnreachable(f"{self._address} closed the connection after {received} bytes.")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True)
 class _Call:
     method: str
     path: str
@@ -159,15 +165,12 @@ class PeerClient:
             timeout_seconds=timeout_seconds,
             on_sent=on_sent,
         )
-        with _as_unreachable(self.address):
-            connection, response = self._exchange(call)
-            try:
-                data = _read_bounded(self.address, response)
-            except BaseException:
-                connection.close()
-                raise
-        self._return_to_pool(connection, response)
-        return self._check_status(PeerResponse(response.status, response.headers, data))
+        try:
+            connection, (response, keeps_alive) = self._exchange(call, _read_whole)
+        except _CONNECTION_ERRORS as error:
+            raise _peer_error(self.address, error) from None
+        self._release(connection, is_reusable=keeps_alive)
+        return self._check_status(response)
 
     def send_stream(
         self,
@@ -198,11 +201,10 @@ class PeerClient:
                 with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
                     for chunk in chunks if size_bytes is not None else _as_chunked(chunks):
                         connection.send(chunk)
-                response = connection.getresponse()
-                data = _read_bounded(self.address, response)
+                response, _ = _read_whole(connection)
         finally:
             connection.close()
-        return self._check_status(PeerResponse(response.status, response.headers, data))
+        return self._check_status(response)
 
     @contextlib.contextmanager
     def open_stream(
@@ -220,7 +222,7 @@ class PeerClient:
             fields["Range"] = f"bytes={start}-{end}"
         call = _Call(method="GET", path=path, headers=fields, timeout_seconds=timeout_seconds)
         with _as_unreachable(self.address):
-            connection, response = self._exchange(call)
+            connection, response = self._exchange(call, _read_head)
         try:
             if response.status >= 400:
                 with _as_unreachable(self.address):
@@ -228,9 +230,12 @@ class PeerClient:
                 raise self._refused(response.status, body)
             yield PeerStream(self.address, response)
         except BaseException:
+            response.close()
             connection.close()
             raise
-        self._return_to_pool(connection, response)
+        is_reusable = response.isclosed() and not response.will_close
+        response.close()
+        self._release(connection, is_reusable=is_reusable)
 
     def _require_confirmed(self, path: str) -> None:
         if not (
@@ -238,14 +243,16 @@ class PeerClient:
         ):
             raise PeerUnreachable(node_confirmation.NOTHING_SENT)
 
-    def _exchange(self, call: _Call) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
+    def _exchange(
+        self, call: _Call, read: Callable[[http.client.HTTPConnection], T]
+    ) -> tuple[http.client.HTTPConnection, T]:
         """Send a request over a pooled connection, or over a new one if that is stale."""
         self._require_confirmed(call.path)
         idle = pool.take(self.address)
         if idle is not None:
             try:
                 if self._has_expected_certificate(idle):
-                    return idle, self._send(idle, call)
+                    return idle, self._send(idle, call, read)
                 idle.close()
             except _STALE:
                 idle.close()
@@ -254,7 +261,7 @@ class PeerClient:
                 raise
         fresh = self._connect(call.timeout_seconds)
         try:
-            return fresh, self._send(fresh, call)
+            return fresh, self._send(fresh, call, read)
         except BaseException as error:
             fresh.close()
             # A peer that rejects this node's certificate reports it only after the handshake.
@@ -263,28 +270,31 @@ class PeerClient:
             raise
 
     def _send(
-        self, connection: http.client.HTTPConnection, call: _Call
-    ) -> http.client.HTTPResponse:
-        connection.timeout = call.timeout_seconds
-        if connection.sock is not None:
-            connection.sock.settimeout(call.timeout_seconds)
+        self,
+        connection: http.client.HTTPConnection,
+        call: _Call,
+        read: Callable[[http.client.HTTPConnection], T],
+    ) -> T:
+        if connection.timeout != call.timeout_seconds:
+            connection.timeout = call.timeout_seconds
+            if connection.sock is not None:
+                connection.sock.settimeout(call.timeout_seconds)
         self._send_head(connection, call)
         if call.on_sent is not None:
             call.on_sent()
-        return connection.getresponse()
+        return read(connection)
 
     def _send_head(self, connection: http.client.HTTPConnection, call: _Call) -> None:
         database.wait_for_sync()
-        connection.putrequest(call.method, call.path, skip_accept_encoding=True)
-        for name, value in {**call.headers, **self._signature(call)}.items():
-            connection.putheader(name, value)
+        headers = {**call.headers, **self._signature(call)}
         if trace_parent := request_ids.trace_parent():
-            connection.putheader(request_ids.HEADER, trace_parent)
+            headers[request_ids.HEADER] = trace_parent
         # Servers refuse Content-Length together with Transfer-Encoding (request smuggling).
-        is_framed = "Content-Length" in call.headers or "Transfer-Encoding" in call.headers
+        is_framed = "Content-Length" in headers or "Transfer-Encoding" in headers
         if call.body or (call.method != "GET" and not is_framed):
-            connection.putheader("Content-Length", str(len(call.body)))
-        connection.endheaders(call.body or None)
+            headers["Content-Length"] = str(len(call.body))
+        # In one piece, so that the peer wakes up once.
+        connection.send(request_head(connection, call.method, call.path, headers) + call.body)
 
     def _signature(self, call: _Call) -> dict[str, str]:
         # Other regions need neither writer id nor epoch.
@@ -296,7 +306,7 @@ class PeerClient:
             node_id=identity.load().node_id,
             scope=self._scope,
             unix_seconds=int(clock.now()),
-            nonce=secrets.token_hex(NONCE_BYTES),
+            nonce=os.urandom(NONCE_BYTES).hex(),
             actor=identity.load().actor if is_member else 0,
             epoch=conf.epoch.known if is_member else 0,
         )
@@ -325,22 +335,19 @@ class PeerClient:
             )
         return connection
 
-    def _return_to_pool(
-        self, connection: http.client.HTTPConnection, response: http.client.HTTPResponse
-    ) -> None:
-        # http.client drops the socket itself when the peer wants the connection closed.
-        if response.isclosed() and connection.sock is not None:
+    def _release(self, connection: http.client.HTTPConnection, *, is_reusable: bool) -> None:
+        if is_reusable:
             pool.put(self.address, connection)
         else:
             connection.close()
 
     def _check_status(self, response: PeerResponse) -> PeerResponse:
-        versions = response.headers.get(protocol.HEADER, "")
+        versions = response.headers.get(protocol.HEADER.lower(), "")
         # A refusal may come from a proxy, which does not send the peer's versions.
         if versions or response.status < 400:
             protocol_versions[self.address] = versions
         if response.status >= 400:
-            after = response.headers.get("Retry-After", "")
+            after = response.headers.get("retry-after", "")
             raise self._refused(response.status, response.body, after)
         return response
 
@@ -358,27 +365,40 @@ def client(node: NodeInfo) -> PeerClient:
     return PeerClient(node.address, node_id=node.node_id)
 
 
-def _read_bounded(address: str, response: http.client.HTTPResponse) -> bytes:
-    data = response.read(RESPONSE_BYTES_MAX + 1)
-    if len(data) > RESPONSE_BYTES_MAX:
-        raise BrokenAnswer(f"{address} answered with more than {RESPONSE_BYTES_MAX} bytes.")
-    if response.length:
-        raise PeerUnreachable(f"{address} closed the connection in the middle of its answer.")
-    return data
+def _read_whole(connection: http.client.HTTPConnection) -> tuple[PeerResponse, bool]:
+    """Return a response, and whether its connection can take another request."""
+    reader = ResponseReader()
+    body = reader.read(connection.sock, RESPONSE_BYTES_MAX)
+    return PeerResponse(reader.status, reader.headers, body), reader.keeps_alive
+
+
+def _read_head(connection: http.client.HTTPConnection) -> http.client.HTTPResponse:
+    response = http.client.HTTPResponse(connection.sock, method="GET")
+    try:
+        response.begin()
+    except BaseException:
+        response.close()
+        raise
+    return response
 
 
 @contextlib.contextmanager
 def _as_unreachable(address: str) -> Iterator[None]:
     try:
         yield
-    except ssl.SSLCertVerificationError as error:
-        raise PeerUnreachable(
+    except _CONNECTION_ERRORS as error:
+        raise _peer_error(address, error) from None
+
+
+def _peer_error(address: str, error: Exception) -> PeerError:
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return PeerUnreachable(
             f"{address} has a certificate that is not trusted here: {error.verify_message}. See "
             "RS3GW_CLUSTER_TLS_DIR, and RS3GW_REGION_CA for another region."
-        ) from None
-    except SettingError as error:
-        raise PeerUnreachable(error.message) from None
-    except (OSError, http.client.HTTPException) as error:
-        why = str(error) or type(error).__name__
-        kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
-        raise kind(f"{address} does not answer: {why}") from None
+        )
+    if isinstance(error, SettingError):
+        return PeerUnreachable(error.message)
+    if isinstance(error, ResponseTooLarge):
+        return BrokenAnswer(f"{address} answered with more than {RESPONSE_BYTES_MAX} bytes.")
+    kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
+    return kind(f"{address} does not answer: {str(error) or type(error).__name__}")

@@ -14,7 +14,6 @@ NEEDED = {
     "_changeform_view": "Django's public view wraps it in a transaction",
     "_delete_view": "Django's public view wraps it in a transaction",
     "_close": "a database backend of Django overrides it",
-    "_commit": "a database backend of Django overrides it",
     "_rollback": "a database backend of Django overrides it",
     "_endpoint": "boto3 has no option for the class of its connections",
     "_manager": "boto3 has no option for the class of its connections",

@@ -13,7 +13,6 @@ from typing import Literal, cast
 
 from django.conf import settings
 from django.http import HttpRequest, HttpResponseBase, JsonResponse
-from django.views.decorators.csrf import csrf_exempt
 
 from cluster import certificates, conf, request_signing, selectors
 from cluster.core import certificate_names, protocol_versions
@@ -39,7 +38,14 @@ EMPTY_SHA256 = body_sha256(b"")
 
 PeerView = Callable[..., HttpResponseBase]
 _resolvers: dict[str, Callable[[str], Sequence[str]]] = {}
-_nonces = shared_state.in_supervisor(__name__, NonceCache())
+assert not shared_state.has_supervisor(), "import this module before the web processes are forked"
+_nonces = NonceCache()
+# Django's `request.headers` would convert every header of a request.
+_WSGI_KEYS = {
+    name: "HTTP_" + name.upper().replace("-", "_")
+    for name in (*request_signing.HEADERS, *request_signing.WRITER_HEADERS)
+}
+_SCOPE_KEY = _WSGI_KEYS[request_signing.HEADER_SCOPE]
 _other_cluster_logged_at = float("-inf")
 
 
@@ -107,7 +113,6 @@ def signed(
     """
 
     def decorate(view: PeerView) -> PeerView:
-        @csrf_exempt
         @functools.wraps(view)
         def wrapper(request: HttpRequest, *args: object, **kwargs: object) -> HttpResponseBase:
             try:
@@ -133,8 +138,8 @@ def signed(
                 if not error.retryable:
                     raise
                 response = error_response(503, error)
-            if protocol_versions.advertised_range():
-                response.headers[protocol_versions.HEADER] = protocol_versions.advertised_range()
+            if versions := protocol_versions.advertised_range():
+                response.headers[protocol_versions.HEADER] = versions
             return response
 
         return wrapper
@@ -173,7 +178,7 @@ def _verify(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
     try:
         return _verify_with_any_secret(request, scopes)
     except SignatureError:
-        if request.headers.get(request_signing.HEADER_SCOPE) != conf.cluster_id():
+        if request.META.get(_SCOPE_KEY) != conf.cluster_id():
             raise
     # Another process of this node may have stored a new secret a moment ago.
     if clock.monotonic() - selectors.snapshot().read_at >= REREAD_SECONDS:
@@ -195,9 +200,7 @@ def _is_signed_with(request: HttpRequest, secret: str) -> bool:
 
 
 def _verify_with_any_secret(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
-    first, *others = _secrets_for_scope(
-        request.headers.get(request_signing.HEADER_SCOPE, ""), scopes
-    ) or [""]
+    first, *others = _secrets_for_scope(request.META.get(_SCOPE_KEY, ""), scopes) or [""]
     for secret in others:
         with contextlib.suppress(SignatureError):
             return _verify_with_secret(request, secret)
@@ -212,9 +215,10 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
     if peer.scope != conf.cluster_id():
         return
     certificate = request.META.get(PEER_CERTIFICATE)
+    if not certificate and certificates.tls_mode() is not certificates.TlsMode.REQUIRE:
+        return
     certified_id = certificate_names.certified_node_id(certificate, str(settings.RS3GW_REGION))
-    is_needed = certificates.tls_mode() is certificates.TlsMode.REQUIRE
-    if certified_id != peer.node_id and (certificate or is_needed):
+    if certified_id != peer.node_id:
         presented = (
             f"the certificate of {certified_id}" if certified_id else "no certificate of a node"
         )
@@ -225,10 +229,11 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
 
 
 def _verify_with_secret(request: HttpRequest, secret: str) -> PeerRequest:
+    meta = request.META
     return request_signing.verify(
         method=request.method or "",
-        target=request.META.get("RAW_URI") or request.get_full_path(),
-        headers=request.headers,
+        target=meta.get("RAW_URI") or request.get_full_path(),
+        headers={name: meta[key] for name, key in _WSGI_KEYS.items() if key in meta},
         secret=secret,
         now=clock.now(),
     )
@@ -270,5 +275,5 @@ def _read_body(request: HttpRequest, peer: PeerRequest, *, is_stream: bool) -> b
 
 
 def _use_nonce(peer: PeerRequest) -> None:
-    if not _nonces.use(f"{peer.node_id}/{peer.nonce}", now=clock.now()):
+    if not _nonces.use(f"{peer.node_id}/{peer.nonce}"):
         raise SignatureError("This request was already received.")

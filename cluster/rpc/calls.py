@@ -13,7 +13,6 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from email.message import Message
 from functools import partial
 from typing import Any, Generic, TypeVar
 
@@ -89,8 +88,8 @@ def call_with_headers(
     request: Request,
     *,
     on_sent: Callable[[], None] | None = None,
-) -> tuple[Answer, Message]:
-    """Like `call`, and also return the headers. `on_sent` runs while the peer works."""
+) -> tuple[Answer, Mapping[str, str]]:
+    """Like `call`, with the headers by lower-case name. `on_sent` runs while the peer works."""
     encoded, timeout = endpoint.encode(request), endpoint.timeout_seconds
     response = _send(client, client.name, endpoint.method, encoded, timeout, on_sent)
     return _decode(client.name, endpoint, response.body), response.headers

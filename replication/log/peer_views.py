@@ -42,13 +42,14 @@ from replication.log.member_endpoints import (
     UploadQuery,
     WantedBodies,
 )
-from replication.log.receiving import applier
+from replication.log.receiving import applier, deferral
 from replication.log.sending import deliveries, event_transport, link_breakers
-from replication.log.sending.event_transport import MEMBERS_HEADER
+from replication.log.sending.event_transport import DEFER_HEADER, MEMBERS_HEADER
 from replication.log.status import member_progress
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
 from rs3gw.common.units import parse_count
+from rs3gw.common.web.plain_response import PlainResponse
 from rs3gw.storage import blobs, commit, rows, selectors
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing
 from rs3gw.storage.models import UploadOutcome
@@ -132,7 +133,12 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
         link_breakers.on_region_message(sender.region)
     started = clock.monotonic()
     results = applier.apply_batch(batch, sender)
-    response = HttpResponse(encode_results(results), content_type="application/json")
+    headers = {"Content-Type": "application/json"}
+    if is_member:
+        headers[MEMBERS_HEADER] = _members_header(cluster_selectors.electorate())
+        if batch.asks_to_defer and deferral.grant():
+            headers[DEFER_HEADER] = "1"
+    response = PlainResponse(encode_results(results), headers=headers)
 
     def log() -> None:
         deliveries.log_batch(
@@ -145,9 +151,7 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
         )
 
     # The log line is written after the response is sent, because a writer may wait for it.
-    response._resource_closers.append(log)  # type: ignore[attr-defined]
-    if is_member:
-        response[MEMBERS_HEADER] = _members_header(cluster_selectors.electorate())
+    response._resource_closers.append(log)
     return response
 
 

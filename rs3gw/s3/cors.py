@@ -7,6 +7,7 @@ from django.db import OperationalError
 from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
+from rs3gw.common.web.plain_response import add_headers
 from rs3gw.s3 import access_log_lines, bucket_settings
 from rs3gw.s3.buckets.setting_writes import put_json_setting
 from rs3gw.s3.core import cors_rules, log_names
@@ -14,7 +15,7 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.objects import history_reads
 from rs3gw.s3.request import AccessLogEntry, S3Request, decode_header_utf8
 from rs3gw.s3.request_body import read_document
-from rs3gw.s3.response import S3Response, add_headers, xml_response
+from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors
 
 SETTING = "cors"

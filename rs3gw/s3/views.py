@@ -17,6 +17,7 @@ from replication.repair import catch_up, index_repair
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_ids, request_log, spans
+from rs3gw.common.web.plain_response import add_headers
 from rs3gw.s3 import (
     authentication,
     authorization,
@@ -32,7 +33,7 @@ from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import history_reads
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import S3Response, add_headers
+from rs3gw.s3.response import S3Response
 from rs3gw.s3.sts import endpoint_actions
 from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.errors import EntryDamaged

@@ -20,6 +20,7 @@ from django.http.response import HttpResponseBase, HttpResponseNotFound
 from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
+from replication.log.receiving import deferral
 from rs3gw.common import clock
 from rs3gw.common.database import release_connections, thread_connection
 from rs3gw.common.logs import request_ids, request_log
@@ -154,13 +155,15 @@ def s3_port_app() -> WsgiApp:
             and not bucket_from_host(environ.get("HTTP_HOST", ""))
         ):
             set_urlconf(None)
+            is_monitoring = _is_monitoring(environ["PATH_INFO"])
+            if not is_monitoring:
+                deferral.before_client_request()
             chunks: Iterable[bytes] = control(environ, start_response)
-            if _is_monitoring(environ["PATH_INFO"]) or _wait_until_durable(
-                thread_connection(), environ
-            ):
+            if is_monitoring or _wait_until_durable(thread_connection(), environ):
                 return chunks
             chunks.close()  # type: ignore[attr-defined]
             return _disk_failure_response(start_response, is_s3=False)
+        deferral.before_client_request()
         return endpoint(environ, start_response)
 
     return app

@@ -1,8 +1,9 @@
 """Group commit for the changes of the data path.
 
 On SQLite, one thread of each process commits all waiting changes in one transaction, and a second
-thread syncs it while the next transaction runs. A change that fails does not fail the others.
-PostgreSQL groups commits by itself; there each change runs in its caller's own transaction.
+thread syncs it while the next transaction runs. A change that comes alone is synced by the first
+thread. A change that fails does not fail the others. PostgreSQL groups commits by itself; there
+each change runs in its caller's own transaction.
 """
 
 import contextlib
@@ -16,18 +17,27 @@ from typing import Any, TypeVar
 
 from django.db import DatabaseError, OperationalError, transaction
 
+from rs3gw.common import clock
 from rs3gw.common.database import thread_connection
-from rs3gw.common.sqlite.wal_sync import HAS_FAILED, WalSync
+from rs3gw.common.sqlite.wal_sync import HAS_FAILED, SYNCED, WalSync
 from rs3gw.storage.errors import NotSynced, StorageBusy
 
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
 AfterCommit = Callable[[], None] | None
 GROUP_MAX = 256
+# No further change joins a transaction that has held the write lock for this long.
+GROUP_SECONDS_MAX = 0.025
 QUEUE_MAX = 4096
+# After so many single changes in a row, none of which came during a sync, there is one writer.
+QUIET_COMMITS = 3
 COMMIT_TIMEOUT_SECONDS = 60.0
 DEADLOCK_TRIES_MAX = 4
 _RETRYABLE_SQLSTATES = frozenset({"40001", "40P01"})
+
+
+class _ChangeFailedError(Exception):
+    """Rolls back a group in which a change has raised an error."""
 
 
 class _Job:
@@ -106,39 +116,58 @@ def _enqueue(job: _Job) -> bool:
 def _commit_forever() -> None:
     database: Any = thread_connection()
     database.sync_later()
+    quiet_commits = 0
     while True:
         group = [_waiting.get()]
         try:
             wal = database.wal_sync
             if wal.numbers[HAS_FAILED]:
                 database.wait_for_sync()
+            is_synced = wal.numbers[SYNCED] >= database.last_commit
             _commit_group(group)
         except Exception as error:  # noqa: BLE001  (the callers raise it)
             _fail(group, error)
             with contextlib.suppress(DatabaseError):
                 database.close()
         else:
-            _unsynced.put((wal, database.last_commit, group))
+            # With several writers, this thread must be free for the next of them.
+            quiet_commits = quiet_commits + 1 if len(group) == 1 and is_synced else 0
+            if quiet_commits < QUIET_COMMITS:
+                _unsynced.put((wal, database.last_commit, group))
             for then in filter(None, set(map(attrgetter("then"), group))):
                 try:
                     then()
                 except Exception:
                     logger.exception("a callback failed after a commit")
+            if quiet_commits >= QUIET_COMMITS:
+                _sync_group(wal, database.last_commit, group)
+                if not _waiting.empty():
+                    quiet_commits = 0
 
 
 def _commit_group(group: list[_Job]) -> None:
-    """Commit these changes and all that come while another process writes."""
-    with transaction.atomic():
-        while len(group) < GROUP_MAX and not _waiting.empty():
-            group.append(_waiting.get())
+    """Commit these changes and those that wait or come in the meantime."""
+
+    def run_changes() -> None:
+        ends_at = clock.monotonic() + GROUP_SECONDS_MAX
         try:
+            # The list grows while it is read.
             for job in group:
                 job.result = job.context.run(job.change)
-        except Exception:  # noqa: BLE001  (it happens again below)
-            transaction.set_rollback(True)
-        else:
-            return
-    # Savepoints are slow, so they are used only after a change has failed.
+                if not _waiting.empty() and len(group) < GROUP_MAX and clock.monotonic() < ends_at:
+                    group.append(_waiting.get())
+        except Exception as error:
+            raise _ChangeFailedError from error
+
+    database: Any = thread_connection()
+    try:
+        database.run_in_transaction(run_changes)
+    except _ChangeFailedError:
+        _commit_with_savepoints(group)
+
+
+def _commit_with_savepoints(group: list[_Job]) -> None:
+    """Savepoints are slow, so they are used only after a change has failed."""
     with transaction.atomic():
         for job in group:
             try:
@@ -153,15 +182,18 @@ def _commit_group(group: list[_Job]) -> None:
 
 def _sync_forever() -> None:
     while True:
-        wal, commit, group = _unsynced.get()
-        try:
-            wal.sync(commit)
-        except (OperationalError, OSError):
-            logger.exception("a commit was not synced")
-            _fail(group, NotSynced())
-        else:
-            for job in group:
-                job.done.release()
+        _sync_group(*_unsynced.get())
+
+
+def _sync_group(wal: WalSync, commit: int, group: list[_Job]) -> None:
+    try:
+        wal.sync(commit)
+    except (OperationalError, OSError):
+        logger.exception("a commit was not synced")
+        _fail(group, NotSynced())
+    else:
+        for job in group:
+            job.done.release()
 
 
 def _fail(group: list[_Job], error: Exception) -> None:

@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
-from django.db import connection
+from django.db import DEFAULT_DB_ALIAS
 from django.db.models import Q, Sum
 from django.db.models.base import ModelState
 
@@ -79,7 +79,8 @@ def find_exact_incarnation(incarnation: str, *, only: bool = False) -> Bucket | 
     Raises:
         ValueError: `incarnation` is no UUID.
     """
-    value = Bucket._meta.get_field("incarnation").get_db_prep_value(UUID(incarnation), connection)
+    # SQLite stores this form, and PostgreSQL reads it.
+    value = UUID(incarnation).hex
     row = database.fetch_one(_GENERATION_SQL + (_IS_ONLY_GENERATION if only else ""), (value,))
     return None if row is None else _bucket_from_row(row)
 
@@ -89,7 +90,7 @@ def _bucket_from_row(row: database.Row) -> Bucket:
     bucket = Bucket.__new__(Bucket)
     bucket.__dict__.update(_bucket_values(row))
     bucket._state = ModelState()
-    bucket._state.adding, bucket._state.db = False, connection.alias
+    bucket._state.adding, bucket._state.db = False, DEFAULT_DB_ALIAS
     return bucket
 
 

@@ -23,6 +23,7 @@ EVENTS_MAX = 500
 DECODED_BYTES_MAX = 32 * 2**20
 COMPRESSIONS = ("identity", "zstd")
 ZSTD_LEVEL = 1
+_encode_json = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 _LENGTH = struct.Struct(">I")
 # JSON from outside may also be nested too deeply, or hold Infinity instead of a whole number.
 _DECODE_ERRORS = (
@@ -51,6 +52,7 @@ class Batch:
             pages of a copy: where the next page begins.
         bucket_records: How to create each bucket, by incarnation.
         unknown: Actor, sequence number and reason of each event that this node cannot read.
+        asks_to_defer: The sender would like to collect its next events for a moment.
     """
 
     sender_node: str
@@ -61,6 +63,7 @@ class Batch:
     through: Mapping[int, int] = field(default_factory=dict)
     bucket_records: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     unknown: tuple[tuple[int, int, str], ...] = ()
+    asks_to_defer: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,7 +86,7 @@ class ItemResult:
 def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 0) -> bytes:
     """Encode a batch with one of `COMPRESSIONS`, in a protocol `version`; 0 is the oldest."""
     assert len(batch.events) <= EVENTS_MAX
-    header = {
+    header: dict[str, object] = {
         "node": batch.sender_node,
         "region": batch.sender_region,
         "cluster": batch.cluster_id,
@@ -92,7 +95,9 @@ def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 
         "through": dict(batch.through),
         "buckets": dict(batch.bucket_records),
     }
-    text = json.dumps(header, separators=(",", ":"), ensure_ascii=False).encode()
+    if batch.asks_to_defer:
+        header["defer"] = True
+    text = _encode_json(header).encode()
     content = b"".join([_LENGTH.pack(len(text)), text, *batch.inline_bodies.values()])
     if compression == "zstd":
         content = zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(content)
@@ -150,6 +155,7 @@ def _parse_batch(header: Mapping[str, Any], tail: bytes) -> Batch:
         through={int(actor): int(seq) for actor, seq in header["through"].items()},
         bucket_records=dict(header["buckets"]),
         unknown=tuple(unknown),
+        asks_to_defer=header.get("defer") is True,
     )
 
 

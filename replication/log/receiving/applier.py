@@ -1,8 +1,8 @@
 """Applies the events that other nodes send, each of them once.
 
-The events of a batch and the record that they were applied are committed in one transaction. So a
-batch that arrives again, in part or in another order, changes nothing. An event that cannot be
-applied does not stop the others. Events of other regions pass a `Gate` first.
+Events and the record that they were applied are committed in one transaction. So a batch that
+arrives again, in part or in another order, changes nothing. An event that cannot be applied does
+not stop the others. Events of other regions pass a `Gate` first.
 """
 
 import json
@@ -12,7 +12,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 
 from django.conf import settings
-from django.db import OperationalError, connection, transaction
+from django.db import OperationalError, transaction
 
 from replication.core.events import (
     MIRRORED,
@@ -52,6 +52,8 @@ from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
+# Keeps the write lock for less than 100 ms.
+TRANSACTION_EVENTS_MAX = 170
 SETTING_NAMES = {
     EventKind.PUT_BUCKET_POLICY: ("policy", "policy"),
     EventKind.DELETE_BUCKET_POLICY: ("policy", ""),
@@ -134,13 +136,15 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     """
     gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
     accepted, results = (list(batch.events), {}) if is_admitted else _validate_events(batch, gate)
-    try:
-        applied, shards = commit.run(lambda: _apply_all(accepted, _BatchState(batch, sender, gate)))
-    except _ApplyError:
-        # This is rare, so only now does each event get a savepoint of its own.
-        applied, shards = commit.run(
-            lambda: _apply_all(accepted, _BatchState(batch, sender, gate), has_savepoints=True)
-        )
+    applied: list[ItemResult] = []
+    shards: set[int] = set()
+    for start in range(0, len(accepted) or 1, TRANSACTION_EVENTS_MAX):
+        end = start + TRANSACTION_EVENTS_MAX
+        # What the sender has sent completely is recorded with the last events.
+        part = batch if end >= len(accepted) else replace(batch, through={})
+        some_results, some_shards = _commit_events(accepted[start:end], part, sender, gate)
+        applied += some_results
+        shards |= some_shards
     if gate is not None:
         gate.record_refusals()
     # A lane back to the sender only skips these events, which can wait for the sweep.
@@ -157,6 +161,18 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     for actor, seq, reason in batch.unknown:
         answer.append(ItemResult(actor=actor, seq=seq, code="parked", reason=reason))
     return answer
+
+
+def _commit_events(
+    events: Sequence[ReplicationEvent], batch: Batch, sender: Sender, gate: Gate | None
+) -> tuple[list[ItemResult], set[int]]:
+    try:
+        return commit.run(lambda: _apply_all(events, _BatchState(batch, sender, gate)))
+    except _ApplyError:
+        # This is rare, so only now does each event get a savepoint of its own.
+        return commit.run(
+            lambda: _apply_all(events, _BatchState(batch, sender, gate), has_savepoints=True)
+        )
 
 
 def _item_result(
@@ -567,10 +583,11 @@ def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
         return {}
     statement = _LOAD.format(marks=", ".join(["%s"] * len(actors)))
     # SQLite has one writer at a time anyway.
-    lock = " FOR UPDATE" if connection.features.has_select_for_update else ""
+    lock = " FOR UPDATE" if database.thread_connection().features.has_select_for_update else ""
     ranges = dict.fromkeys(actors, AppliedRanges())
     for actor, frontier, islands in database.fetch_all(statement + lock, sorted(actors)):
-        ranges[actor] = AppliedRanges(frontier, tuple(map(tuple, json.loads(islands))))
+        found = () if islands == "[]" else tuple(map(tuple, json.loads(islands)))
+        ranges[actor] = AppliedRanges(frontier, found)
     return ranges
 
 
@@ -590,7 +607,7 @@ def _save_ranges(
             values = (
                 actor,
                 applied.frontier,
-                json.dumps(applied.islands),
+                json.dumps(applied.islands) if applied.islands else "[]",
                 is_remote,
                 region if is_remote else "",
                 len(seqs),

@@ -53,6 +53,7 @@ CONTENT_TYPE = FRAMES_CONTENT_TYPE
 ABOUT_EVENTS = "events"
 WANTED_MAX = 1000
 MEMBERS_HEADER = "X-Rs3gw-Members"
+DEFER_HEADER = "X-Rs3gw-Defer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,10 +129,16 @@ class PackedBatch:
 
 @dataclass(frozen=True, slots=True)
 class BatchResponse:
-    """The results of a batch, and the receiver's `Electorate` header; "" from another region."""
+    """The results of a batch.
+
+    Attributes:
+        members: The receiver's `Electorate` header; "" from another region.
+        may_defer: The receiver agrees to get the next events a moment later.
+    """
 
     results: list[ItemResult]
     members: str = ""
+    may_defer: bool = False
 
 
 class PeerSender:
@@ -247,7 +254,7 @@ def negotiated_version(client: cluster_transport.PeerClient) -> int:
     return version
 
 
-def pack_batch(
+def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
     client: cluster_transport.PeerClient,
     events: Sequence[ReplicationEvent],
     *,
@@ -255,6 +262,7 @@ def pack_batch(
     inline: Mapping[str, bytes] | None = None,
     settled: Mapping[int, int] | None = None,
     records: Mapping[str, Mapping[str, object]] | None = None,
+    asks_to_defer: bool = False,
 ) -> PackedBatch:
     """Encode events for one request.
 
@@ -286,6 +294,7 @@ def pack_batch(
         inline_bodies=bodies,
         through=settled or {},
         bucket_records=records,
+        asks_to_defer=asks_to_defer,
     )
     plain = encode_batch(batch, version=negotiated_version(client))
     if coding is None:
@@ -305,7 +314,9 @@ def send_batch(client: cluster_transport.PeerClient, batch: PackedBatch) -> Batc
     results, headers = call_with_headers(
         client, endpoint, batch.data, on_sent=throttling.idle_callback()
     )
-    return BatchResponse(results, headers.get(MEMBERS_HEADER, ""))
+    return BatchResponse(
+        results, headers.get(MEMBERS_HEADER.lower(), ""), DEFER_HEADER.lower() in headers
+    )
 
 
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:

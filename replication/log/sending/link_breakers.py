@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
-from functools import partial
+from functools import lru_cache, partial
 from operator import itemgetter
 
 from django.conf import settings
@@ -105,6 +105,7 @@ def lane_key(lane: Lane) -> LinkKey:
     return LinkKey(str(lane.destination_kind), lane.destination, LinkTraffic.DATA.value)
 
 
+@lru_cache(maxsize=256)
 def member_key(node_id: str, traffic: LinkTraffic = LinkTraffic.CONTROL) -> LinkKey:
     return LinkKey(DestinationKind.MEMBER.value, node_id, traffic.value)
 
@@ -133,6 +134,21 @@ class _Breakers:
         self._rows: dict[LinkKey, Breaker] = {}
         self._counted: dict[LinkKey, Breaker] = {}
         self._steady_until: dict[LinkKey, float] = {}
+        # The destinations of the rows that are not simply closed.
+        self._troubled: set[str] = set()
+
+    def is_known_closed(self, destination: str) -> bool:
+        """Return whether the cached rows are fresh, and allow all traffic to a destination."""
+        is_fresh = clock.monotonic() - self._read_at < CACHE_SECONDS
+        return is_fresh and destination not in self._troubled
+
+    def _set_rows(self, rows: dict[LinkKey, Breaker]) -> None:
+        self._rows = rows
+        self._troubled = {
+            key.destination
+            for key, breaker in rows.items()
+            if breaker.state is not BreakerState.CLOSED or breaker.force is not None
+        }
 
     def is_steady(self, key: LinkKey) -> bool:
         """Return whether another success changes nothing, because one was just recorded."""
@@ -148,7 +164,7 @@ class _Breakers:
         if is_old:
             rows = {link_key_from_row(row): breaker_from_row(row) for row in _all_links()}
             with self._lock:
-                self._rows = rows
+                self._set_rows(rows)
         with self._lock:
             return self.with_counts(key, self._rows.get(key, Breaker()))
 
@@ -156,7 +172,7 @@ class _Breakers:
         has_failed = any(map(itemgetter(1), breaker.recent))
         is_steady = breaker.state is BreakerState.CLOSED and not has_failed
         with self._lock:
-            self._rows[key] = breaker
+            self._set_rows(self._rows | {key: breaker})
             self._counted[key] = breaker
             self._steady_until[key] = clock.monotonic() + STEADY_SECONDS if is_steady else 0.0
 
@@ -172,7 +188,8 @@ class _Breakers:
         """Drop the cached rows; call it after rows were created or deleted."""
         with self._lock:
             self._read_at = -CACHE_SECONDS
-            self._rows, self._counted, self._steady_until = {}, {}, {}
+            self._set_rows({})
+            self._counted, self._steady_until = {}, {}
 
 
 _breakers = _Breakers()
@@ -257,6 +274,8 @@ def classify_error(error: Exception) -> Outcome | None:
 
 def is_breaker_open(node_id: str) -> bool:
     """Return whether writers must not wait for a member; start a probe if one is due."""
+    if _breakers.is_known_closed(node_id):
+        return False
     key = member_key(node_id)
     allowed = get(key).permission(clock.now())
     if allowed is Permission.PROBE:

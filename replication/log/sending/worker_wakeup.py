@@ -55,6 +55,8 @@ class WorkerNotifier:
         """
         wake_workers(shard)
         with self._lock:
+            if shard in self._shards and (regions_only or self._for_members):
+                return
             self._shards.add(shard)
             self._for_members = self._for_members or not regions_only
             if self._thread is None or not self._thread.is_alive():

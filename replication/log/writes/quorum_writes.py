@@ -3,6 +3,9 @@
 Each member has a queue and a thread, which sends all writes that have gathered during the last
 request. A write waits until enough members have confirmed it, or cannot any more. After a failure a
 member is skipped for a moment, so a dead one slows nobody down. Its lane delivers what is missing.
+
+A request costs far more than another event in it. So during a stream of writes, members that the
+majority does not need get them in larger batches, if they agree: see `receiving.deferral`.
 """
 
 import contextlib
@@ -12,11 +15,13 @@ import threading
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
+from operator import attrgetter
 
 from django.db import connection
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
+from cluster.core.node import NodeInfo
 from cluster.core.voting_sets import joining_ids_from_header, majority, member_sets_from_header
 from cluster.rpc import recent_failures
 from cluster.rpc.peer_threads import threads
@@ -25,6 +30,7 @@ from replication.log import entry_conversion
 from replication.log.bodies import BLOB_PATH, is_inline
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
+from replication.log.receiving.deferral import DEFER_SECONDS
 from replication.log.sending import deliveries, event_transport, link_breakers
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids
@@ -34,6 +40,9 @@ logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
 QUEUE_MAX = 2000
 IDLE_SECONDS = 60.0
+# A stream of writes is so many batches in a row, with pauses no longer than this.
+STREAM_BATCHES = 8
+STREAM_PAUSE_SECONDS = 0.1
 CONFIRMED_CODES = frozenset({"applied", "duplicate", "superseded"})
 
 
@@ -65,20 +74,22 @@ class PendingWrite:
     newer: ConcurrentWinner | None = None
     counts_majorities: bool = False
     sent_at: float = 0.0
-    _changed: threading.Condition = field(default_factory=threading.Condition)
     failed_members: set[str] = field(default_factory=set)
+    _lock: threading.Lock = field(default_factory=threading.Lock)
+    # Wakes the writer; a `Condition` costs ten times as much.
+    _wakeups: queue.SimpleQueue[None] = field(default_factory=queue.SimpleQueue)
     _confirmed: set[str] = field(default_factory=set)
     _showing_newer: set[str] = field(default_factory=set)
     _with_new_disk: set[str] = field(default_factory=set)
 
     def confirm(self, node_id: str) -> None:
-        with self._changed:
+        with self._lock:
             if node_id in self._with_new_disk:
                 return
             self._confirmed.add(node_id)
             for tracker in self.trackers:
                 tracker.ack(node_id)
-            self._changed.notify_all()
+            self._wakeups.put(None)
 
     def require_majorities(self, member_sets: Iterable[frozenset[str]]) -> None:
         """Also require a majority of each of these sets, which a peer has reported.
@@ -87,9 +98,9 @@ class PendingWrite:
         """
         if not self.counts_majorities:
             return
-        with self._changed:
+        with self._lock:
             for members in member_sets:
-                if any(tracker.members == members for tracker in self.trackers):
+                if members in map(attrgetter("members"), self.trackers):
                     continue
                 tracker = AckTracker(needed=majority(len(members)), members=members)
                 for node_id in self._confirmed:
@@ -100,48 +111,55 @@ class PendingWrite:
 
     def revoke_ack(self, joining: Iterable[str]) -> None:
         """Revoke the confirmations of members with a new disk: the write was on the old one."""
-        with self._changed:
+        with self._lock:
             self._with_new_disk.update(joining)
             for node_id in joining:
                 for tracker in self.trackers:
                     tracker.revoke_ack(node_id)
             self._confirmed.difference_update(self._with_new_disk)
-            self._changed.notify_all()
+            self._wakeups.put(None)
 
     def record_newer(self, node_id: str, newer: ConcurrentWinner) -> None:
         """Record that a member has the write but serves a newer value."""
         if not self.can_be_overtaken or any(newer.seen.covers(*dot) for dot in self.dots):
             self.confirm(node_id)
             return
-        with self._changed:
+        with self._lock:
             self._showing_newer.add(node_id)
             before = self.newer or newer
             hlc = max(before.hlc, newer.hlc)
             self.newer = ConcurrentWinner(hlc, before.context.merge(newer.context))
-            self._changed.notify_all()
+            self._wakeups.put(None)
 
     def accept_newer(self) -> None:
         """Count members that serve a newer value as confirmations from now on."""
-        with self._changed:
+        with self._lock:
             self.can_be_overtaken, self.newer = False, None
         for node_id in self._showing_newer:
             self.confirm(node_id)
 
     def fail(self, node_id: str) -> None:
-        with self._changed:
+        with self._lock:
             for tracker in self.trackers:
                 tracker.fail(node_id)
             self.failed_members.add(node_id)
-            self._changed.notify_all()
+            self._wakeups.put(None)
 
     def wait(self, timeout_seconds: float) -> str:
         """Wait for `reached`, `impossible` or `overtaken`; return `pending` if time runs out."""
-        with self._changed:
-            self._changed.wait_for(lambda: self._state() != "pending", timeout_seconds)
-            return self._state()
+        deadline = clock.monotonic() + timeout_seconds
+        while True:
+            with self._lock:
+                state = self.state()
+            if state != "pending":
+                return state
+            try:
+                self._wakeups.get(timeout=max(0.0, deadline - clock.monotonic()))
+            except queue.Empty:
+                return state
 
-    def _state(self) -> str:
-        states = {tracker.state for tracker in self.trackers}
+    def state(self) -> str:
+        states = set(map(attrgetter("state"), self.trackers))
         if states == {"reached"}:
             return "reached"
         if self.newer is not None:
@@ -150,29 +168,40 @@ class PendingWrite:
 
 
 class PeerPusher:
-    """The queue and the thread of one member."""
+    """The queue and the thread of one member.
+
+    Attributes:
+        needed_at: When it last confirmed a write that was still waiting, by `clock.monotonic`.
+    """
 
     def __init__(self, node_id: str) -> None:
         self.node_id = node_id
-        self._queue: queue.Queue[PendingWrite] = queue.Queue(maxsize=QUEUE_MAX)
+        self.needed_at = 0.0
+        self._queue: queue.SimpleQueue[PendingWrite] = queue.SimpleQueue()
+        # Not empty while the queue has a write that must not be deferred.
+        self._urgent: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._thread: threading.Thread | None = None
         self._lock = threading.Lock()
+        self._sender: tuple[NodeInfo, event_transport.PeerSender] | None = None
+        self._answered_at = self._deferred_until = 0.0
+        self._stream_batches = 0
+        self._asks_to_defer = False
 
-    def submit(self, write: PendingWrite) -> None:
+    def submit(self, write: PendingWrite, *, is_urgent: bool = True) -> None:
         """Queue a write for this member, or fail it at once if the member is skipped."""
-        if link_breakers.should_skip_member(self.node_id):
+        if link_breakers.should_skip_member(self.node_id) or self._queue.qsize() >= QUEUE_MAX:
+            self.needed_at = 0.0
             write.fail(self.node_id)
             return
-        try:
-            self._queue.put_nowait(write)
-        except queue.Full:
-            write.fail(self.node_id)
-            return
+        self._queue.put(write)
+        if (is_urgent or self._queue.qsize() >= BATCH_EVENTS_MAX) and self._urgent.empty():
+            self._urgent.put(None)
         with self._lock:
-            if self._thread is None or not self._thread.is_alive():
+            if self._thread is None:
                 name = f"push-{self.node_id}"
-                self._thread = threading.Thread(target=self._loop, name=name, daemon=True)
-                self._thread.start()
+                thread = threading.Thread(target=self._loop, name=name, daemon=True)
+                thread.start()
+                self._thread = thread
 
     def _loop(self) -> None:
         try:
@@ -185,15 +214,29 @@ class PeerPusher:
                             return
                     continue
                 self._deliver(batch)
+        except BaseException:
+            # The next write starts a new thread.
+            with self._lock:
+                self._thread = None
+            raise
         finally:
             connection.close()
 
     def _next_batch(self) -> list[PendingWrite]:
-        batch = []
+        try:
+            batch = [self._queue.get(timeout=IDLE_SECONDS)]
+        except queue.Empty:
+            return []
+        now = clock.monotonic()
+        is_stream = now - self._answered_at < STREAM_PAUSE_SECONDS
+        self._stream_batches = self._stream_batches + 1 if is_stream else 0
+        self._asks_to_defer = self._stream_batches >= STREAM_BATCHES
         with contextlib.suppress(queue.Empty):
-            batch.append(self._queue.get(timeout=IDLE_SECONDS))
-            while len(batch) < BATCH_EVENTS_MAX:
-                batch.append(self._queue.get_nowait())
+            self._urgent.get(timeout=min(DEFER_SECONDS, max(0.0, self._deferred_until - now)))
+            self._asks_to_defer = False
+        self._deferred_until = 0.0
+        while len(batch) < BATCH_EVENTS_MAX and not self._queue.empty():
+            batch.append(self._queue.get())
         return batch
 
     def _deliver(self, batch: list[PendingWrite]) -> None:
@@ -206,6 +249,7 @@ class PeerPusher:
             if outcome not in (None, Outcome.BUSY):
                 # A member that refuses writes is skipped like one that does not answer.
                 recent_failures.record_failure(self.node_id)
+            self.needed_at = 0.0
             for write in batch:
                 write.fail(self.node_id)
             link_breakers.record_outcome(
@@ -220,22 +264,45 @@ class PeerPusher:
         node = cluster_selectors.member(self.node_id)
         if node is None:
             raise link_breakers.RequestNotSent(f"{self.node_id} is no longer a member.")
-        client = cluster_transport.client(node)
+        # A sender caches bucket records; it is replaced with the snapshot of the members.
+        if self._sender is None or self._sender[0] is not node:
+            self._sender = node, event_transport.PeerSender(cluster_transport.client(node))
+        sender = self._sender[1]
         started = clock.monotonic()
         # The writes belong to several requests, so the batch gets an id of its own.
         request_ids.begin()
         inline = {w.event.body_sha256: w.inline for w in batch if w.inline is not None}
         events = [write.event for write in batch]
-        answer = event_transport.send_batch(
-            client, event_transport.pack_batch(client, events, inline=inline)
+        packed = event_transport.pack_batch(
+            sender.client,
+            events,
+            inline=inline,
+            records=sender.cached_bucket_records(events),
+            asks_to_defer=self._asks_to_defer,
         )
+        answer = event_transport.send_batch(sender.client, packed)
+        self._answered_at = clock.monotonic()
+        if answer.may_defer and len(batch) < BATCH_EVENTS_MAX:
+            self._deferred_until = self._answered_at + DEFER_SECONDS
+        confirmed = self._record_results(batch, answer)
+        deliveries.log_batch(
+            "delivered", confirmed, started, destination=self.node_id, kind="member", lane="direct"
+        )
+
+    def _record_results(
+        self, batch: list[PendingWrite], answer: event_transport.BatchResponse
+    ) -> list[ReplicationEvent]:
+        """Pass each write its result; return the events that the member has."""
+        if batch[-1].state() == "pending":
+            self.needed_at = self._answered_at
         member_sets = member_sets_from_header(answer.members)
         joining = joining_ids_from_header(answer.members)
         by_dot = {(result.actor, result.seq): result for result in answer.results}
         confirmed: list[ReplicationEvent] = []
         for write in batch:
             write.require_majorities(member_sets)
-            write.revoke_ack(joining)
+            if joining:
+                write.revoke_ack(joining)
             result = by_dot.get((write.event.actor, write.event.seq))
             if result is None or result.code not in CONFIRMED_CODES:
                 write.fail(self.node_id)
@@ -245,9 +312,7 @@ class PeerPusher:
                 write.record_newer(self.node_id, result.newer)
             else:
                 write.confirm(self.node_id)
-        deliveries.log_batch(
-            "delivered", confirmed, started, destination=self.node_id, kind="member", lane="direct"
-        )
+        return confirmed
 
 
 class Pusher:
@@ -262,16 +327,22 @@ class Pusher:
             return self._peers[node_id]
 
     def push(self, write: PendingWrite, node_ids: list[str]) -> None:
+        """Send a write; at once to as many members as it needs, those that were fastest lately."""
         bodies = entry_conversion.event_bodies(write.event)
         large = [(sha256, size) for sha256, size in bodies if not is_inline(size)]
-        for node_id in node_ids:
-            peer = self.peer(node_id)
+        first = write.trackers[0]
+        urgent_count = len(node_ids)
+        if len(write.trackers) == 1:
+            urgent_count = first.needed - first.acked_count
+        peers = sorted(map(self.peer, node_ids), key=attrgetter("needed_at"), reverse=True)
+        for rank, peer in enumerate(peers):
+            node_id = peer.node_id
             if large and not link_breakers.should_skip_member(node_id):
                 send = partial(self._send_bodies_first, write, peer, large)
                 if not threads.submit((node_id, "PUT", BLOB_PATH), send):
                     write.fail(node_id)
             else:
-                peer.submit(write)
+                peer.submit(write, is_urgent=rank < urgent_count or bool(write.failed_members))
 
     @staticmethod
     def _send_bodies_first(

@@ -130,7 +130,7 @@ def _check_node(name: str, address: str, secret: str) -> list[Check]:
     took_ms = (clock.monotonic() - started) * 1000
     ahead_seconds = None
     with contextlib.suppress(ValueError, TypeError):
-        date = parsedate_to_datetime(str(headers["Date"]))
+        date = parsedate_to_datetime(str(headers.get("date")))
         ahead_seconds = date.timestamp() - clock.now()
     found = f"answers in {took_ms:.0f} ms and shares the pairing key"
     return [result(verdict=Verdict.OK, found=found), clock_check(ahead_seconds, address)]

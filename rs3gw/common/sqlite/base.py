@@ -17,8 +17,9 @@ from functools import cache, cached_property
 from itertools import islice
 from typing import Any
 
-from django.db import OperationalError
+from django.db import Error, OperationalError
 from django.db.backends.sqlite3 import base
+from django.db.transaction import TransactionManagementError
 
 from rs3gw.common import clock
 from rs3gw.common.sqlite import lock_holds
@@ -260,12 +261,40 @@ class DatabaseWrapper(base.DatabaseWrapper):
             self._release_if_done()
             raise
 
+    def run_in_transaction(self, work: Callable[[], None]) -> None:
+        """Like an outermost `transaction.atomic`, which costs as much as a small change."""
+        if self.connection is None:
+            self.ensure_connection()
+        self._start_transaction_under_autocommit()
+        self.in_atomic_block, self.autocommit, self.needs_rollback = True, False, False
+        self.commit_on_exit = True
+        try:
+            work()
+            if self.needs_rollback:
+                raise TransactionManagementError("A failed statement has ended the transaction.")
+            self._commit()
+        except BaseException:
+            self.in_atomic_block, self.autocommit = False, True
+            if self.closed_in_transaction:
+                self.connection = None
+                raise
+            try:
+                self.rollback()
+            except Error:
+                self.close()
+            raise
+        self.in_atomic_block, self.autocommit = False, True
+        if self.run_on_commit:
+            self.run_and_clear_commit_hooks()
+
     def _commit(self) -> None:
         numbers = self.wal_sync.numbers if self._syncs_later else None
         if numbers is not None:
             self.last_commit = numbers[BEGUN] = numbers[BEGUN] + 1
         try:
-            super()._commit()  # type: ignore[misc]
+            if self.connection is not None:
+                with self.wrap_database_errors:
+                    self.connection.commit()
         finally:
             if numbers is not None:
                 numbers[WRITTEN] = self.last_commit

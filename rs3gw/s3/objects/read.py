@@ -10,6 +10,7 @@ from replication.log import bodies
 from replication.regions.importing import fetch_on_read
 from replication.regions.read_through import remote_reads
 from replication.regions.sync_status import version_status
+from rs3gw.common.web.plain_response import add_headers
 from rs3gw.s3 import encryption
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.conditional_requests import READ_CONDITIONS, check_read, if_range_matches
@@ -24,7 +25,7 @@ from rs3gw.s3.objects.headers import (
 )
 from rs3gw.s3.objects.list_operations import parse_int_argument
 from rs3gw.s3.request import S3Request
-from rs3gw.s3.response import HeaderTarget, S3Response, add_headers, http_date, xml_response
+from rs3gw.s3.response import HeaderTarget, S3Response, http_date, xml_response
 from rs3gw.storage.core.objects import Entry, PartInfo
 from rs3gw.storage.multipart_parts import PART_NUMBER_MAX
 

@@ -34,6 +34,8 @@ def count():
 
 
 def test_commits_proceed_during_fsync_but_outgoing_requests_wait(monkeypatch, servers):
+    # As with several writers: a single one is synced by the thread that commits.
+    monkeypatch.setattr(commit, "QUIET_COMMITS", 2**31)
     is_synced = threading.Event()
     monkeypatch.setattr(os, "fdatasync", lambda _: is_synced.wait(60))
     peer = PeerClient(f"127.0.0.1:{servers.start(Recorder()).port}", scope="s", secret="s" * 32)

@@ -264,7 +264,7 @@ class _Socket:
     """Collects one HTTP request, and lets the views of a site's cluster port answer it."""
 
     def __init__(self, site):
-        self._site, self._sent = site, b""
+        self._site, self._sent, self._response = site, b"", None
 
     def sendall(self, data):
         self._sent += data
@@ -282,6 +282,10 @@ class _Socket:
             content = _content(response)
         status = f"HTTP/1.0 {response.status_code} {response.reason_phrase}\r\n".encode()
         return io.BytesIO(status + response.serialize_headers() + b"\r\n\r\n" + content)
+
+    def recv(self, size):
+        self._response = self._response or self.makefile("rb")
+        return self._response.read(size)
 
     def settimeout(self, _):
         pass

@@ -1,6 +1,7 @@
 """Node-to-node signatures authenticate sender and request, and prevent replay."""
 
 import dataclasses
+import os
 
 import pytest
 
@@ -68,16 +69,25 @@ def test_empty_secret_is_refused():
 
 def test_replayed_nonce_is_refused():
     nonces = request_signing.NonceCache()
-    assert nonces.use("a", now=NOW)
-    assert not nonces.use("a", now=NOW + request_signing.WINDOW_SECONDS)
-    assert nonces.use("b", now=NOW)
+    assert nonces.use("a")
+    assert not nonces.use("a")
+    assert nonces.use("b")
 
 
-def test_nonce_is_remembered_while_its_request_would_be_accepted():
+def test_recent_nonces_are_remembered_after_the_cache_has_filled_up(monkeypatch):
+    monkeypatch.setattr(request_signing.NonceCache, "_RINGS", 2)
     nonces = request_signing.NonceCache()
-    nonces.use("first", now=NOW)
-    nonces.use("late", now=NOW + 599)
-    assert not nonces.use("late", now=NOW + 599 + request_signing.WINDOW_SECONDS)
+    assert all(nonces.use(str(number)) for number in range(3000))
+    assert not any(nonces.use(str(number)) for number in range(2500, 3000))
+
+
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
+def test_nonce_used_in_a_forked_process_is_refused():
+    nonces = request_signing.NonceCache()
+    if not (pid := os.fork()):
+        os._exit(0 if nonces.use("a") else 1)
+    assert os.waitpid(pid, 0)[1] == 0
+    assert not nonces.use("a")
 
 
 def test_signature_covers_writer_id_and_epoch():
