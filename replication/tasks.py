@@ -12,10 +12,12 @@ from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, T
 from replication.log.writes import multipart_uploads
 from replication.repair import eviction, log_and_tombstone_cleanup
 from replication.repair.anti_entropy import comparison_jobs, index_sums, missing_events
+from replication.repair.healing import disk_jobs
 from replication.repair.healing.healing_jobs import heal_round, scrub_round
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.storage.disks import disk_list
 
 HEAL_PAUSE_SECONDS = 2.0
 TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
@@ -147,6 +149,17 @@ def heal(**_: object) -> None:
         heal.apply_async(
             countdown=HEAL_PAUSE_SECONDS, expires=settings.RS3GW_HEAL_INTERVAL_SECONDS + 30
         )
+
+
+@background_task(
+    "replication.tasks.run_disk_jobs", Every(2.0, "run-disk-jobs"), hangs_after_seconds=3600
+)
+def run_disk_jobs(**_: object) -> bool:
+    """Copy again what a failed disk had, and move objects between disks."""
+    if not disk_list.all_disks():
+        return True
+    disk_jobs.disk_round()
+    return False
 
 
 @background_task(

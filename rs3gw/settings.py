@@ -277,6 +277,9 @@ RS3GW_BODY_ENDPOINT = body_endpoint(
     secret_key=envsecret("RS3GW_BODY_STORE_SECRET_KEY", bytes_min=1),
     is_needed=RS3GW_BODY_STORE == "s3",
 )
+_body_dirs = envlist("RS3GW_BODY_DIRS", pattern="/.*", allowed="absolute paths, such as /mnt/a")
+RS3GW_BODY_DIRS = list(dict.fromkeys(str(Path(path)) for path in _body_dirs))
+RS3GW_DISK_TIMEOUT_SECONDS = envduration("RS3GW_DISK_TIMEOUT", 20, minimum=0.1, maximum=600)
 RS3GW_ZONE = envstr(
     "RS3GW_ZONE",
     pattern=r"[A-Za-z0-9._-]{1,63}",

@@ -64,7 +64,7 @@ from replication.regions.standby import held_changes, outgoing_settings
 from replication.regions.sync_status import region_watch, version_status
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
-from replication.repair.healing import body_checks, leave_handover, scrub
+from replication.repair.healing import body_checks, disk_moves, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.monitoring import prometheus_metrics
 from rs3gw.notifications import (
@@ -272,6 +272,9 @@ def _define_jobs() -> None:
         JobKind.REPAIR: JobHandler(work=body_checks.fetch_known_missing),
         JobKind.DRAIN: JobHandler(work=leave_handover.run_drain_job),
         JobKind.SCRUB: JobHandler(work=scrub.run_scrub),
+        JobKind.REFILL: JobHandler(work=disk_moves.refill, is_due=disk_moves.is_due),
+        JobKind.UNLOAD: JobHandler(work=disk_moves.unload, is_due=disk_moves.is_due),
+        JobKind.SPREAD: JobHandler(work=disk_moves.spread),
         JobKind.TIERS: JobHandler(work=transition_job.work),
         Comparison.kind: JobHandler(work=comparison_jobs.compare, ends_on_error=True),
     }

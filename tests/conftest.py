@@ -56,7 +56,7 @@ def _fresh_node(request):
     from rs3gw.common import data_location, node_confirmation, process_state
 
     process_state.reset()
-    for name in (node_confirmation.FILE_NAME, data_location.FILE_NAME):
+    for name in (node_confirmation.FILE_NAME, data_location.FILE_NAME, "disks.json"):
         (DATA_DIR / name).unlink(missing_ok=True)
     for name in ("blobs", "trash", "incoming", "s3-unneeded", "s3-deleting"):
         shutil.rmtree(DATA_DIR / name, ignore_errors=True)

@@ -86,9 +86,10 @@ def start_local(
     """Start a healing job on this node; the worker picks it up in its next round.
 
     Raises:
-        ControlError: A job of that kind is open already.
+        ControlError: A job of that kind is open already, for the same disk if it has one.
     """
-    if HealingJob.objects.filter(kind=kind, state__in=OPEN_STATES).exists():
+    disk = (fields or {}).get("disk", "")
+    if HealingJob.objects.filter(kind=kind, disk=disk, state__in=OPEN_STATES).exists():
         raise ControlError(
             f"A job '{kind.label}' is already open. Cancel it, or wait until it ends."
         )

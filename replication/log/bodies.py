@@ -18,13 +18,16 @@ from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
+from rs3gw.storage.body_folders import BodyFile, Wait
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import (
     BodyLost,
     BodyMissing,
     BodyStoreDown,
     BodyUndecryptable,
+    DiskUnavailable,
     EncryptionKeyRequired,
 )
 
@@ -71,24 +74,19 @@ def local_file(entry: Entry, start: int, length: int) -> IO[bytes] | None:
     is_one = entry.sha256 and not entry.parts and not entry.headers.encryption
     if not is_one or is_inline(entry.size_bytes) or length > VERIFY_UPFRONT_BYTES_MAX:
         return None
-    file = _open_intact_file(entry.sha256, entry.size_bytes, start)
-    if file is not None:
-        try:
-            file_sums.verify_range(file, entry.sha256, start, length)
-        except OSError as error:
-            file.close()
-            _report_read_error(entry.sha256, entry.size_bytes, error)
-            return None
-    return file
+    try:
+        return _open_intact_file(entry.sha256, entry.size_bytes, start, Wait.BRIEFLY, length)
+    except DiskUnavailable:
+        return None
 
 
-def _report_read_error(sha256: str, size_bytes: int, error: OSError) -> None:
-    report_damage(sha256, size_bytes, f"its file cannot be read: {error.strerror}")
-
-
-def _open_intact_file(sha256: str, size_bytes: int, start: int) -> IO[bytes] | None:
+def _open_intact_file(
+    sha256: str, size_bytes: int, start: int, wait: Wait, verify_bytes: int = 0
+) -> BodyFile | None:
     """Return the open file of a body; report a damaged one instead."""
-    file, problem = blobs.open_checked(sha256, size_bytes, start)
+    file, problem = blobs.open_checked(
+        sha256, size_bytes, start, verify_bytes=verify_bytes, wait=wait
+    )
     if problem:
         report_damage(sha256, size_bytes, problem)
     return file
@@ -198,21 +196,58 @@ def read_body_range(sha256: str, size_bytes: int, start: int, length: int) -> It
         if data is not None:
             yield data[start : start + length]
             return
-    file = _open_intact_file(sha256, size_bytes, start)
-    if file is not None:
-        try:
-            for chunk in file_sums.read_range(file, sha256, start, length):
-                start, length = start + len(chunk), length - len(chunk)
-                yield chunk
-        except OSError as error:
-            _report_read_error(sha256, size_bytes, error)
-        else:
-            return
+    end, is_disk_down = start + length, False
+    try:
+        for chunk in _read_file(sha256, size_bytes, start, length, Wait.BRIEFLY):
+            start += len(chunk)
+            yield chunk
+    except DiskUnavailable:
+        is_disk_down = True
+    if start < end:
+        yield from _read_other_copy(sha256, size_bytes, start, end, is_disk_down=is_disk_down)
+
+
+def _read_other_copy(
+    sha256: str, size_bytes: int, start: int, end: int, *, is_disk_down: bool
+) -> Iterator[bytes]:
+    """Yield the bytes from `start` to `end` that this node's file did not give."""
     data = None if is_inline(size_bytes) else _read_intact_inline(sha256, size_bytes)
     if data is not None:
-        yield data[start : start + length]
+        yield data[start:end]
         return
-    yield from _read_remote(sha256, size_bytes, start, length)
+    try:
+        for chunk in _read_remote(sha256, size_bytes, start, end - start):
+            start += len(chunk)
+            yield chunk
+    except BodyMissing:
+        if not is_disk_down:
+            raise
+        # No other node has it, so wait for the disk: it may only be waking up.
+        for chunk in _read_file(sha256, size_bytes, start, end - start, Wait.IF_FEW):
+            start += len(chunk)
+            yield chunk
+        if start < end:
+            raise
+
+
+def _read_file(
+    sha256: str, size_bytes: int, start: int, length: int, wait: Wait
+) -> Iterator[bytes]:
+    """Yield a range from this node's file, as far as there is one and it is intact.
+
+    Raises:
+        DiskUnavailable: Its disk is slow, hangs or is missing.
+    """
+    file = _open_intact_file(sha256, size_bytes, start, wait)
+    if file is None:
+        return
+    try:
+        yield from file_sums.read_range(file, sha256, start, length)
+    except DiskTimeout as error:
+        raise DiskUnavailable from error
+    except OSError as error:
+        file.folder.report_read_error(sha256, error)
+        report_damage(sha256, size_bytes, f"its file cannot be read: {error.strerror}")
 
 
 def _read_remote(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:

@@ -50,8 +50,8 @@ from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
-from rs3gw.storage import blobs, commit, rows, selectors
-from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing
+from rs3gw.storage import blobs, commit, partial_bodies, rows, selectors
+from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable
 from rs3gw.storage.models import UploadOutcome
 
 # How long a sender is asked to wait while batches, or the same body, are being received.
@@ -197,7 +197,7 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         if _SHA256.match(sha256):
             # The upload may take hours, and until it ends nothing keeps the collector away.
             blobs.reset_age(sha256)
-    begun = {h: size for h in wanted if (size := blobs.received_bytes(h))}
+    begun = {h: size for h in wanted if (size := partial_bodies.received_bytes(h))}
     return {"wanted": wanted, "begun": begun}
 
 
@@ -245,7 +245,7 @@ def _receive_whole_blob(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
 
 def _resume_blob_receive(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpResponse:
     try:
-        return JsonResponse({"size_bytes": blobs.resume_receive(sha256, start, chunks)})
+        return JsonResponse({"size_bytes": partial_bodies.resume_receive(sha256, start, chunks)})
     except BodyBusy as error:
         return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:
@@ -253,7 +253,10 @@ def _resume_blob_receive(sha256: str, start: int, chunks: Iterator[bytes]) -> Ht
 
 
 def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
-    stored = blobs.open_local(sha256)
+    try:
+        stored = blobs.open_local(sha256)
+    except DiskUnavailable as error:
+        return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     if stored is None:
         return _error_response(404, BodyMissing.code, "This node does not hold that body.")
     size_bytes = stored.size_bytes

@@ -51,7 +51,8 @@ class DropMark(models.Model):
 class DamagedBody(models.Model):
     """A damaged body or index entry, which was set aside.
 
-    `path` is relative to the data directory. `repaired_at` is when a good copy replaced it; it
+    `path` is absolute on a disk, else relative to the data directory.
+    `repaired_at` is when a good copy replaced it; it
     stays empty if nothing needs the body. An index entry has no hash but its row id in `entry_row`,
     and its bucket and key in `entry`; its row stays until it is replaced.
     """

@@ -92,6 +92,9 @@ class JobKind(models.TextChoices):
     DRAIN = "drain", "Copy objects to other nodes before leaving"
     SCRUB = "scrub", "Check all objects for damage"
     TIERS = "tiers", "Move objects to their storage class"
+    REFILL = "refill", "Copy again what a failed disk had"
+    UNLOAD = "unload", "Drain a disk"
+    SPREAD = "spread", "Move objects to a new disk"
 
 
 # Fields ask for their choices by functions, so that a new kind needs no migration.
@@ -107,7 +110,8 @@ class HealingJob(Job):
     """One pass over this node's bodies.
 
     `done_*` of `total_*` were looked at; `moved_*` were fetched or sent, `dropped_*` deleted here
-    because the nodes where they belong have them, `damaged_bodies` found damaged.
+    because the nodes where they belong have them, `damaged_bodies` found damaged. A job about one
+    `disk` may have a limit of its own; 0 means `RS3GW_HEAL_BYTES_PER_SECOND`.
     """
 
     PROGRESS = (
@@ -121,6 +125,8 @@ class HealingJob(Job):
     reason = models.CharField(max_length=255, blank=True, default="")
     plan_key = models.TextField(blank=True, default="")
     given_up = models.JSONField(default=list, blank=True)
+    disk = models.CharField(max_length=16, blank=True, default="", db_default="")
+    limit_bytes_per_second = models.BigIntegerField("limit", default=0, db_default=0)
     phase = models.PositiveSmallIntegerField(default=0)
     cursor = models.TextField(blank=True, default="")
     total_bodies = models.BigIntegerField(default=0)

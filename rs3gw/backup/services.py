@@ -5,6 +5,7 @@ import socket
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
@@ -29,7 +30,9 @@ from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import blobs, clock_shards, rows, s3_bodies, unused_bodies
-from rs3gw.storage.errors import BodyStoreDown
+from rs3gw.storage.body_folders import PREFIXES, Wait, data_folder
+from rs3gw.storage.disks import body_locations, disk_restore
+from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import ClockShard
 
 READ_BYTES = 1024 * 1024
@@ -83,11 +86,22 @@ def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool
 
 
 def _body_records(writer: Writer) -> Iterator[bytes]:
-    for path in _body_files():
-        with path.open("rb") as file:
-            yield from writer.body(path.name, _chunks(file))
+    for sha256 in _body_names():
+        try:
+            file, problem = blobs.open_checked(sha256, None, wait=Wait.FULLY)
+        except DiskUnavailable:
+            file, problem = None, "its disk is missing or does not answer"
+        if problem:
+            raise BackupError(
+                f"{blobs.file_path(sha256)} cannot be backed up: {problem}. Wait until the node "
+                "has repaired it, or replace the disk if it is lost."
+            )
+        if file is not None:
+            with file:
+                read = partial(file.run, partial(file.read, READ_BYTES))
+                yield from writer.body(sha256, iter(read, b""))
     for sha256 in s3_bodies.iter_body_names():
-        is_written = blobs.file_path(sha256).exists() or not unused_bodies.is_referenced(sha256)
+        is_written = blobs.file_status(sha256) or not unused_bodies.is_referenced(sha256)
         chunks = None if is_written else s3_bodies.read_whole(sha256)
         if chunks is not None:
             yield from writer.body(sha256, chunks)
@@ -104,14 +118,16 @@ def _tiered_body_records(writer: Writer) -> Iterator[bytes]:
         ) from None
 
 
-def _body_files() -> Iterator[Path]:
-    for prefix in range(256):
-        directory = blobs.file_path(f"{prefix:02x}").parent
-        yield from sorted(directory.glob("*"))
-    for path in sorted(blobs.trash_path("any").parent.glob("*")):
-        # A body in the trash may have been referenced again.
-        if unused_bodies.is_referenced(path.name):
-            yield path
+def _body_names() -> Iterator[str]:
+    """Yield the name of each file once, also if it moves to another disk meanwhile."""
+    body_locations.index_new_disks()
+    folder = data_folder()
+    for prefix in PREFIXES:
+        here = folder.list_names(f"blobs/{prefix}")
+        on_disks = filter(unused_bodies.is_referenced, body_locations.all_names(prefix))
+        yield from sorted({*here, *on_disks})
+    # A body in the trash may have been referenced again.
+    yield from filter(unused_bodies.is_referenced, folder.list_names("trash"))
 
 
 def _chunks(file: IO[bytes]) -> Iterator[bytes]:
@@ -205,6 +221,7 @@ class _Restorer(Consumer):
     def on_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
         _require_compatible(manifest)
+        disk_restore.prepare(str(manifest["node_id"]))
         models = tables.migrate_to_backup_schema(manifest["tables"])
         self._stack.enter_context(transaction.atomic())
         self.loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]), models_of=models)
@@ -214,7 +231,7 @@ class _Restorer(Consumer):
         self.loader.insert_rows(table, columns, rows)
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
-        body = blobs.stage_raw(chunks)
+        body = disk_restore.stage(sha256, chunks)
         if body.inline is not None:
             rows.upsert_inline(sha256, body.inline)
         # The original may still use its S3 body store, so nothing is written there yet.
@@ -224,7 +241,7 @@ class _Restorer(Consumer):
             and _is_in_s3_body_store(sha256)
         ):
             body.discard()
-        body.install()
+        disk_restore.install(body)
 
 
 def _is_in_s3_body_store(sha256: str) -> bool:
@@ -262,6 +279,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
         _upgrade(node_id)
     identity.adopt_proposed()
     data_location.record()
+    body_locations.index_new_disks()
     clock_shards.shard_count.cache_clear()
     return summary
 

@@ -21,9 +21,13 @@ from rs3gw.backup.core.backup_format import ROWS_BYTES, BackupDamaged, Writer
 CHUNK_ROWS = 1000
 Model = type[models.Model]
 
-# People log in again, and the worker recomputes the sums of the index.
+# People log in again, and the worker recomputes the sums of the index and the disk of each body.
 _NOT_BACKED_UP = frozenset(
-    {"sessions.session", *(f"replication.index{name}" for name in ("change", "sum", "sumstate"))}
+    {
+        "sessions.session",
+        "storage.bodylocation",
+        *(f"replication.index{name}" for name in ("change", "sum", "sumstate")),
+    }
 )
 # Objects and replication state. A node restored without them is like a new one that has its people,
 # buckets, regions, rules and keys.

@@ -39,7 +39,13 @@ def receive_body(
     declared, algorithms = _declared_checksums(request.headers)
     if algorithm and algorithm not in algorithms:
         algorithms.append(algorithm)
-    staged = blobs.stage(decoder or _read_plain_body(request), algorithms=algorithms, key=key)
+    length = request.headers.get("content-length", "")
+    staged = blobs.stage(
+        decoder or _read_plain_body(request),
+        algorithms=algorithms,
+        key=key,
+        expected_bytes=int(length) if _SIZE.fullmatch(length) else 0,
+    )
     try:
         _verify_digests(request, staged, md5_hex, declared, decoder)
     except S3Error:

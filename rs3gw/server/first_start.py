@@ -29,6 +29,7 @@ from rs3gw.server import (
     unconfirmed_start,
 )
 from rs3gw.storage import clock_shards, s3_bodies
+from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
 logger = logging.getLogger(__name__)
@@ -214,6 +215,7 @@ def check(*, has_tables: bool = False) -> None:
     clock_shards.init_clock()
     unconfirmed_start.prepare()
     _check_body_endpoint()
+    disk_probes.check_all()
 
 
 def _check_body_endpoint() -> None:

@@ -1,6 +1,8 @@
 """Checks, quarantines, deletes and lists bodies, as `replication.repair.healing` decides."""
 
 import hashlib
+import heapq
+import itertools
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -13,10 +15,13 @@ from django.conf import settings
 from rs3gw.common import database
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import blobs, file_sums, rows, s3_bodies, unused_bodies
+from rs3gw.storage.body_folders import BodyFile, Folder, data_folder, working_folders
+from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks.body_locations import DiskContents
+from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.models import InlineBody
 
 AT_ENDPOINT = -1
-DIRECTORIES = tuple(f"{number:02x}" for number in range(256))
 _IN_UPLOAD = "SELECT 1 FROM storage_uploadpart WHERE sha256 = %s LIMIT 1"
 
 
@@ -51,7 +56,7 @@ def drop(sha256: str, *, older_than: float) -> bool:
     is_gone = _drop_file(sha256, older_than=older_than)
     if settings.RS3GW_BODY_ENDPOINT is None:
         return is_gone
-    if blobs.file_path(sha256).exists() or is_used_by_upload(sha256):
+    if blobs.file_status(sha256) or is_used_by_upload(sha256):
         return False
     return s3_bodies.drop(sha256, older_than=older_than)
 
@@ -61,35 +66,47 @@ def _drop_file(sha256: str, *, older_than: float) -> bool:
 
     It moves the file before it checks its age, so a copy that arrives just now is kept.
     """
-    trash = blobs.trash_path(sha256)
-    trash.parent.mkdir(exist_ok=True)
+    folder = body_locations.locate(sha256)
     try:
-        blobs.file_path(sha256).replace(trash)
-        is_old = trash.stat().st_mtime < older_than
-    except FileNotFoundError:
+        trashed = unused_bodies.move_to_trash(folder, sha256) if folder.is_working else None
+        if trashed is None:
+            return False
+        if trashed.st_mtime >= older_than or is_used_by_upload(sha256):
+            unused_bodies.restore_from_trash(folder, sha256)
+            return False
+        # The collector may have put it back in between: then it is simply still there.
+        unused_bodies.delete_from_trash(folder, sha256)
+    except OSError:
+        if folder.disk is None:
+            raise
         return False
-    if not is_old or is_used_by_upload(sha256):
-        with suppress(FileNotFoundError):
-            unused_bodies.restore_from_trash(trash)
-        return False
-    # The collector may have put it back in between: then it is simply still there.
-    trash.unlink(missing_ok=True)
-    return not blobs.file_path(sha256).exists()
+    return blobs.file_status(sha256) is None
 
 
 def verify_file(sha256: str) -> CheckResult | None:
     """Check a large body against its hash; None if this node does not have it."""
+    reading = verify_in_folder(body_locations.locate(sha256), sha256)
+    chunks = s3_bodies.read_whole(sha256) if reading is None else None
+    return reading if chunks is None else _verify(chunks, sha256, AT_ENDPOINT)
+
+
+def verify_in_folder(folder: Folder, sha256: str) -> CheckResult | None:
+    """Check a file against its hash; None if it is absent, or its disk does not answer.
+
+    It does not use the database, so any thread may call it.
+    """
+    if not folder.is_working:
+        return None
     try:
-        file = blobs.file_path(sha256).open("rb", buffering=0)
-    except FileNotFoundError:
-        chunks = s3_bodies.read_whole(sha256)
-        return None if chunks is None else _verify(chunks, sha256, AT_ENDPOINT)
+        with folder.run(partial(BodyFile, folder, folder.file_path(sha256))) as file:
+            inode = file.run(partial(os.fstat, file.fileno())).st_ino
+            read = partial(file.run, partial(file.read, file_sums.READ_BYTES))
+            return _verify(iter(read, b""), sha256, inode)
+    except (FileNotFoundError, DiskTimeout):
+        return None
     except OSError as error:
         problem = f"it cannot be opened: {error.strerror}"
-        return CheckResult(0, problem, _inode(sha256), is_certain=False)
-    with file:
-        inode = os.fstat(file.fileno()).st_ino
-        return _verify(iter(partial(file.read, file_sums.READ_BYTES), b""), sha256, inode)
+        return CheckResult(0, problem, _inode(folder, sha256), is_certain=False)
 
 
 def verify_inline(sha256: str) -> CheckResult | None:
@@ -104,6 +121,8 @@ def _verify(chunks: Iterable[bytes], sha256: str, inode: int) -> CheckResult:
         for chunk in chunks:
             digest.update(chunk)
             size_bytes += len(chunk)
+    except DiskTimeout:
+        raise
     except OSError as error:
         return CheckResult(
             size_bytes, f"it cannot be read: {error.strerror}", inode, is_certain=False
@@ -112,16 +131,16 @@ def _verify(chunks: Iterable[bytes], sha256: str, inode: int) -> CheckResult:
     return CheckResult(size_bytes, "" if is_intact else "its bytes do not match its hash", inode)
 
 
-def _inode(sha256: str) -> int:
-    try:
-        return blobs.file_path(sha256).stat().st_ino
-    except OSError:
-        return 0
+def _inode(folder: Folder, sha256: str) -> int:
+    with suppress(OSError):
+        if status := folder.stat(folder.file_path(sha256)):
+            return status.st_ino
+    return 0
 
 
 def quarantine_directory() -> Path:
-    """Return the directory of damaged bodies."""
-    return Path(settings.RS3GW_DATA_DIR) / "quarantine"
+    """Return the directory of damaged bodies that were not on a disk of their own."""
+    return data_folder().quarantine
 
 
 def quarantine_file(sha256: str, *, inode: int, now_ms: int) -> Path | None:
@@ -130,19 +149,36 @@ def quarantine_file(sha256: str, *, inode: int, now_ms: int) -> Path | None:
     Returns:
         None if the file was deleted or replaced since it was checked.
     """
-    target = _quarantine_path(sha256, now_ms)
     if inode == AT_ENDPOINT:
+        target = _quarantine_path(data_folder(), sha256, now_ms)
         return target if s3_bodies.quarantine(sha256, target) else None
-    source = blobs.file_path(sha256)
-    try:
+    folder = body_locations.locate(sha256)
+
+    def move() -> Path | None:
+        source, target = folder.file_path(sha256), _quarantine_path(folder, sha256, now_ms)
         source.replace(target)
-    except FileNotFoundError:
+        if target.stat().st_ino != inode:
+            target.replace(source)
+            return None
+        sync_directory(source.parent)
+        return target
+
+    try:
+        path = folder.run(move) if folder.is_working else None
+        body_locations.forget_if_gone(folder, sha256)
+    except OSError as error:
+        if isinstance(error, FileNotFoundError):
+            return None
+        if folder.disk is None:
+            raise
+        folder.report_write_error(error)
         return None
-    if target.stat().st_ino != inode:
-        target.replace(source)
-        return None
-    sync_directory(source.parent)
-    return target
+    return path
+
+
+def delete_from_quarantine(name: str) -> None:
+    for folder in working_folders():
+        folder.run_later((folder.quarantine / name).unlink)
 
 
 def quarantine_inline(sha256: str, *, now_ms: int) -> Path | None:
@@ -150,7 +186,7 @@ def quarantine_inline(sha256: str, *, now_ms: int) -> Path | None:
     data = rows.read_inline_unchecked(sha256)
     if data is None:
         return None
-    target = _quarantine_path(sha256, now_ms)
+    target = _quarantine_path(data_folder(), sha256, now_ms)
     target.write_bytes(data)
     return target
 
@@ -160,36 +196,39 @@ def delete_inline(sha256: str) -> None:
     InlineBody.objects.filter(sha256=sha256).delete()
 
 
-def _quarantine_path(sha256: str, now_ms: int) -> Path:
-    directory = quarantine_directory()
-    directory.mkdir(parents=True, exist_ok=True)
-    return directory / f"{sha256}.{now_ms}"
+def _quarantine_path(folder: Folder, sha256: str, now_ms: int) -> Path:
+    folder.make_directory(folder.quarantine)
+    return folder.quarantine / f"{sha256}.{now_ms}"
 
 
 def file_names_after(name: str) -> Iterator[str]:
-    """Yield the names of the bodies on disk that come after `name`, in order."""
-    root = Path(settings.RS3GW_DATA_DIR) / "blobs"
-    for directory in DIRECTORIES:
-        if directory < name[:2]:
-            continue
-        try:
-            names = sorted(path.name for path in (root / directory).iterdir())
-        except FileNotFoundError:
-            continue
-        yield from (entry for entry in names if entry > name)
+    """Yield the names of the bodies on all working disks that come after `name`, in order."""
+    merged = heapq.merge(*(_names_while_working(folder, name) for folder in working_folders()))
+    return (name for name, _ in itertools.groupby(merged))
+
+
+def _names_while_working(folder: Folder, after: str) -> Iterator[str]:
+    try:
+        yield from folder.body_names(after)
+    except OSError:
+        if folder.disk is None:
+            raise
 
 
 def count_files() -> tuple[int, int]:
-    """Return the number of bodies on disk, and their size in bytes."""
+    """Return the number of bodies on all working disks, and their size in bytes."""
+    parts = [contents_of(folder) for folder in working_folders()]
+    return sum(part.bodies for part in parts), sum(part.size_bytes for part in parts)
+
+
+def contents_of(folder: Folder) -> DiskContents:
+    if folder.disk is not None:
+        return body_locations.contents_of(folder.id)
+    found = (folder.stat(folder.file_path(name)) for name in folder.body_names())
     bodies = size_bytes = 0
-    root = Path(settings.RS3GW_DATA_DIR) / "blobs"
-    for directory in DIRECTORIES:
-        with suppress(FileNotFoundError), os.scandir(root / directory) as files:
-            for file in files:
-                bodies += 1
-                with suppress(FileNotFoundError):
-                    size_bytes += file.stat().st_size
-    return bodies, size_bytes
+    for status in filter(None, found):
+        bodies, size_bytes = bodies + 1, size_bytes + status.st_size
+    return DiskContents(bodies, size_bytes)
 
 
 def inline_names_after(name: str, limit: int) -> list[str]:

@@ -97,6 +97,16 @@ class StorageFull(StorageError):
         return cls(f"{problem}: {error.strerror}.{advice if error.errno == errno.ENOSPC else ''}")
 
 
+class DiskError(Rs3gwError):
+    """A disk cannot be added, drained or replaced as asked."""
+
+    code = "DiskError"
+
+
+class NoSuchDisk(DiskError):
+    code = "NoSuchDisk"
+
+
 class BodyStoreDown(StorageError):
     """The S3 endpoint with this node's bodies does not respond, or fails.
 
@@ -136,6 +146,13 @@ class BodyMissing(StorageError):
     code = "ServiceUnavailable"
     retryable = True
     default_message = "No reachable node holds the bytes of this object now. Retry later."
+
+
+class DiskUnavailable(BodyMissing):
+    default_message = (
+        "The bytes of this object are on a disk that is missing, fails or does not answer, and no "
+        "reachable node has a copy. Retry later."
+    )
 
 
 class BodyLost(BodyMissing):

@@ -10,9 +10,11 @@ import hashlib
 import os
 import threading
 from collections.abc import Iterator
+from functools import partial
 from typing import IO, NamedTuple, TypeVar
 
 from rs3gw.common import clock, process_state
+from rs3gw.storage.body_folders import BodyFile
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums, crc, unpack
 
 ATTRIBUTE = "user.rs3gw.sums"
@@ -41,12 +43,17 @@ def store_sums(file: IO[bytes], sums: BlockSums) -> None:
         os.setxattr(file.fileno(), ATTRIBUTE, sums.pack())
 
 
-def verify_range(file: IO[bytes], sha256: str, start: int, length: int) -> None:
+def verify_range(file: BodyFile, sha256: str, start: int, length: int) -> None:
     """Check the blocks that hold `length` bytes, at least one, from `start` of a body.
 
     Raises:
         OSError: The file is damaged or cannot be read.
     """
+    file.run(partial(verify_range_here, file, sha256, start, length), length)
+
+
+def verify_range_here(file: IO[bytes], sha256: str, start: int, length: int) -> None:
+    """Like `verify_range`, for a caller that is in `Folder.run` already."""
     state = _stat_file(file, sha256)
     sums = _load_block_sums(file, state)
     if sums is not None:
@@ -66,7 +73,7 @@ def verify_range(file: IO[bytes], sha256: str, start: int, length: int) -> None:
     _put_in_cache(_checked_at, (*state, sums.blocks(start, length)), clock.monotonic())
 
 
-def read_range(file: IO[bytes], sha256: str, start: int, length: int) -> Iterator[bytes]:
+def read_range(file: BodyFile, sha256: str, start: int, length: int) -> Iterator[bytes]:
     """Yield `length` bytes from `start` of a body's file, and close it at the end.
 
     Raises:
@@ -79,11 +86,15 @@ def read_range(file: IO[bytes], sha256: str, start: int, length: int) -> Iterato
             verify_range(file, sha256, start, step)
             length -= step
             while step > 0:
-                chunk = os.pread(file.fileno(), min(READ_BYTES, step), start)
+                chunk = file.run(partial(_read_at, file, min(READ_BYTES, step), start))
                 if not chunk:
                     raise OSError(errno.EIO, "it is shorter than it was")
                 start, step = start + len(chunk), step - len(chunk)
                 yield chunk
+
+
+def _read_at(file: IO[bytes], size_bytes: int, start: int) -> bytes:
+    return os.pread(file.fileno(), size_bytes, start)
 
 
 class _FileState(NamedTuple):

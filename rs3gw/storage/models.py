@@ -249,6 +249,20 @@ class InlineBody(models.Model):
         return self.sha256
 
 
+class BodyLocation(models.Model):
+    """The disk that has the file of a body, on a node with several disks."""
+
+    sha256 = models.CharField(primary_key=True, max_length=64)
+    disk = models.CharField(max_length=16)
+    size_bytes = models.BigIntegerField()
+
+    class Meta:
+        indexes = [models.Index(fields=["disk", "sha256"], name="storage_bodies_of_disk")]
+
+    def __str__(self) -> str:
+        return f"{self.sha256} on {self.disk}"
+
+
 class PartReference(models.Model):
     """Keeps the collector from deleting the body of a part of a version."""
 

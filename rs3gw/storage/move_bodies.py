@@ -12,6 +12,7 @@ from django.conf import settings
 
 from rs3gw.common import clock
 from rs3gw.storage import blobs, body_upkeep, commit, rows, s3_bodies, unused_bodies
+from rs3gw.storage.disks import body_locations
 from rs3gw.storage.errors import BodyStoreDown
 
 logger = logging.getLogger(__name__)
@@ -53,14 +54,15 @@ def move_with_time_limit(seconds_max: float) -> None:
 
 def _move_to_endpoint(sha256: str) -> int:
     """Send the file of a body to the endpoint and delete it."""
-    path = blobs.file_path(sha256)
-    if not unused_bodies.is_referenced(sha256):
+    folder = body_locations.locate(sha256)
+    path, status = folder.file_path(sha256), blobs.file_status(sha256)
+    if status is None or not unused_bodies.is_referenced(sha256):
         return 0
     try:
-        size_bytes = path.stat().st_size
         if not s3_bodies.upload(sha256, path):
             return 0
-        path.unlink()
+        folder.run(path.unlink)
+        body_locations.forget_if_gone(folder, sha256)
     except FileNotFoundError:
         return 0
     except BodyStoreDown:
@@ -69,7 +71,7 @@ def _move_to_endpoint(sha256: str) -> int:
             # The file is damaged; the scrub repairs it.
             return 0
         raise
-    return size_bytes
+    return status.st_size
 
 
 def _copy_to_disk(sha256: str) -> int:

@@ -6,6 +6,7 @@ from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.storage import commit, conflicts, move_bodies, unused_bodies, usage, versions
+from rs3gw.storage.disks import disk_probes
 
 MOVE_SECONDS = 60.0
 
@@ -22,6 +23,14 @@ def collect_unused_blobs(**_: object) -> None:
         lambda: unused_bodies.collect(now=clock.now(), grace_seconds=grace_seconds),
         lambda: move_bodies.move_with_time_limit(MOVE_SECONDS),
     )
+
+
+@background_task(
+    "rs3gw.storage.tasks.check_disks", Every(2.0, "check-disks"), runs_unconfirmed=True
+)
+def check_disks(**_: object) -> bool:
+    """Check that each disk is mounted, answers and has room."""
+    return not disk_probes.check_all()
 
 
 @background_task("rs3gw.storage.tasks.tend_conflicts", Every(10.0, "tend-conflicts"))

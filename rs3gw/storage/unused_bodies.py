@@ -9,15 +9,20 @@ arrival and the commit of its row.
 import fcntl
 import os
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 from django.conf import settings
 
 from rs3gw.common import clock, database
 from rs3gw.storage import blobs, disk_reserve, rows, s3_bodies
-from rs3gw.storage.errors import BodyStoreDown
+from rs3gw.storage.body_folders import PREFIXES, Folder, Wait, working_folders
+from rs3gw.storage.core.disk_states import DiskState
+from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.body_locations import BodyLock, names_with_prefix
+from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import InlineBody
 
 BATCH_ROWS = 500
@@ -57,10 +62,11 @@ def collect(*, now: float, grace_seconds: float) -> int:
         if not has_lock:
             return 0
         cutoff = now - grace_seconds
-        deleted = _collect_files(cutoff)
-        for path in _walk_files(blobs.incoming_directory().parent / "incoming"):
-            if _is_older(path, cutoff):
-                path.unlink(missing_ok=True)
+        deleted = 0
+        for folder in working_folders():
+            with _skip_if_disk_fails(folder):
+                deleted += _collect_files(folder, cutoff)
+                _delete_abandoned_uploads(folder, cutoff)
         deleted += _collect_inline(now=now, grace_seconds=grace_seconds)
         # If the endpoint is down, that is logged, and the next sweep tries again.
         with suppress(BodyStoreDown):
@@ -71,15 +77,32 @@ def collect(*, now: float, grace_seconds: float) -> int:
 
 
 def collect_if_disk_full(*, now: float) -> int:
-    """If the disk is nearly full, sweep its files with a short grace period."""
-    if disk_reserve.has_free_space(FULL_DISK_RESERVES):
+    """Sweep the files of nearly full disks with a short grace period."""
+    folders = [folder for folder in working_folders() if _is_nearly_full(folder)]
+    if not folders:
         return 0
     grace_seconds = min(FULL_DISK_GRACE_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
     with try_collector_lock() as has_lock:
-        if not has_lock:
-            return 0
-        deleted = _collect_files(now - grace_seconds)
-        return deleted + _collect_inline(now=now, grace_seconds=2 * grace_seconds)
+        deleted = 0
+        for folder in folders if has_lock else ():
+            with _skip_if_disk_fails(folder):
+                deleted += _collect_files(folder, now - grace_seconds)
+            if folder.disk is None:
+                deleted += _collect_inline(now=now, grace_seconds=2 * grace_seconds)
+        return deleted
+
+
+def _is_nearly_full(folder: Folder) -> bool:
+    if folder.disk is None:
+        return not disk_reserve.has_free_space(FULL_DISK_RESERVES)
+    reserve_bytes = disk_reserve.reserve_bytes(folder.disk.total_bytes)
+    is_full = folder.disk.state == DiskState.FULL
+    return is_full or folder.disk.free_bytes < FULL_DISK_RESERVES * reserve_bytes
+
+
+def _skip_if_disk_fails(folder: Folder) -> AbstractContextManager[None]:
+    """One failing disk must not keep the others from being swept; its probe reports it."""
+    return nullcontext() if folder.disk is None else suppress(OSError)
 
 
 def pause_collection() -> AbstractContextManager[bool]:
@@ -96,7 +119,7 @@ def try_collector_lock() -> AbstractContextManager[bool]:
 def _collector_flock(flags: int) -> Iterator[bool]:
     """Take the lock that keeps sweeps and users of `pause_collection` apart."""
     path = Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
-    with path.open("w") as file:
+    with path.open("a") as file:
         try:
             fcntl.flock(file, flags)
         except BlockingIOError:
@@ -105,12 +128,51 @@ def _collector_flock(flags: int) -> Iterator[bool]:
             yield True
 
 
-def _collect_files(cutoff: float) -> int:
-    deleted = _empty_trash(cutoff)
-    for path in _walk_files(Path(settings.RS3GW_DATA_DIR) / "blobs"):
-        if _is_older(path, cutoff) and not is_referenced(path.name):
-            _move_to_trash(path, cutoff)
+def _collect_files(folder: Folder, cutoff: float) -> int:
+    deleted = _empty_trash(folder, cutoff)
+    has_disks = bool(disk_list.all_disks())
+    for prefix in PREFIXES:
+        recorded = set() if folder.disk is None else names_with_prefix(folder.id, prefix)
+        names = folder.list_names(f"blobs/{prefix}")
+        for name in names:
+            if not is_referenced(name):
+                _trash_if_old(folder, name, cutoff)
+            elif has_disks and name not in recorded:
+                _keep_one_copy(folder, name)
+        for name in recorded.difference(names):
+            body_locations.forget_if_gone(folder, name)
     return deleted
+
+
+def _keep_one_copy(folder: Folder, sha256: str) -> None:
+    """Delete a file that another disk has too, or else record that this folder has it."""
+    if body_locations.locate(sha256).id == folder.id:
+        if folder.disk is None:
+            return
+    elif _is_recorded_copy_intact(sha256):
+        body_locations.delete_spare_copy(folder, sha256)
+        return
+    with BodyLock(folder, sha256):
+        if status := folder.stat(folder.file_path(sha256)):
+            body_locations.record(folder, sha256, status.st_size)
+
+
+def _is_recorded_copy_intact(sha256: str) -> bool:
+    status = blobs.file_status(sha256)
+    with suppress(DiskUnavailable):
+        if status is not None:
+            file, _ = blobs.open_checked(sha256, None, verify_bytes=status.st_size, wait=Wait.FULLY)
+            if file is not None:
+                file.close()
+                return True
+    return False
+
+
+def _delete_abandoned_uploads(folder: Folder, cutoff: float) -> None:
+    for name in folder.list_names("incoming"):
+        status = folder.stat(folder.incoming / name)
+        if status is not None and status.st_mtime < cutoff:
+            folder.run(partial((folder.incoming / name).unlink, missing_ok=True))
 
 
 def _is_needed_at_endpoint(sha256: str) -> bool:
@@ -121,37 +183,59 @@ def _is_needed_at_endpoint(sha256: str) -> bool:
 
 def is_stored_locally(sha256: str) -> bool:
     """Return whether a body is on the disk or in the database, not only at the endpoint."""
-    return blobs.file_path(sha256).exists() or rows.read_inline(sha256) is not None
+    return blobs.file_status(sha256) is not None or rows.read_inline(sha256) is not None
 
 
-def _move_to_trash(path: Path, cutoff: float) -> None:
-    target = blobs.trash_path(path.name)
-    target.parent.mkdir(exist_ok=True)
-    try:
-        path.replace(target)
-    except FileNotFoundError:
+def _trash_if_old(folder: Folder, sha256: str, cutoff: float) -> None:
+    status = folder.stat(folder.file_path(sha256))
+    if status is None or status.st_mtime >= cutoff:
         return
+    trashed = move_to_trash(folder, sha256)
     # The same bytes may have arrived again between the check and the move.
-    if not _is_older(target, cutoff) or is_referenced(target.name):
-        restore_from_trash(target)
+    if trashed is not None and (trashed.st_mtime >= cutoff or is_referenced(sha256)):
+        restore_from_trash(folder, sha256)
 
 
-def restore_from_trash(trashed: Path) -> None:
+def move_to_trash(folder: Folder, sha256: str) -> os.stat_result | None:
+    """Move a body to the trash, and return the status of the file there; None if it is gone."""
+    trashed = folder.trash_path(sha256)
+
+    def move() -> os.stat_result | None:
+        folder.make_directory(trashed.parent)
+        with suppress(FileNotFoundError):
+            folder.file_path(sha256).replace(trashed)
+            return trashed.stat()
+        return None
+
+    return folder.run(move)
+
+
+def restore_from_trash(folder: Folder, sha256: str) -> None:
     """Restore a body from the trash, unless a new copy has arrived."""
-    path = blobs.file_path(trashed.name)
-    if path.exists():
-        trashed.unlink(missing_ok=True)
-    else:
-        trashed.replace(path)
+    path, trashed = folder.file_path(sha256), folder.trash_path(sha256)
+
+    def restore() -> None:
+        with suppress(FileNotFoundError):
+            if path.exists():
+                trashed.unlink()
+            else:
+                trashed.replace(path)
+
+    folder.run(restore)
 
 
-def _empty_trash(cutoff: float) -> int:
+def delete_from_trash(folder: Folder, sha256: str) -> None:
+    folder.run(partial(folder.trash_path(sha256).unlink, missing_ok=True))
+    body_locations.forget_if_gone(folder, sha256)
+
+
+def _empty_trash(folder: Folder, cutoff: float) -> int:
     deleted = 0
-    for path in _walk_files(Path(settings.RS3GW_DATA_DIR) / "trash"):
-        if is_referenced(path.name):
-            restore_from_trash(path)
-        elif path.stat().st_ctime < cutoff:
-            path.unlink(missing_ok=True)
+    for name in folder.list_names("trash"):
+        if is_referenced(name):
+            restore_from_trash(folder, name)
+        elif (status := folder.stat(folder.trash_path(name))) and status.st_ctime < cutoff:
+            delete_from_trash(folder, name)
             deleted += 1
     return deleted
 
@@ -172,16 +256,3 @@ def _collect_inline(*, now: float, grace_seconds: float) -> int:
         if len(batch) < BATCH_ROWS:
             return deleted
         last = batch[-1]
-
-
-def _walk_files(directory: Path) -> Iterator[Path]:
-    for root, _, names in os.walk(directory):
-        for name in names:
-            yield Path(root) / name
-
-
-def _is_older(path: Path, cutoff: float) -> bool:
-    try:
-        return path.stat().st_mtime < cutoff
-    except FileNotFoundError:
-        return False

@@ -3,6 +3,7 @@
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 
 from django.conf import settings
 
@@ -13,9 +14,11 @@ from cluster.rpc import call, recent_failures
 from replication.jobs.job_throttling import RateLimiter
 from replication.log.bodies import BLOB_PATH, blob_path
 from replication.log.member_endpoints import HELD_BODIES, OfferedBodies
-from rs3gw.common import clock
+from replication.models import HealingJob
+from rs3gw.common import clock, process_state
 from rs3gw.storage import blobs
 from rs3gw.storage.blobs import open_local
+from rs3gw.storage.errors import DiskUnavailable
 
 HELD_MAX = 500
 READ_TIMEOUT_SECONDS = 10.0
@@ -45,6 +48,16 @@ class BodyInventory:
 EMPTY_INVENTORY = BodyInventory(frozenset(), frozenset())
 
 
+def pace_of(job: HealingJob) -> RateLimiter:
+    return _own_pace(job.pk, job.limit_bytes_per_second) if job.limit_bytes_per_second else pace
+
+
+@process_state.resettable
+@lru_cache(maxsize=16)
+def _own_pace(_job_id: int, limit_bytes_per_second: int) -> RateLimiter:
+    return RateLimiter(lambda: limit_bytes_per_second)
+
+
 def reachable_peers() -> list[NodeInfo]:
     return [node for node in cluster_selectors.routable() if not node.is_self]
 
@@ -72,9 +85,7 @@ def fetch_inventories(
     }
 
 
-def fetch(
-    node: NodeInfo, sha256: str, size_bytes: int, is_halted: Callable[[], bool]
-) -> blobs.StagedBody | None:
+def fetch(node: NodeInfo, sha256: str, size_bytes: int, paced: Paced) -> blobs.StagedBody | None:
     """Read a body from a node; return None when the bytes do not match the hash.
 
     Raises:
@@ -87,7 +98,7 @@ def fetch(
         blob_path(sha256, size_bytes), timeout_seconds=READ_TIMEOUT_SECONDS
     ) as chunks:
         recent_failures.record_response(node.node_id, clock.monotonic() - asked_at)
-        staged = blobs.stage_raw(pace.paced(chunks, is_halted))
+        staged = blobs.stage_raw(paced(chunks), expected_bytes=size_bytes)
     if staged.sha256_hex == sha256:
         return staged
     staged.discard()
@@ -101,7 +112,10 @@ def send(node: NodeInfo, sha256: str, size_bytes: int, is_halted: Callable[[], b
         PeerError: The node does not respond, or refuses it.
         Halted: The job was paused or cancelled.
     """
-    held = open_local(sha256)
+    try:
+        held = open_local(sha256)
+    except DiskUnavailable:
+        return False
     if held is None:
         return False
     with contextlib.closing(held):

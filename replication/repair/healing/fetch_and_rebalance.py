@@ -1,7 +1,7 @@
 """Fetches the bodies that this node lacks, and moves misplaced ones to other nodes.
 
 Bodies with the fewest copies are fetched first. A few threads read from other nodes into files, and
-only the thread that runs the job uses the database. It records many results in one transaction: a
+the thread that runs the job records many results in one transaction: a
 commit syncs the disk, and one for each body would take longer than fetching it.
 """
 
@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 
 from django.conf import settings
 from django.db.models import F, QuerySet
@@ -33,8 +34,9 @@ from replication.models import (
 from replication.repair.core.healing_schedule import retry_seconds
 from replication.repair.healing import body_requests
 from replication.repair.healing.body_requests import EMPTY_INVENTORY, Body, BodyInventory
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, database, identity
 from rs3gw.storage import blobs, body_upkeep, commit, rows, unused_bodies
+from rs3gw.storage.disks import disk_list
 from rs3gw.storage.errors import StorageError
 
 BATCH_ITEMS = 32
@@ -106,14 +108,17 @@ def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
             if item.sha256 not in at_nodes and turn.should_continue():
                 _record_outcomes(turn, [_fetch_from_storage_class(turn, item)])
         needed = [item for item in needed if item.sha256 in at_nodes]
-    slots = {node.node_id: threading.Semaphore(PER_SOURCE_MAX) for node in nodes}
+    # The other nodes probably have as many disks as this one.
+    disks = sum(disk.takes_writes for disk in disk_list.all_disks())
+    slots = {node.node_id: threading.Semaphore(max(PER_SOURCE_MAX, disks // 2)) for node in nodes}
     halted = threading.Event()
+    paced = partial(body_requests.pace_of(turn.job).paced, is_halted=halted.is_set)
     outcomes: list[FetchOutcome] = []
-    with ThreadPoolExecutor(WORKERS, thread_name_prefix="heal") as pool:
+    with ThreadPoolExecutor(max(WORKERS, disks), thread_name_prefix="heal") as pool:
         running: set[Future[FetchOutcome]] = set()
         for item in needed:
             holders = [n for n in nodes if item.sha256 in answers[n.node_id].present]
-            running.add(pool.submit(_fetch, item, holders, slots, halted))
+            running.add(pool.submit(_fetch, item, holders, slots, paced))
         recorded_at = clock.monotonic()
         while running:
             done, running = wait(running, timeout=POLL_SECONDS, return_when="FIRST_COMPLETED")
@@ -137,14 +142,14 @@ def _is_needed(item: HealingItem) -> bool:
 
 
 def _fetch(
-    item: HealingItem, holders: Sequence[NodeInfo], slots: Slots, halted: threading.Event
+    item: HealingItem, holders: Sequence[NodeInfo], slots: Slots, paced: body_requests.Paced
 ) -> FetchOutcome:
-    """Try the nodes that have a body, one after the other; runs in a thread without database."""
+    """Try the nodes that have a body, one after the other; runs in a thread of its own."""
     problem = NO_SOURCE
     for node in holders:
         with slots[node.node_id]:
             try:
-                staged = body_requests.fetch(node, item.sha256, item.size_bytes, halted.is_set)
+                staged = body_requests.fetch(node, item.sha256, item.size_bytes, paced)
                 if staged is not None:
                     staged.install()
                     return FetchOutcome(item, staged)
@@ -155,6 +160,8 @@ def _fetch(
                 continue
             except StorageError as error:
                 return FetchOutcome(item, problem=error.message)
+            finally:
+                database.release_connections()
         problem = f"{node.node_id} sent bytes that do not match the hash"
     return FetchOutcome(item, problem=problem)
 

@@ -22,6 +22,8 @@ from replication.repair.healing import body_checks, body_requests, fetch_and_reb
 from replication.repair.healing.body_requests import EMPTY_INVENTORY, Body
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs
+from rs3gw.storage.core.disk_states import DiskState
+from rs3gw.storage.disks import body_locations
 
 STALL_SECONDS_MAX = 600.0
 PAUSE_SECONDS = 0.2
@@ -87,7 +89,12 @@ def run_drain_job(turn: Turn[HealingJob]) -> None:
 
 
 def _has_local_file(sha256: str, size_bytes: int) -> bool:
-    return not bodies.is_inline(size_bytes) and blobs.stored_bytes(sha256) == size_bytes
+    """A file on a failed disk counts until a person gives that disk up: it may be the only copy."""
+    if bodies.is_inline(size_bytes):
+        return False
+    disk = body_locations.locate(sha256).disk
+    is_unavailable = disk is not None and disk.path and disk.state != DiskState.OK
+    return bool(is_unavailable) or blobs.stored_bytes(sha256) == size_bytes
 
 
 def _copy_all(turn: Turn[HealingJob], local: Sequence[Body]) -> bool:

@@ -4,15 +4,17 @@ A damaged body is moved into quarantine, recorded, and fetched again from anothe
 index are compared with their checksums.
 """
 
+import itertools
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from django.conf import settings
 from django.db.models import Count, Sum
 from django.db.models.functions import Length
 
-from replication.jobs.turns import Turn
+from replication.jobs.turns import POLL_SECONDS, Turn
 from replication.log.bodies import queue_for_healing
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
@@ -23,6 +25,7 @@ from rs3gw.common import clock
 from rs3gw.common.slots import Slot
 from rs3gw.storage import body_upkeep, commit, row_checks, rows, unused_bodies
 from rs3gw.storage.body_upkeep import CheckResult
+from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.errors import BodyStoreDown
 from rs3gw.storage.models import InlineBody, ObjectVersion
 
@@ -33,6 +36,8 @@ ENTRIES = "entries:"
 SUMS = "sums:"
 MOVED = "moved:"
 BODIES_PER_BATCH = 200
+FILES_PER_DISK = 4
+PATH_CHARS_MAX = 255
 QUARANTINE_RETENTION_SECONDS = 30 * 86_400
 # Checks the bodies in storage classes, from a cursor with `MOVED`; returns whether it is done.
 check_moved: Slot[[Turn[HealingJob]], bool] = Slot()
@@ -77,13 +82,37 @@ def _run_local_phases(turn: Turn[HealingJob], tranquility: float) -> bool:
 
 def _scrub_files(turn: Turn[HealingJob], tranquility: float) -> bool:
     """Read the files after the cursor; return whether all were read."""
-    for sha256 in body_upkeep.file_names_after(turn.job.cursor.removeprefix(FILES)):
+    names = body_upkeep.file_names_after(turn.job.cursor.removeprefix(FILES))
+    disks = len(disk_list.all_disks())
+    while batch := list(itertools.islice(names, max(1, disks * FILES_PER_DISK))):
         if not turn.should_continue():
             return False
-        _scrub_body(turn, sha256, body_upkeep.verify_file, tranquility)
-        turn.job.cursor = FILES + sha256
+        if disks:
+            _scrub_side_by_side(turn, batch, tranquility)
+        else:
+            _scrub_body(turn, batch[0], body_upkeep.verify_file, tranquility)
+        turn.job.cursor = FILES + batch[-1]
     turn.job.cursor = SMALL
     return True
+
+
+def _scrub_side_by_side(turn: Turn[HealingJob], names: Sequence[str], tranquility: float) -> None:
+    """Read files with one thread for each disk, then pause."""
+    began_at, folders = clock.monotonic(), {name: body_locations.locate(name) for name in names}
+
+    def verify_all(folder_id: str) -> dict[str, CheckResult | None]:
+        on_disk = [name for name in names if folders[name].id == folder_id]
+        return {name: body_upkeep.verify_in_folder(folders[name], name) for name in on_disk}
+
+    folder_ids = {folder.id for folder in folders.values()}
+    with ThreadPoolExecutor(len(folder_ids), thread_name_prefix="scrub") as pool:
+        reads = [pool.submit(verify_all, folder_id) for folder_id in folder_ids]
+        while wait(reads, POLL_SECONDS).not_done:
+            turn.save()
+    for read in reads:
+        for sha256, reading in read.result().items():
+            _count(turn, sha256, reading)
+    turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
 
 
 def _scrub_inline_bodies(turn: Turn[HealingJob], tranquility: float) -> bool:
@@ -138,13 +167,16 @@ def _scrub_body(
 ) -> None:
     """Verify a body and quarantine it if it is damaged, then pause."""
     began_at = clock.monotonic()
-    reading = read_body(sha256)
+    _count(turn, sha256, read_body(sha256))
+    turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
+
+
+def _count(turn: Turn[HealingJob], sha256: str, reading: CheckResult | None) -> None:
     if reading is not None:
         turn.job.done_bodies += 1
         turn.job.done_bytes += reading.size_bytes
         if reading.problem and quarantine(sha256, reading):
             turn.job.damaged_bodies += 1
-    turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
 
 
 def quarantine(sha256: str, reading: CheckResult) -> bool:
@@ -167,7 +199,7 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
     is_needed = unused_bodies.is_referenced(sha256)
     row = DamagedBody(
         sha256=sha256,
-        path=str(path.relative_to(settings.RS3GW_DATA_DIR)),
+        path=str(path).removeprefix(f"{settings.RS3GW_DATA_DIR}/")[-PATH_CHARS_MAX:],
         size_bytes=reading.size_bytes,
         reason=reading.problem,
         is_needed=is_needed,
@@ -252,5 +284,5 @@ def _purge_quarantine() -> None:
     cutoff = clock.from_ms(clock.now_ms() - QUARANTINE_RETENTION_SECONDS * 1000)
     for row in DamagedBody.objects.filter(found_at__lt=cutoff):
         if row.repaired_at is not None or not row.is_needed:
-            (Path(settings.RS3GW_DATA_DIR) / row.path).unlink(missing_ok=True)
+            body_upkeep.delete_from_quarantine(Path(row.path).name)
             row.delete()

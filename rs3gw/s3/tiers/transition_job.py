@@ -7,7 +7,7 @@ prevents, the next job finds again.
 
 import json
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import timedelta
 from functools import partial
 from typing import Any
@@ -193,8 +193,8 @@ class _JobRun:
             sha256, arrived_at = copy.sha256, 0.0
             if tier.uid in self.failed or bodies.is_inline(size) or not blobs.is_installed(sha256):
                 continue
-            with suppress(FileNotFoundError):
-                arrived_at = blobs.file_path(sha256).stat().st_mtime
+            if status := blobs.file_status(sha256):
+                arrived_at = status.st_mtime
             if arrived_at >= cutoff or tiered_bodies.is_needed_on_disk(sha256):
                 continue
             # A file that came after the move, from healing or a backup, may be the only good copy.

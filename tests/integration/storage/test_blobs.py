@@ -39,7 +39,7 @@ def test_large_body_is_a_file_named_by_its_hash():
     assert not blobs.has_file(LARGE_SHA256)
     body.install()
     assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE
-    found = file_sums.read_range(blobs.open_file(LARGE_SHA256), LARGE_SHA256, 10, 20)
+    found = file_sums.read_range(blobs.open_checked(LARGE_SHA256, None)[0], LARGE_SHA256, 10, 20)
     assert b"".join(found) == LARGE[10:30]
 
 
@@ -79,10 +79,10 @@ def test_unreferenced_body_is_collected_after_grace_period(put):
     assert unused_bodies.collect(now=clock.now(), grace_seconds=HOUR_SECONDS) == 0
     assert blobs.file_path(LARGE_SHA256).exists()
     unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
-    with blobs.open_file(LARGE_SHA256) as file:
+    with blobs.open_checked(LARGE_SHA256, None)[0] as file:
         assert file.read() == LARGE, "the trash still serves it"
     assert unused_bodies.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1) == 1
-    assert blobs.open_file(LARGE_SHA256) is None
+    assert blobs.open_checked(LARGE_SHA256, None)[0] is None
 
 
 def test_body_referenced_again_is_restored_from_trash(put):

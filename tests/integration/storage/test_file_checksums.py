@@ -21,7 +21,7 @@ def path():
 
 
 def read(start=0, length=SIZE):
-    return b"".join(file_sums.read_range(blobs.open_file(NAME), NAME, start, length))
+    return b"".join(file_sums.read_range(blobs.open_checked(NAME, None)[0], NAME, start, length))
 
 
 def flip(path, place):
@@ -53,7 +53,7 @@ def test_no_corrupt_bytes_are_yielded_before_error(path):
     flip(path, SIZE - 1)
     found = b""
     with pytest.raises(OSError, match="hash does not match"):
-        for chunk in file_sums.read_range(blobs.open_file(NAME), NAME, 0, SIZE):
+        for chunk in file_sums.read_range(blobs.open_checked(NAME, None)[0], NAME, 0, SIZE):
             found += chunk
     assert DATA.startswith(found)
     assert len(found) >= 8 * 2**20

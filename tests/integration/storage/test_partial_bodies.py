@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from rs3gw.storage import blobs, file_sums, unused_bodies
+from rs3gw.storage import blobs, file_sums, partial_bodies, unused_bodies
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
 
 BODY = bytes(range(256)) * 4096
@@ -21,18 +21,18 @@ def interrupted_stream(chunk):
 @pytest.fixture
 def half():
     with pytest.raises(ConnectionResetError):
-        blobs.resume_receive(SHA256, 0, interrupted_stream(BODY[:HALF]))
+        partial_bodies.resume_receive(SHA256, 0, interrupted_stream(BODY[:HALF]))
 
 
 @pytest.mark.usefixtures("db", "half")
 def test_interrupted_transfer_is_kept_and_resumed():
-    assert blobs.received_bytes(SHA256) == HALF
+    assert partial_bodies.received_bytes(SHA256) == HALF
     assert not blobs.has_file(SHA256)
 
-    assert blobs.resume_receive(SHA256, HALF, [BODY[HALF:]]) == len(BODY)
+    assert partial_bodies.resume_receive(SHA256, HALF, [BODY[HALF:]]) == len(BODY)
 
     assert blobs.file_path(SHA256).read_bytes() == BODY
-    assert blobs.received_bytes(SHA256) == 0
+    assert partial_bodies.received_bytes(SHA256) == 0
 
 
 @pytest.mark.usefixtures("db", "half")
@@ -40,7 +40,7 @@ def test_resumed_body_has_same_block_checksums_as_uploaded_body():
     """Without them, its first read would hash the whole file."""
     uploaded = blobs.stage([BODY])
 
-    blobs.resume_receive(SHA256, HALF, [BODY[HALF:]])
+    partial_bodies.resume_receive(SHA256, HALF, [BODY[HALF:]])
 
     received = os.getxattr(blobs.file_path(SHA256), file_sums.ATTRIBUTE)
     assert received == os.getxattr(uploaded.temporary, file_sums.ATTRIBUTE)
@@ -48,22 +48,22 @@ def test_resumed_body_has_same_block_checksums_as_uploaded_body():
 
 @pytest.mark.usefixtures("db", "half")
 def test_transfer_can_resume_from_earlier_offset():
-    assert blobs.resume_receive(SHA256, 10, [BODY[10:]]) == len(BODY)
+    assert partial_bodies.resume_receive(SHA256, 10, [BODY[10:]]) == len(BODY)
 
 
 @pytest.mark.usefixtures("db", "half")
 def test_body_with_wrong_hash_is_discarded():
     with pytest.raises(BodyMismatch):
-        blobs.resume_receive(SHA256, HALF, [b"something else"])
-    assert blobs.received_bytes(SHA256) == 0
+        partial_bodies.resume_receive(SHA256, HALF, [b"something else"])
+    assert partial_bodies.received_bytes(SHA256) == 0
     assert not blobs.has_file(SHA256)
 
 
 @pytest.mark.usefixtures("db", "half")
 def test_resume_offset_beyond_received_bytes_is_refused():
     with pytest.raises(BodyMismatch, match=f"Only {HALF} bytes"):
-        blobs.resume_receive(SHA256, HALF + 1, [BODY[HALF + 1 :]])
-    assert blobs.received_bytes(SHA256) == HALF
+        partial_bodies.resume_receive(SHA256, HALF + 1, [BODY[HALF + 1 :]])
+    assert partial_bodies.received_bytes(SHA256) == HALF
 
 
 @pytest.mark.usefixtures("db")
@@ -71,10 +71,10 @@ def test_concurrent_transfer_of_same_body_is_refused():
     def chunks():
         yield BODY[:HALF]
         with pytest.raises(BodyBusy):
-            blobs.resume_receive(SHA256, 0, [BODY])
+            partial_bodies.resume_receive(SHA256, 0, [BODY])
         yield BODY[HALF:]
 
-    assert blobs.resume_receive(SHA256, 0, chunks()) == len(BODY)
+    assert partial_bodies.resume_receive(SHA256, 0, chunks()) == len(BODY)
     assert blobs.file_path(SHA256).read_bytes() == BODY
 
 
@@ -83,14 +83,14 @@ def test_abandoned_partial_body_is_collected():
     path = next(blobs.incoming_directory().iterdir())
     now = path.stat().st_mtime + 100
     unused_bodies.collect(now=now, grace_seconds=200)
-    assert blobs.received_bytes(SHA256) == HALF
+    assert partial_bodies.received_bytes(SHA256) == HALF
     unused_bodies.collect(now=now, grace_seconds=50)
-    assert blobs.received_bytes(SHA256) == 0
+    assert partial_bodies.received_bytes(SHA256) == 0
 
 
 @pytest.mark.usefixtures("db")
 def test_resetting_body_age_prevents_garbage_collection():
-    blobs.resume_receive(SHA256, 0, [BODY])
+    partial_bodies.resume_receive(SHA256, 0, [BODY])
     os.utime(blobs.file_path(SHA256), (0, 0))
     blobs.reset_age(SHA256)
     now = blobs.file_path(SHA256).stat().st_mtime

@@ -73,7 +73,7 @@ def test_compressed_body_arrives_unchanged(link, is_encrypted, monkeypatch):
         link, [(body.sha256_hex, len(text))], coding=coding(encryption=is_encrypted)
     )
     body.discard()
-    with blobs.open_file(body.sha256_hex) as file:
+    with blobs.open_checked(body.sha256_hex, None)[0] as file:
         assert file.read() == text
     assert sent.plain_bytes == len(text)
     assert sent.wire_bytes == next(iter(link.sizes.values())) < len(text) / 100

@@ -24,7 +24,15 @@ from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.errors import SettingError
 from rs3gw.server import first_start
-from rs3gw.storage import blobs, body_upkeep, checks, s3_bodies, s3_body_client, unused_bodies
+from rs3gw.storage import (
+    blobs,
+    body_upkeep,
+    checks,
+    partial_bodies,
+    s3_bodies,
+    s3_body_client,
+    unused_bodies,
+)
 from rs3gw.storage.blobs import open_local
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
@@ -150,7 +158,7 @@ def test_recently_written_body_is_not_deleted(store, put):
 
 
 def test_body_received_in_chunks_is_assembled(store):
-    assert blobs.resume_receive(SHA256, 0, [DATA[:100], DATA[100:]]) == len(DATA)
+    assert partial_bodies.resume_receive(SHA256, 0, [DATA[:100], DATA[100:]]) == len(DATA)
     held = open_local(SHA256)
     assert b"".join(held.read(0, held.size_bytes)) == DATA
     assert incoming_files() == []
@@ -247,11 +255,11 @@ def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, mo
         assert sweep(2) == 0
         other = hashlib.sha256(DATA[1:]).hexdigest()
         with pytest.raises(BodyStoreDown):
-            blobs.resume_receive(other, 0, [DATA[1:]])
-        assert blobs.received_bytes(other) == len(DATA) - 1
+            partial_bodies.resume_receive(other, 0, [DATA[1:]])
+        assert partial_bodies.received_bytes(other) == len(DATA) - 1
     finally:
         server.start()
-    assert blobs.resume_receive(other, len(DATA) - 1, []) == len(DATA) - 1
+    assert partial_bodies.resume_receive(other, len(DATA) - 1, []) == len(DATA) - 1
     assert read(entry) == DATA
 
 

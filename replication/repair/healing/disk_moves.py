@@ -1,0 +1,261 @@
+"""The jobs that move bodies between the disks of a node, or fetch those that a failed disk had.
+
+A body is copied, checked against its hash and synced before its old file is deleted, so a job can
+stop at any moment. Threads copy side by side; only the job's own thread uses the database.
+"""
+
+import itertools
+import threading
+from collections.abc import Callable, Sequence
+from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+from contextlib import suppress
+from datetime import timedelta
+from functools import partial
+from typing import TypeVar
+
+from replication.jobs.job_throttling import RateLimiter
+from replication.jobs.turns import POLL_SECONDS, Turn
+from replication.log import bodies
+from replication.log.sending.throttling import TransferInterrupted
+from replication.models import HealingJob, ItemKind, StorageClass
+from replication.repair.healing import body_requests, fetch_and_rebalance
+from replication.repair.healing.body_requests import Body
+from rs3gw.common import clock
+from rs3gw.storage import blobs, file_sums, unused_bodies
+from rs3gw.storage.body_folders import DATA_DIRECTORY_ID, BodyFile, Folder, data_folder, disk_folder
+from rs3gw.storage.core.disk_choice import bytes_to_move
+from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.disk_threads import DiskTimeout
+from rs3gw.storage.errors import StorageFull
+from rs3gw.storage.incoming_files import IncomingFile, folders_for_writing
+
+T = TypeVar("T")
+BATCH_BODIES = 64
+THREADS = 4
+RETRY_SECONDS = 30.0
+# A job's `phase` counts its passes over the disk. After so many, it pauses between them.
+PASSES_WITHOUT_PAUSE = 2
+Move = tuple[Folder, Body]
+
+
+def is_due(job: HealingJob) -> bool:
+    """Return False while a job waits to try again, unless its disk has changed its state."""
+    if job.phase < PASSES_WITHOUT_PAUSE or job.cursor or job.worked_at is None:
+        return True
+    disk = disk_list.find(job.disk)
+    has_changed = disk is not None and clock.from_ms(disk.since_ms) > job.worked_at
+    return has_changed or clock.utcnow() >= job.worked_at + timedelta(seconds=RETRY_SECONDS)
+
+
+def refill(turn: Turn[HealingJob]) -> None:
+    """Put the bodies of a failed disk on the others: from other nodes, or else from that disk."""
+    job = turn.job
+    while turn.should_continue():
+        disk = disk_list.find(job.disk)
+        if disk is not None and disk.is_working:
+            turn.finish("The disk works again.")
+            return
+        batch = body_locations.bodies_on(job.disk, job.cursor, BATCH_BODIES)
+        if disk is None or not batch:
+            _end_pass(turn, "Objects that no reachable node has, or that no disk has room for")
+            return
+        unused = {name for name, _ in batch if not unused_bodies.is_referenced(name)}
+        body_locations.forget(job.disk, sorted(unused))
+        needed = [body for body in batch if body[0] not in unused]
+        _fetch_from_others(turn, needed)
+        if disk.is_readable:
+            _move_all(turn, [(disk_folder(disk), body) for body in _still_on(job.disk, needed)])
+        _count_done(turn, set(batch).difference(_still_on(job.disk, batch)))
+        if turn.should_continue():
+            job.cursor = batch[-1][0]
+
+
+def _fetch_from_others(turn: Turn[HealingJob], needed: Sequence[Body]) -> None:
+    answers = body_requests.fetch_inventories(body_requests.reachable_peers(), needed).values()
+    counted = [(*body, sum(body[0] in answer.present for answer in answers)) for body in needed]
+    has_classes = StorageClass.objects.exists()
+    bodies.queue_for_healing(ItemKind.FETCH, [body for body in counted if body[2] or has_classes])
+    fetch_and_rebalance.fetch_missing(turn)
+
+
+def _still_on(disk_id: str, batch: Sequence[Body]) -> list[Body]:
+    """Return the bodies that are still recorded for a disk, and forget those at the S3 endpoint."""
+    left = [body for body in batch if body_locations.locate(body[0]).id == disk_id]
+    elsewhere = [name for name, _ in left if bodies.has_body(name) and not blobs.has_file(name)]
+    body_locations.forget(disk_id, elsewhere)
+    return [body for body in left if body[0] not in elsewhere]
+
+
+def unload(turn: Turn[HealingJob]) -> None:
+    """Move all bodies from a disk, or from the data directory, to the other disks."""
+    job = turn.job
+    while turn.should_continue():
+        disk = disk_list.find(job.disk)
+        if job.disk != DATA_DIRECTORY_ID and (disk is None or disk.use == DiskUse.REPLACED):
+            turn.finish("The disk was replaced or removed.")
+            return
+        folder = data_folder() if disk is None else disk_folder(disk)
+        batch = _next_bodies(folder, job.cursor) if folder.is_working else []
+        if not batch:
+            if _end_pass(turn, "Objects that could not be moved"):
+                disk_list.update_disk(job.disk, use=DiskUse.DRAINED)
+            return
+        _count_done(turn, _move_all(turn, [(folder, body) for body in batch]))
+        if turn.should_continue():
+            job.cursor = batch[-1][0]
+
+
+def _next_bodies(folder: Folder, after: str) -> list[Body]:
+    if folder.disk is not None:
+        return body_locations.bodies_on(folder.id, after, BATCH_BODIES)
+    names = itertools.islice(folder.body_names(after), BATCH_BODIES)
+    return [(name, s.st_size) for name in names if (s := folder.stat(folder.file_path(name)))]
+
+
+def _end_pass(turn: Turn[HealingJob], label: str) -> bool:
+    """Finish the job if its disk has no bodies left; else try them again later."""
+    job = turn.job
+    if job.disk == DATA_DIRECTORY_ID:
+        left = sum(1 for _ in data_folder().body_names())
+    else:
+        left = body_locations.contents_of(job.disk).bodies
+    if not left:
+        turn.finish("")
+        return True
+    job.total_bodies = job.done_bodies + left
+    job.cursor, job.phase = "", min(job.phase + 1, PASSES_WITHOUT_PAUSE)
+    if job.phase == PASSES_WITHOUT_PAUSE:
+        turn.set_error(f"{label}: {left:,}. The job keeps trying.")
+    return False
+
+
+def spread(turn: Turn[HealingJob]) -> None:
+    """Move bodies from the other disks to a new one, until all are equally full."""
+    job = turn.job
+    disks = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
+    target = next((disk for disk in disks if disk.id == job.disk and disk.takes_writes), None)
+    if target is None:
+        turn.finish("The disk takes no more writes.")
+        return
+    contents = {disk.id: body_locations.contents_of(disk.id) for disk in disks}
+    owed = bytes_to_move(disks, {name: c.size_bytes for name, c in contents.items()}, target.id)
+    job.total_bytes = job.done_bytes + sum(owed.values())
+    job.total_bodies = job.done_bodies + sum(
+        size * contents[name].bodies // max(1, contents[name].size_bytes)
+        for name, size in owed.items()
+    )
+    cursors = dict.fromkeys(owed, "")
+    while turn.should_continue():
+        if not cursors:
+            turn.finish()
+            return
+        moves = []
+        for disk in [disk for disk in disks if disk.id in cursors]:
+            batch = body_locations.bodies_on(disk.id, cursors[disk.id], THREADS)
+            for name, size_bytes in batch:
+                if size_bytes <= 2 * owed[disk.id]:
+                    moves.append((disk_folder(disk), (name, size_bytes)))
+                    owed[disk.id] -= size_bytes
+                cursors[disk.id] = name
+            if not batch or owed[disk.id] <= 0:
+                del cursors[disk.id]
+        _count_done(turn, _move_all(turn, moves, disk_folder(target)))
+
+
+def _count_done(turn: Turn[HealingJob], done: set[Body]) -> None:
+    turn.job.done_bodies += len(done)
+    turn.job.done_bytes += sum(size_bytes for _, size_bytes in done)
+
+
+def _move_all(
+    turn: Turn[HealingJob], moves: Sequence[Move], target: Folder | None = None
+) -> set[Body]:
+    """Move bodies to `target`, or to any other disk; return those that have left their disk."""
+    halted, pace, done = threading.Event(), body_requests.pace_of(turn.job), set()
+    with ThreadPoolExecutor(THREADS, thread_name_prefix="move") as pool:
+        copy = partial(_copy, target=target, pace=pace, halted=halted, turn=turn)
+        running = {pool.submit(copy, *move): move for move in moves}
+        try:
+            while running:
+                finished, _ = wait(running, POLL_SECONDS, FIRST_COMPLETED)
+                for future in finished:
+                    folder, body = running.pop(future)
+                    if _finish_move(turn, folder, body, future.exception() or future.result()):
+                        done.add(body)
+                if turn.is_halted():
+                    halted.set()
+        finally:
+            halted.set()
+    return done
+
+
+def _copy(
+    source: Folder,
+    body: Body,
+    *,
+    target: Folder | None,
+    pace: RateLimiter,
+    halted: threading.Event,
+    turn: Turn[HealingJob],
+) -> blobs.StagedBody:
+    """Copy a file to another disk; its block checksums or its hash are checked on the way."""
+    if halted.is_set() or turn.is_over():
+        raise TransferInterrupted
+    sha256, size_bytes = body
+    others = [folder for folder in folders_for_writing() if folder.id != source.id]
+    copy = IncomingFile([target] if target else others, size_bytes)
+    file = source.run(partial(_open_anywhere, source, sha256))
+    try:
+        with file:
+            chunks = file_sums.read_range(file, sha256, 0, size_bytes)
+            for chunk in pace.paced(chunks, halted.is_set):
+                _write(partial(copy.write, chunk))
+        folder, temporary = _write(copy.finish)
+    except BaseException:
+        copy.discard()
+        raise
+    return blobs.StagedBody(size_bytes, "", sha256, temporary=temporary, folder=folder)
+
+
+def _open_anywhere(folder: Folder, sha256: str) -> BodyFile:
+    with suppress(FileNotFoundError):
+        return BodyFile(folder, folder.file_path(sha256))
+    return BodyFile(folder, folder.trash_path(sha256))
+
+
+def _write(step: Callable[[], T]) -> T:
+    """Tell the errors of the new disk from those of the old one."""
+    try:
+        return step()
+    except OSError as error:
+        raise StorageFull(f"No other disk takes it: {error.strerror}.") from error
+
+
+def _finish_move(
+    turn: Turn[HealingJob], source: Folder, body: Body, copy: blobs.StagedBody | BaseException
+) -> bool:
+    """Record the outcome of a copy; return whether the body has left its old disk."""
+    try:
+        if isinstance(copy, BaseException):
+            raise copy
+        assert copy.folder is not None and copy.temporary is not None
+        _write(partial(blobs.install_on_disk, copy.folder, copy.temporary, body[0]))
+    except TransferInterrupted:
+        return False
+    except FileNotFoundError:
+        with suppress(OSError):
+            body_locations.forget_if_gone(source, body[0])
+        return body_locations.locate(body[0]).id != source.id or source.disk is None
+    except (OSError, StorageFull) as error:
+        if isinstance(copy, blobs.StagedBody):
+            copy.discard()
+        elif (
+            isinstance(error, OSError) and not isinstance(error, DiskTimeout) and source.is_working
+        ):
+            bodies.report_damage(*body, f"its file cannot be read: {error.strerror}")
+        turn.set_error(f"{body[0][:16]}…: {getattr(error, 'strerror', error)}")
+        return False
+    turn.job.moved_bodies += 1
+    turn.job.moved_bytes += body[1]
+    return True

@@ -1,0 +1,207 @@
+"""The disks of a node: what each may be used for, and what a probe of its path says about it."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+
+# The free space is stored again when it has changed by this part of the disk.
+STORED_CHANGE_FRACTION_MIN = 0.005
+# A disk that was slow or had errors stays in that state at least this long.
+RECOVERY_MS = 30_000
+
+
+class DiskState(StrEnum):
+    OK = "ok"
+    FULL = "full"
+    SLOW = "slow"
+    READ_ONLY = "read_only"
+    FAILING = "failing"
+    HANGING = "hanging"
+    MISSING = "missing"
+    REFUSED = "refused"
+
+
+class DiskUse(StrEnum):
+    """`NEW` gets its marker when its folder can be written; `UNUSED` only when a person says so."""
+
+    NEW = "new"
+    UNUSED = "unused"
+    IN_USE = "in_use"
+    DRAINING = "draining"
+    DRAINED = "drained"
+    REPLACED = "replaced"
+
+
+WORKING_STATES = frozenset({DiskState.OK, DiskState.FULL, DiskState.SLOW})
+_READABLE_STATES = WORKING_STATES | {DiskState.READ_ONLY, DiskState.FAILING}
+_WITHOUT_MARKER = frozenset({DiskUse.NEW, DiskUse.UNUSED})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Disk:
+    """A folder for bodies, usually a file system of its own.
+
+    Attributes:
+        id: Stands in the disk's marker, and stays the same if the disk gets another path.
+        path: Where it was last seen; "" once it was replaced.
+        problem: Why the state is not `OK`, for operators.
+        since_ms: When the state began.
+        device: The number of its file system. Disks that share one have the same.
+        is_indexed: False while the database may not know all of its files.
+    """
+
+    id: str
+    path: str
+    use: DiskUse = DiskUse.NEW
+    state: DiskState = DiskState.MISSING
+    problem: str = ""
+    since_ms: int = 0
+    total_bytes: int = 0
+    free_bytes: int = 0
+    device: int = 0
+    is_indexed: bool = True
+
+    @property
+    def has_marker(self) -> bool:
+        return self.use not in _WITHOUT_MARKER
+
+    @property
+    def is_working(self) -> bool:
+        """Whether the bodies on it count as copies."""
+        return self.has_marker and self.state in WORKING_STATES
+
+    @property
+    def is_readable(self) -> bool:
+        """Whether a read is worth trying, even if the disk has failed."""
+        return self.has_marker and self.state in _READABLE_STATES
+
+    @property
+    def takes_writes(self) -> bool:
+        return self.use == DiskUse.IN_USE and self.state in {DiskState.OK, DiskState.SLOW}
+
+    def with_state(self, state: DiskState, problem: str, now_ms: int) -> "Disk":
+        since_ms = self.since_ms if state == self.state and self.since_ms else now_ms
+        return replace(self, state=state, problem=problem, since_ms=since_ms)
+
+
+@dataclass(frozen=True, slots=True)
+class Marker:
+    """The file that says whose disk a folder is."""
+
+    node_id: str
+    disk_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Probe:
+    """What was found at a path. Without `total_bytes`, the path did not answer."""
+
+    state: DiskState = DiskState.OK
+    problem: str = ""
+    marker: Marker | None = None
+    total_bytes: int = 0
+    free_bytes: int = 0
+    device: int = 0
+
+
+def follow_markers(disks: Sequence[Disk], probes: Mapping[str, Probe]) -> list[Disk]:
+    """Give each disk the path where its marker is. The disk that had that path gets its old one."""
+    found = {path: probe.marker.disk_id for path, probe in probes.items() if probe.marker}
+    by_id = {disk.id: disk for disk in disks}
+    for path, disk_id in found.items():
+        disk = by_id.get(disk_id)
+        if disk is None or found.get(disk.path) == disk_id:
+            continue
+        for other in [other for other in by_id.values() if other.path == path]:
+            # An empty folder at the old path is a disk that is not mounted, not a new one.
+            use = other.use if other.has_marker and disk.path else _use_without_disk(other)
+            by_id[other.id] = replace(other, path=disk.path, use=use)
+        use = DiskUse.IN_USE if disk.use == DiskUse.REPLACED else disk.use
+        by_id[disk_id] = replace(disk, path=path, use=use)
+    return list(by_id.values())
+
+
+def _use_without_disk(disk: Disk) -> DiskUse:
+    return DiskUse.REPLACED if disk.has_marker else DiskUse.UNUSED
+
+
+def apply_probes(
+    disks: Sequence[Disk],
+    probes: Mapping[str, Probe],
+    *,
+    listed: Collection[str],
+    node_id: str,
+    now_ms: int,
+) -> list[Disk]:
+    """Return the disks as the probes show them; paths without a probe keep their state.
+
+    Args:
+        listed: The paths in the settings. Others are forgotten unless they have a disk's marker.
+    """
+    kept = [
+        disk for disk in follow_markers(disks, probes) if disk.has_marker or disk.path in listed
+    ]
+    paths = {disk.id: disk.path for disk in kept}
+    return [
+        _apply_probe(disk, probes[disk.path], paths, node_id, now_ms)
+        if disk.path in probes
+        else disk
+        for disk in kept
+    ]
+
+
+def _apply_probe(
+    disk: Disk, probe: Probe, paths: Mapping[str, str], node_id: str, now_ms: int
+) -> Disk:
+    if probe.marker is not None and probe.marker.disk_id != disk.id:
+        problem = why_refused(probe.marker, paths, node_id)
+        use = disk.use if disk.has_marker else DiskUse.UNUSED
+        return replace(disk.with_state(DiskState.REFUSED, problem, now_ms), use=use)
+    if probe.marker is None and probe.total_bytes and disk.use != DiskUse.NEW:
+        problem = "Its folder has no marker, so the disk is probably not mounted."
+        return disk.with_state(DiskState.MISSING, problem, now_ms)
+    was_unreliable = disk.state in {DiskState.SLOW, DiskState.FAILING}
+    if was_unreliable and probe.state == DiskState.OK and now_ms - disk.since_ms < RECOVERY_MS:
+        return disk
+    if probe.state == DiskState.SLOW and not disk.is_working and disk.since_ms:
+        return disk
+    return _with_space(disk.with_state(probe.state, probe.problem, now_ms), probe)
+
+
+def _with_space(disk: Disk, probe: Probe) -> Disk:
+    change_bytes = abs(probe.free_bytes - disk.free_bytes) + abs(
+        probe.total_bytes - disk.total_bytes
+    )
+    is_same = change_bytes < STORED_CHANGE_FRACTION_MIN * probe.total_bytes
+    if not probe.total_bytes or (is_same and probe.device == disk.device):
+        return disk
+    return replace(
+        disk, total_bytes=probe.total_bytes, free_bytes=probe.free_bytes, device=probe.device
+    )
+
+
+def why_refused(marker: Marker, paths: Mapping[str, str], node_id: str) -> str:
+    """Say why a folder with this marker is not used; `paths` are those of known disks, by ID."""
+    if marker.disk_id in paths:
+        return f"It is the same disk as {paths[marker.disk_id]}, or a copy of it."
+    if marker.node_id != node_id:
+        return f"It belongs to the node {marker.node_id}. Mount the right disk, or erase this one."
+    return (
+        "It was removed from this node, or belongs to an earlier data directory of it. "
+        "Add it to use it again: files that no object needs are then deleted."
+    )
+
+
+def sharing_file_system(disks: Sequence[Disk]) -> list[list[Disk]]:
+    """Return the groups of working disks that are on one file system, and so fail together."""
+    groups: dict[int, list[Disk]] = {}
+    for disk in disks:
+        if disk.is_working and disk.use != DiskUse.DRAINED:
+            groups.setdefault(disk.device, []).append(disk)
+    return [group for group in groups.values() if len(group) > 1]
+
+
+def space_of(disks: Sequence[Disk]) -> tuple[int, int]:
+    """Return the free and total bytes of these disks, counting each file system once."""
+    distinct = {disk.device: disk for disk in disks}.values()
+    return sum(disk.free_bytes for disk in distinct), sum(disk.total_bytes for disk in distinct)

@@ -1,0 +1,131 @@
+"""Adds, replaces and removes disks. `replication.repair.healing.disk_jobs` moves their bodies."""
+
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from django.conf import settings
+
+from rs3gw.common import clock, identity
+from rs3gw.storage.body_folders import disk_folder
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, why_refused
+from rs3gw.storage.disks import disk_list, disk_probes
+from rs3gw.storage.errors import DiskError, NoSuchDisk
+
+DISKS_MAX = 256
+
+
+def named(name: str) -> Disk:
+    """Return the disk with this ID or path.
+
+    Raises:
+        NoSuchDisk: This node has none.
+    """
+    for disk in disk_list.all_disks():
+        if name == disk.id or (disk.path and str(Path(name)) == disk.path):
+            return disk
+    raise NoSuchDisk(f"This node has no disk {name}. `rs3gw disks` lists them.")
+
+
+def add(path: str) -> Disk:
+    """Use a folder as another disk. One that was this node's before comes with its bodies.
+
+    Raises:
+        DiskError: The folder cannot be used, or a known disk belongs there.
+    """
+    for known in disk_list.all_disks():
+        if known.path == str(Path(path)) and known.has_marker:
+            return _use_again(known)
+    return _set_up(path, None)
+
+
+def _use_again(disk: Disk) -> Disk:
+    if not disk.is_working:
+        raise DiskError(
+            f"A disk of this node belongs at {disk.path}. Mount it, or replace it if it is lost."
+        )
+    if disk.use != DiskUse.DRAINED:
+        raise DiskError(f"{disk.path} is a disk of this node already.")
+    disk_list.update_disk(disk.id, use=DiskUse.IN_USE)
+    return named(disk.id)
+
+
+def replace_disk(old: Disk, path: str = "") -> Disk:
+    """Give up a disk, and use the folder at its path, or at `path`, as a new one.
+
+    Raises:
+        DiskError: The old disk is still there, or the folder cannot be used.
+    """
+    disk_probes.check_all()
+    old, path = named(old.id), path or old.path
+    if old.is_working and old.use != DiskUse.DRAINED:
+        raise DiskError(f"{old.path} works. Drain it before you replace it.")
+    if not path:
+        raise DiskError("This disk was replaced or removed already. Add the new one by its path.")
+    if str(Path(path)) != old.path:
+        _require_unlisted(old)
+    return _set_up(path, old)
+
+
+def remove(disk: Disk) -> None:
+    """Give up a disk that was drained or has failed. Its files are not deleted.
+
+    Raises:
+        DiskError: It is in use, or the settings still name it.
+    """
+    if disk.is_working and disk.use != DiskUse.DRAINED:
+        raise DiskError(f"{disk.path} is in use. Drain it before you remove it.")
+    _require_unlisted(disk)
+    disk_list.update(lambda disks: _without(disks, disk))
+
+
+def _require_unlisted(disk: Disk) -> None:
+    if disk.path in settings.RS3GW_BODY_DIRS:
+        raise DiskError(f"Take {disk.path} out of RS3GW_BODY_DIRS and restart the node first.")
+
+
+def _without(disks: tuple[Disk, ...], old: Disk) -> list[Disk]:
+    """Mark a disk as replaced. It stays in the list until no object lacks a body that it had."""
+    gone = old.with_state(DiskState.MISSING, "It was given up.", clock.now_ms())
+    gone = replace(gone, path="", use=DiskUse.REPLACED, is_indexed=True)
+    return [*(disk for disk in disks if disk.id != old.id), *([gone] if old.has_marker else [])]
+
+
+def _set_up(path: str, old: Disk | None) -> Disk:
+    if not Path(path).is_absolute() or "\0" in path or ".." in Path(path).parts:
+        raise DiskError("Give the absolute path of the disk's folder, such as /mnt/d.")
+    if len(disk_list.all_disks()) >= DISKS_MAX:
+        raise DiskError(f"A node has at most {DISKS_MAX} disks. Remove one first.")
+    path = str(Path(path))
+    others = [d for d in disk_list.all_disks() if d.has_marker and (not old or d.id != old.id)]
+    if any(disk.path == path for disk in others):
+        raise DiskError(f"Another disk of this node belongs at {path}.")
+    new = _claim(path, old)
+
+    def insert(disks: tuple[Disk, ...]) -> list[Disk]:
+        kept = list(disks) if old is None else _without(disks, old)
+        return [*(disk for disk in kept if disk.path != path and disk.id != new.id), new]
+
+    disk_list.update(insert)
+    disk_probes.check_all()
+    return named(new.id)
+
+
+def _claim(path: str, old: Disk | None) -> Disk:
+    """Return the disk that a folder becomes, and write its marker unless it has one."""
+    found, node_id = disk_probes.probe_path(path), identity.load().node_id
+    if found.state not in {DiskState.OK, DiskState.FULL}:
+        raise DiskError(f"{path} cannot be used. {found.problem}")
+    new = replace(disk_probes.new_disk(path), use=DiskUse.IN_USE)
+    if found.marker is None:
+        try:
+            disk_folder(new).run(partial(disk_probes.write_marker, new, node_id))
+        except OSError as error:
+            raise DiskError(f"{path} cannot be written: {error.strerror}.") from None
+        return new
+    if old is not None and found.marker.disk_id == old.id:
+        raise DiskError(f"The old disk is still at {path}. Mount the new one there first.")
+    paths = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
+    if found.marker.node_id != node_id or found.marker.disk_id in paths:
+        raise DiskError(f"{path} cannot be used. {why_refused(found.marker, paths, node_id)}")
+    return replace(new, id=found.marker.disk_id, is_indexed=False)

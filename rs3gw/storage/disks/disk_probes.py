@@ -1,0 +1,188 @@
+"""Checks the path of each disk: whose marker is there, whether it answers, how much is free.
+
+A healthy disk is checked from the kernel's caches alone, so it can sleep. Only a disk that had a
+problem must pass a real write before it is used again.
+"""
+
+import errno
+import json
+import os
+import secrets
+import shutil
+from dataclasses import asdict, replace
+from functools import lru_cache, partial
+from pathlib import Path
+
+from django.conf import settings
+
+from rs3gw.common import clock, identity, process_state
+from rs3gw.common.private_file import sync_directory, write_durably
+from rs3gw.storage import disk_reserve
+from rs3gw.storage.body_folders import SLOW_SECONDS, disk_folder, state_after_write_error
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker, Probe, apply_probes
+from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
+
+MARKER_NAME = "rs3gw-disk.json"
+MARKER_BYTES_MAX = 4096
+TEST_BYTES = 4096
+# Probes that have not returned, by path. A hanging disk gets no second one.
+_unfinished: dict[str, Call[Probe]] = process_state.resettable({})
+os.register_at_fork(after_in_child=_unfinished.clear)
+
+
+def new_disk(path: str) -> Disk:
+    return Disk(id=secrets.token_hex(4), path=path)
+
+
+def check_all(node_id: str = "") -> tuple[Disk, ...]:
+    """Probe all disks side by side, store their states, and set up new paths of the settings.
+
+    Args:
+        node_id: This node's name, if it has no identity yet.
+    """
+    listed = settings.RS3GW_BODY_DIRS
+    if not listed and not disk_list.all_disks():
+        return ()
+    node_id = node_id or identity.load().node_id
+    disks = disk_list.update(_with_listed_paths)
+    probes = _probe_all([disk for disk in disks if disk.path], node_id)
+
+    def apply(current: tuple[Disk, ...]) -> list[Disk]:
+        # A probe is outdated if a person or a request has changed its disk meanwhile.
+        fresh = {disk.path: probes[disk.path] for disk in current if disk in disks and disk.path}
+        now_ms = clock.now_ms()
+        return apply_probes(current, fresh, listed=listed, node_id=node_id, now_ms=now_ms)
+
+    for disk in disk_list.update(apply):
+        if disk.use == DiskUse.NEW and disk.state in {DiskState.OK, DiskState.FULL}:
+            _set_up_listed(disk, node_id)
+    return disk_list.all_disks()
+
+
+def _with_listed_paths(disks: tuple[Disk, ...]) -> list[Disk]:
+    known = {disk.path for disk in disks}
+    return [*disks, *(new_disk(path) for path in settings.RS3GW_BODY_DIRS if path not in known)]
+
+
+def _set_up_listed(disk: Disk, node_id: str) -> None:
+    """Write the marker of a new disk, unless one has appeared: two paths may be the same folder."""
+
+    def set_up() -> bool:
+        if not Path(disk.path, MARKER_NAME).exists():
+            write_marker(disk, node_id)
+        return _read_marker(disk.path) == Marker(node_id, disk.id)
+
+    try:
+        if disk_folder(disk).run(set_up):
+            disk_list.update_disk(disk.id, use=DiskUse.IN_USE)
+    except OSError as error:
+        state = state_after_write_error(error) or DiskState.FAILING
+        problem = f"Its marker cannot be written: {error.strerror}."
+        disk_list.update_disk(disk.id, state=state, problem=problem)
+
+
+def write_marker(disk: Disk, node_id: str) -> None:
+    """Create the folder of a disk, and then its marker."""
+    root = Path(disk_folder(disk).root)
+    root.mkdir(mode=0o700, exist_ok=True)
+    sync_directory(root.parent)
+    write_durably(Path(disk.path, MARKER_NAME), json.dumps(asdict(Marker(node_id, disk.id))))
+
+
+def probe_path(path: str) -> Probe:
+    """Probe a path that a person has named; it must exist."""
+    disk = replace(new_disk(path), use=DiskUse.UNUSED)
+    try:
+        return disk_folder(disk).run(partial(_probe, disk, ""))
+    except DiskTimeout:
+        return Probe(state=DiskState.HANGING, problem="It does not answer.")
+
+
+def _probe_all(disks: list[Disk], node_id: str) -> dict[str, Probe]:
+    for disk in disks:
+        if disk.path not in _unfinished:
+            work = partial(_probe, disk, node_id)
+            _unfinished[disk.path] = threads_of(f"probe {disk.path}").submit(work)
+    return {disk.path: _wait_for_probe(disk.path) for disk in disks}
+
+
+def _wait_for_probe(path: str) -> Probe:
+    call, timeout_seconds = _unfinished[path], settings.RS3GW_DISK_TIMEOUT_SECONDS
+    is_done = call.wait(min(SLOW_SECONDS, timeout_seconds))
+    late_seconds = threads_of(path).late_seconds()
+    if is_done:
+        _unfinished.pop(path, None)
+    else:
+        late_seconds = max(late_seconds, clock.monotonic() - call.due_at)
+    if late_seconds >= timeout_seconds:
+        problem = f"It has not answered for {timeout_seconds:g} s."
+        return Probe(state=DiskState.HANGING, problem=problem)
+    if not is_done:
+        return Probe(state=DiskState.SLOW, problem=f"A check took more than {SLOW_SECONDS:g} s.")
+    return call.result()
+
+
+def _probe(disk: Disk, node_id: str) -> Probe:
+    try:
+        if disk.use == DiskUse.NEW:
+            Path(disk.path).mkdir(parents=True, exist_ok=True)
+        usage, device = shutil.disk_usage(disk.path), Path(disk.path).stat().st_dev
+        marker = _read_marker(disk.path)
+        if marker is None and disk.has_marker and Path(disk_folder(disk).root).is_dir():
+            write_marker(disk, node_id)
+            marker = _read_marker(disk.path)
+    except FileNotFoundError:
+        return Probe(state=DiskState.MISSING, problem="Its folder does not exist.")
+    except OSError as error:
+        return Probe(state=DiskState.FAILING, problem=f"It cannot be read: {error.strerror}.")
+    found = Probe(
+        marker=marker,
+        total_bytes=max(1, usage.used + usage.free),
+        free_bytes=usage.free,
+        device=device,
+    )
+    try:
+        _require_writable(disk, marker)
+    except OSError as error:
+        state = state_after_write_error(error) or DiskState.FAILING
+        return replace(found, state=state, problem=f"It cannot be written: {error.strerror}.")
+    if usage.free < disk_reserve.reserve_bytes(usage.total):
+        return replace(found, state=DiskState.FULL, problem="Only its reserve is free.")
+    return found
+
+
+def _require_writable(disk: Disk, marker: Marker | None) -> None:
+    is_own = marker is not None and marker.disk_id == disk.id
+    directory = Path(disk_folder(disk).root if is_own else disk.path)
+    os.close(os.open(directory, os.O_RDONLY | os.O_DIRECTORY))
+    if not os.access(directory, os.W_OK):
+        raise OSError(errno.EROFS, "it is read-only, or this user may not write there")
+    if os.statvfs(directory).f_favail == 0 < os.statvfs(directory).f_files:
+        raise OSError(errno.ENOSPC, "it has no inodes left")
+    if is_own and disk.state not in {DiskState.OK, DiskState.FULL}:
+        test_file = directory / "write-test"
+        write_durably(test_file, "x" * TEST_BYTES)
+        test_file.unlink()
+
+
+def _read_marker(path: str) -> Marker | None:
+    """Return the marker at a path; None if it is absent or damaged."""
+    file = Path(path, MARKER_NAME)
+    try:
+        status = file.stat()
+    except FileNotFoundError:
+        return None
+    return _parse_marker(file, (status.st_dev, status.st_ino, status.st_ctime_ns))
+
+
+@process_state.resettable
+@lru_cache(maxsize=256)
+def _parse_marker(file: Path, _version: tuple[int, int, int]) -> Marker | None:
+    with file.open("rb") as opened:
+        data = opened.read(MARKER_BYTES_MAX)
+    try:
+        stored = json.loads(data)
+        return Marker(str(stored["node_id"]), str(stored["disk_id"]))
+    except (ValueError, TypeError, KeyError):
+        return None

@@ -1,0 +1,157 @@
+"""Writes a body to a temporary file, on the disk where it will stay."""
+
+import contextlib
+import errno
+import os
+import secrets
+import shutil
+import tempfile
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+
+from rs3gw.storage import disk_reserve, file_sums
+from rs3gw.storage.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
+from rs3gw.storage.core.block_sums import BlockHasher, BlockSums
+from rs3gw.storage.core.disk_choice import order_for_writing
+from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
+
+# Each call to a disk's threads carries about this much.
+BUFFER_BYTES = 2**20
+# A disk with a call that is this late is tried last: it may have begun to hang.
+BUSY_SECONDS = 0.25
+Chunk = bytes | bytearray
+
+
+def folders_for_writing(name: str = "") -> list[Folder]:
+    """Return the folders to try for a new body, the best first; the same `name` gets the same."""
+    disks = disk_list.all_disks()
+    if not disks:
+        return [data_folder()]
+    ordered = order_for_writing(disks, name or secrets.token_hex(8))
+    if ordered and threads_of(ordered[0].path).late_seconds() > BUSY_SECONDS:
+        ordered.sort(key=lambda disk: threads_of(disk.path).late_seconds() > BUSY_SECONDS)
+    return list(map(disk_folder, ordered))
+
+
+def no_disk_error() -> OSError:
+    if any(disk.is_working and not disk.takes_writes for disk in disk_list.all_disks()):
+        return disk_reserve.disk_full_error()
+    return OSError(errno.ENODEV, "no disk of this node takes writes")
+
+
+def require_space(folder: Folder, size_bytes: int = 0) -> None:
+    """Raise `OSError` unless so many more bytes leave the reserve free; call it in `run`."""
+    usage = shutil.disk_usage(folder.root)
+    spare_bytes = usage.free - disk_reserve.reserve_bytes(usage.total)
+    if spare_bytes < 0:
+        raise disk_reserve.disk_full_error()
+    if spare_bytes < size_bytes:
+        raise OSError(errno.EFBIG, "no disk of this node has room for a body of this size")
+
+
+class IncomingFile:
+    """A temporary file. Until its first bytes are written, a failing disk is replaced by the next.
+
+    All methods but `discard` raise `OSError` if the disk fails.
+
+    Args:
+        expected_bytes: The body's size if it is known, to choose a disk that has room.
+    """
+
+    def __init__(self, folders: Sequence[Folder], expected_bytes: int = 0) -> None:
+        self._folders = folders
+        self._expected_bytes = expected_bytes
+        self._file: BodyFile | None = None
+        self._buffer: list[Chunk] = []
+        self._buffered_bytes = 0
+        self._buffer_bytes_max = BUFFER_BYTES if folders and folders[0].disk else 0
+        self._summing = BlockHasher()
+        self.size_bytes = 0
+
+    def write(self, chunk: Chunk) -> None:
+        self._summing.update(chunk)
+        self._buffer.append(chunk)
+        self._buffered_bytes += len(chunk)
+        self.size_bytes += len(chunk)
+        if self._buffered_bytes > self._buffer_bytes_max:
+            self._flush(None)
+
+    def finish(self) -> tuple[Folder, Path]:
+        """Sync and close the file; return where it is."""
+        file = self._flush(self._summing.result())
+        return file.folder, Path(file.name)
+
+    def discard(self) -> None:
+        if self._file is not None:
+            self._file.folder.run_later(partial(_remove, self._file))
+
+    def _flush(self, sums: BlockSums | None) -> BodyFile:
+        chunks, size_bytes = self._buffer, self.size_bytes if sums else self._buffered_bytes
+        self._buffer, self._buffered_bytes = [], 0
+        if self._file is None:
+            self._file = self._create_on_any_disk(chunks, sums)
+            return self._file
+        try:
+            self._file.run(partial(_append, self._file, chunks, sums), size_bytes)
+        except OSError as error:
+            self._file.folder.report_write_error(error)
+            raise
+        return self._file
+
+    def _create_on_any_disk(self, chunks: list[Chunk], sums: BlockSums | None) -> BodyFile:
+        failure = None
+        for folder in self._folders:
+            # The collector deletes the file of an attempt that ends after its timeout.
+            create = partial(_create, folder, self._expected_bytes, chunks, sums)
+            wait = Wait.IF_FEW if folder is self._folders[-1] else Wait.BRIEFLY
+            try:
+                return folder.run(create, wait=wait)
+            except OSError as error:
+                folder.report_write_error(error)
+                failure = failure if isinstance(error, DiskTimeout) and failure else error
+        raise failure or no_disk_error()
+
+
+def _create(
+    folder: Folder, expected_bytes: int, chunks: list[Chunk], sums: BlockSums | None
+) -> BodyFile:
+    folder.make_directory(folder.incoming)
+    if folder.disk is not None and sums is None:
+        require_space(folder, expected_bytes)
+    descriptor, name = tempfile.mkstemp(dir=folder.incoming)
+    file = BodyFile(folder, descriptor, "wb")
+    file.name = name
+    try:
+        _append(file, chunks, sums)
+    except OSError:
+        _remove(file)
+        raise
+    return file
+
+
+def _append(file: BodyFile, chunks: list[Chunk], sums: BlockSums | None) -> None:
+    """Write chunks; with `sums`, they are the last ones."""
+    for chunk in chunks:
+        write_all(file, chunk)
+    if sums is not None:
+        require_space(file.folder)
+        file_sums.store_sums(file, sums)
+        # A failed sync fails the request; it is never tried again on the same file.
+        os.fsync(file.fileno())
+        file.close_now()
+
+
+def _remove(file: BodyFile) -> None:
+    """Delete a temporary file; if the disk fails, the collector does it later."""
+    with contextlib.suppress(OSError):
+        Path(file.name).unlink()
+    with contextlib.suppress(OSError):
+        file.close_now()
+
+
+def write_all(file: BodyFile, chunk: Chunk) -> None:
+    view = memoryview(chunk)
+    while view:
+        view = view[file.write(view) :]

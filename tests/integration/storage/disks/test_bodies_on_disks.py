@@ -1,0 +1,160 @@
+"""Bodies are spread over the disks, found there, and deleted there."""
+
+import io
+import os
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from django.db import connections
+
+from replication.jobs.turns import run_time_slice
+from replication.log.writes import object_writes
+from replication.models import DamagedBody
+from replication.repair.healing import disk_jobs, healing_jobs
+from rs3gw.backup import services as backup
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.common import clock
+from rs3gw.storage import blobs, partial_bodies, selectors, unused_bodies
+from rs3gw.storage.disks import disk_probes
+from rs3gw.storage.models import BodyLocation
+from tests.integration.storage.disks.disk_helpers import (
+    checked,
+    entry,
+    files_on,
+    put,
+    put_many,
+    read,
+    read_all,
+    run_jobs,
+    unmount,
+)
+from tests.servers import free_port, wait_until
+
+KEY = BackupKey("k" * 64, is_passphrase=False)
+
+
+def count_files(mounts):
+    return sum(len(files_on(mount)) for mount in mounts)
+
+
+def collect():
+    for _ in range(2):
+        unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+
+
+def test_bodies_are_spread_and_leave_data_directory_alone(mounts, settings):
+    written = put_many(40) | {"large": put("large", os.urandom(5_000_000))}
+    assert all(files_on(mount) for mount in mounts) and count_files(mounts) == 41
+    assert not files_on(settings.RS3GW_DATA_DIR)
+    assert read_all(written) == written
+
+
+def test_node_that_gets_disks_later_keeps_and_can_drain_its_bodies(node, settings, tmp_path):
+    written = put_many(5)
+    settings.RS3GW_BODY_DIRS = [str(tmp_path / "a")]
+    disk_probes.check_all()
+    collect()
+    assert read_all(written) == written and len(files_on(settings.RS3GW_DATA_DIR)) == 5
+    disk_jobs.drain("data")
+    run_jobs()
+    assert read_all(written) == written and not files_on(settings.RS3GW_DATA_DIR)
+
+
+def test_same_bytes_from_many_writers_end_as_one_file(mounts):
+    data = os.urandom(30_000)
+
+    def write_and_read(number):
+        try:
+            return put(f"k{number}", data) == read(f"k{number}")
+        finally:
+            connections.close_all()
+
+    with ThreadPoolExecutor(6) as pool:
+        assert all(pool.map(write_and_read, range(60)))
+    collect()
+    wait_until(lambda: count_files(mounts) == 1, seconds=10, what="spare copies are deleted")
+    assert read("k0") == data
+
+
+def test_deleted_object_leaves_no_file_and_no_location(mounts):
+    kept = put("kept")
+    put("deleted")
+    object_writes.delete_object(bucket=selectors.find_bucket("photos"), key="deleted")
+    collect()
+    assert (count_files(mounts), BodyLocation.objects.count(), read("kept")) == (1, 1, kept)
+
+
+def test_collector_records_file_whose_location_was_lost(mounts):
+    data = put("k")
+    BodyLocation.objects.all().delete()
+    collect()
+    assert read("k") == data
+
+
+def test_collector_keeps_spare_copy_if_recorded_one_is_damaged(mounts):
+    data, name = put("k"), entry("k").sha256
+    recorded = blobs.file_path(name)
+    [root] = next(mount for mount in mounts if not files_on(mount)).glob("disk-*")
+    (root / "blobs" / name[:2]).mkdir(parents=True)
+    shutil.copy(recorded, root / "blobs" / name[:2])
+    recorded.write_bytes(bytes(len(data)))
+    collect()
+    assert read("k") == data
+
+
+def test_interrupted_transfer_resumes_on_its_disk(mounts):
+    data = os.urandom(100_000)
+    staged = blobs.stage([data])
+    staged.discard()
+
+    def interrupted():
+        yield data[:60_000]
+        raise ConnectionResetError
+
+    with pytest.raises(ConnectionResetError):
+        partial_bodies.resume_receive(staged.sha256_hex, 0, interrupted())
+    assert partial_bodies.received_bytes(staged.sha256_hex) == 60_000
+    partial_bodies.resume_receive(staged.sha256_hex, 60_000, [data[60_000:]])
+    assert blobs.file_path(staged.sha256_hex).read_bytes() == data
+
+
+def test_scrub_reads_all_disks_and_sets_damage_aside_on_its_disk(mounts, settings):
+    settings.RS3GW_SCRUB_TRANQUILITY = 0
+    put_many(20)
+    damaged = blobs.file_path(entry("k3").sha256)
+    damaged.write_bytes(b"x" * damaged.stat().st_size)
+    job = healing_jobs.start_scrub("test")
+    run_time_slice(job)
+    assert (job.state, job.done_bodies, job.damaged_bodies) == ("done", 20, 1)
+    assert DamagedBody.objects.get().path.startswith(str(damaged.parents[2]))
+    assert not blobs.has_file(damaged.name)
+
+
+@pytest.mark.parametrize("target", ["same disks", "other disks", "no disks", "new data directory"])
+def test_backup_is_restored_onto(mounts, settings, tmp_path, target):
+    settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_port()}"
+    written, file = put_many(12), io.BytesIO()
+    backup.create(file, KEY, has_bodies=True)
+    if target != "same disks":
+        (settings.RS3GW_DATA_DIR / "disks.json").unlink()
+    if target.endswith(" disks") and target != "same disks":
+        for mount in mounts:
+            shutil.rmtree(mount)
+        mounts = [tmp_path / "x", tmp_path / "y"] if target == "other disks" else []
+        settings.RS3GW_BODY_DIRS = list(map(str, mounts))
+    backup.restore(io.BytesIO(file.getvalue()), KEY, is_replacing=True)
+    assert read_all(written) == written
+    assert count_files(mounts or [settings.RS3GW_DATA_DIR]) == 12
+    assert BodyLocation.objects.count() == (12 if mounts else 0)
+
+
+def test_backup_fails_while_disk_with_bodies_is_missing(mounts):
+    put_many(30)
+    unmount(mounts[0])
+    checked(mounts[0])
+    with pytest.raises(BackupError, match="its disk is missing"):
+        backup.create(io.BytesIO(), KEY, has_bodies=True)
+    disk_jobs.replace(str(mounts[0]))
+    assert 0 < backup.create(io.BytesIO(), KEY, has_bodies=True).totals.bodies < 30

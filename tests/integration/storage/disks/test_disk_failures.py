@@ -1,0 +1,168 @@
+"""One disk fails, is drained or is added; the node goes on."""
+
+import errno
+import os
+import threading
+from pathlib import Path
+
+import pytest
+
+from replication.jobs import controls
+from replication.log import bodies
+from replication.models import HealingJob
+from replication.repair.healing import disk_jobs, lost_objects
+from rs3gw.storage import blobs
+from rs3gw.storage.disks import disk_changes, disk_list
+from rs3gw.storage.errors import BodyMissing, DiskError, StorageFull
+from tests.integration.storage.disks.disk_helpers import (
+    checked,
+    entry,
+    files_on,
+    keys_on,
+    put,
+    put_many,
+    read,
+    read_all,
+    remount,
+    run_jobs,
+    unmount,
+)
+from tests.servers import wait_until
+
+
+@pytest.fixture
+def on_sync(monkeypatch):
+    """Call a function whenever a file below a folder is synced."""
+
+    def install(mount, function):
+        sync = os.fsync
+
+        def faulty_sync(descriptor):
+            if Path(f"/proc/self/fd/{descriptor}").readlink().is_relative_to(mount):
+                function()
+            sync(descriptor)
+
+        monkeypatch.setattr(os, "fsync", faulty_sync)
+
+    return install
+
+
+def fail_with(code):
+    def fail():
+        raise OSError(code, os.strerror(code))
+
+    return fail
+
+
+@pytest.mark.parametrize(
+    ("code", "state"), [(errno.EIO, "failing"), (errno.EROFS, "read_only"), (errno.ENOSPC, "full")]
+)
+def test_write_error_sends_uploads_to_other_disks(mounts, on_sync, code, state):
+    on_sync(mounts[0], fail_with(code))
+    written = put_many(30)
+    assert disk_changes.named(str(mounts[0])).state == state
+    assert read_all(written) == written and not files_on(mounts[0])
+
+
+def test_node_alone_copies_bodies_from_read_only_disk(mounts, on_sync):
+    written = put_many(30)
+    on_sync(mounts[0], fail_with(errno.EROFS))
+    written |= put_many(30, "later")
+    assert checked(mounts[0]).state == "read_only" and read_all(written) == written
+    run_jobs()
+    unmount(mounts[0])
+    assert read_all(written) == written
+
+
+def test_hanging_disk_blocks_only_its_own_objects(mounts, on_sync, settings):
+    settings.RS3GW_DISK_TIMEOUT_SECONDS = 1.0
+    written, released = put_many(30), threading.Event()
+    affected = keys_on(mounts[0], written)
+    on_sync(mounts[0], lambda: released.wait(30))
+    try:
+        written |= put_many(30, "later")
+        wait_until(lambda: checked(mounts[0]).state == "hanging", seconds=10, what="it is noticed")
+        assert not bodies.has_body(entry(affected[0]).sha256)
+        with pytest.raises(BodyMissing, match="on a disk that"):
+            read(affected[0])
+        assert all(read(key) == written[key] for key in written if key not in affected)
+    finally:
+        released.set()
+    wait_until(lambda: checked(mounts[0]).state == "ok", seconds=10, what="it works again")
+    assert read_all(written) == written
+
+
+def test_node_without_working_disk_refuses_only_large_objects(mounts):
+    for mount in mounts:
+        unmount(mount)
+    with pytest.raises(StorageFull):
+        put("large")
+    assert put("small", b"small") == read("small")
+
+
+def test_node_alone_lists_lost_objects_until_disk_returns(mounts):
+    written = put_many(30)
+    affected = keys_on(mounts[0], written)
+    unmount(mounts[0])
+    checked(mounts[0])
+    for _ in range(2):
+        disk_jobs.disk_round()
+    lost = lost_objects.versions_on(lost_objects.failed_disk_ids())
+    assert [version.key for version in lost] == affected
+    assert f": {len(affected)}." in disk_jobs.open_jobs().get().last_error
+    remount(mounts[0])
+    run_jobs()
+    assert not lost_objects.failed_disk_ids() and read_all(written) == written
+
+
+def test_drain_moves_everything_and_disk_can_be_removed(mounts, settings):
+    written = put_many(30)
+    count = len(files_on(mounts[0]))
+    job = disk_jobs.drain(str(mounts[0]))
+    written |= put_many(10, "meanwhile")
+    run_jobs()
+    job.refresh_from_db()
+    assert (job.state, job.done_bodies, job.total_bodies) == ("done", count, count)
+    wait_until(lambda: not files_on(mounts[0]), seconds=10, what="the old files are deleted")
+    with pytest.raises(DiskError, match="out of RS3GW_BODY_DIRS"):
+        disk_changes.remove(checked(mounts[0]))
+    settings.RS3GW_BODY_DIRS = settings.RS3GW_BODY_DIRS[1:]
+    disk_changes.remove(checked(mounts[0]))
+    run_jobs()
+    assert len(disk_list.all_disks()) == 2 and read_all(written) == written
+
+
+def test_drain_does_not_copy_damaged_file(mounts):
+    written = put_many(30)
+    name = entry(keys_on(mounts[0], written)[0]).sha256
+    blobs.file_path(name).write_bytes(bytes(blobs.stored_bytes(name)))
+    job = disk_jobs.drain(str(mounts[0]))
+    for _ in range(2):
+        disk_jobs.disk_round()
+    job.refresh_from_db()
+    assert job.is_open and "could not be moved: 1." in job.last_error
+    assert name not in files_on(mounts[1]) | files_on(mounts[2])
+
+
+def test_cancelled_drain_puts_disk_back_in_use(mounts):
+    controls.cancel(disk_jobs.drain(str(mounts[0])), author="ann")
+    run_jobs()
+    assert checked(mounts[0]).takes_writes
+
+
+def test_last_disk_cannot_be_drained(mounts):
+    for mount in mounts[:2]:
+        disk_jobs.drain(str(mount))
+    with pytest.raises(DiskError, match="no other disk"):
+        disk_jobs.drain(str(mounts[2]))
+
+
+def test_added_disk_gets_its_share(mounts, tmp_path):
+    written = put_many(60)
+    with pytest.raises(DiskError, match="does not exist"):
+        disk_jobs.add(str(tmp_path / "d"))
+    (tmp_path / "d").mkdir()
+    disk_jobs.add(str(tmp_path / "d"))
+    run_jobs()
+    assert 12 <= len(files_on(tmp_path / "d")) <= 18 and read_all(written) == written
+    assert HealingJob.objects.get().moved_bodies == len(files_on(tmp_path / "d"))
