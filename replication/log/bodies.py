@@ -18,9 +18,9 @@ from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
-from rs3gw.storage.body_folders import BodyFile, Wait
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks.body_folders import BodyFile, Wait
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import (
     BodyLost,

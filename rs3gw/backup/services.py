@@ -14,7 +14,7 @@ from django.core.management import call_command
 from django.db import DatabaseError, transaction
 
 from replication.repair import writer_ids
-from rs3gw.backup import backup_encryption, tables
+from rs3gw.backup import backup_encryption, disk_restore, tables
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import (
     BackupDamaged,
@@ -30,8 +30,8 @@ from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import blobs, clock_shards, rows, s3_bodies, unused_bodies
-from rs3gw.storage.body_folders import PREFIXES, Wait, data_folder
-from rs3gw.storage.disks import body_locations, disk_restore
+from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks.body_folders import PREFIXES, Wait, data_folder
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import ClockShard
 

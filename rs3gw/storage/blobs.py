@@ -20,11 +20,11 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import disk_reserve, file_sums, rows, s3_bodies
-from rs3gw.storage.body_folders import BodyFile, Folder, Wait, data_folder
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable, EntityTooLarge, StorageFull
 from rs3gw.storage.incoming_files import IncomingFile, folders_for_writing, no_disk_error

@@ -14,8 +14,8 @@ from functools import partial
 from typing import IO, NamedTuple, TypeVar
 
 from rs3gw.common import clock, process_state
-from rs3gw.storage.body_folders import BodyFile
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums, crc, unpack
+from rs3gw.storage.disks.body_folders import BodyFile
 
 ATTRIBUTE = "user.rs3gw.sums"
 READ_BYTES = 512 * 1024

@@ -11,10 +11,10 @@ from functools import partial
 from pathlib import Path
 
 from rs3gw.storage import disk_reserve, file_sums
-from rs3gw.storage.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums
 from rs3gw.storage.core.disk_choice import order_for_writing
 from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
 
 # Each call to a disk's threads carries about this much.

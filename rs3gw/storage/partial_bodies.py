@@ -13,8 +13,8 @@ from functools import partial
 from pathlib import Path
 
 from rs3gw.storage import blobs, file_sums
-from rs3gw.storage.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.core.block_sums import BlockHasher
+from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, StorageFull
 from rs3gw.storage.incoming_files import (
     folders_for_writing,

@@ -18,9 +18,9 @@ from django.conf import settings
 
 from rs3gw.common import clock, database
 from rs3gw.storage import blobs, disk_reserve, rows, s3_bodies
-from rs3gw.storage.body_folders import PREFIXES, Folder, Wait, working_folders
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, working_folders
 from rs3gw.storage.disks.body_locations import BodyLock, names_with_prefix
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import InlineBody

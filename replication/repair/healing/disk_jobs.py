@@ -7,9 +7,9 @@ from replication.jobs.turns import run_jobs
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from rs3gw.common import clock
 from rs3gw.storage import body_upkeep
-from rs3gw.storage.body_folders import DATA_DIRECTORY_ID, data_folder, disk_folder
 from rs3gw.storage.core.disk_states import Disk, DiskUse
 from rs3gw.storage.disks import body_locations, disk_changes, disk_list
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder, disk_folder
 from rs3gw.storage.errors import DiskError
 
 DISK_KINDS = (JobKind.REFILL, JobKind.UNLOAD, JobKind.SPREAD)

@@ -22,10 +22,16 @@ from replication.repair.healing import body_requests, fetch_and_rebalance
 from replication.repair.healing.body_requests import Body
 from rs3gw.common import clock
 from rs3gw.storage import blobs, file_sums, unused_bodies
-from rs3gw.storage.body_folders import DATA_DIRECTORY_ID, BodyFile, Folder, data_folder, disk_folder
 from rs3gw.storage.core.disk_choice import bytes_to_move
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.body_folders import (
+    DATA_DIRECTORY_ID,
+    BodyFile,
+    Folder,
+    data_folder,
+    disk_folder,
+)
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import StorageFull
 from rs3gw.storage.incoming_files import IncomingFile, folders_for_writing

@@ -21,8 +21,8 @@ from django.db.models import Count, Sum
 
 from rs3gw.common import clock, database, node_confirmation
 from rs3gw.storage import commit
-from rs3gw.storage.body_folders import PREFIXES, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.models import BodyLocation
 
 LOCK_NAME = "bodies.lock"

@@ -7,9 +7,9 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import clock, identity
-from rs3gw.storage.body_folders import disk_folder
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, why_refused
 from rs3gw.storage.disks import disk_list, disk_probes
+from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError, NoSuchDisk
 
 DISKS_MAX = 256

@@ -18,9 +18,9 @@ from django.conf import settings
 from rs3gw.common import clock, identity, process_state
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.storage import disk_reserve
-from rs3gw.storage.body_folders import SLOW_SECONDS, disk_folder, state_after_write_error
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker, Probe, apply_probes
 from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.body_folders import SLOW_SECONDS, disk_folder, state_after_write_error
 from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
 
 MARKER_NAME = "rs3gw-disk.json"
