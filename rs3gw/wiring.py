@@ -66,7 +66,7 @@ from replication.repair import eviction, index_repair, returned_members, writer_
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import body_checks, disk_moves, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
-from rs3gw.monitoring import prometheus_metrics
+from rs3gw.monitoring import prometheus_metrics, task_list
 from rs3gw.notifications import (
     capture,
     delivery,
@@ -169,6 +169,7 @@ def _connect_log() -> None:
 
 
 def _connect_monitoring() -> None:
+    measuring.is_worker_down.connect(task_list.is_worker_down)
     region_watch.contact_changed.connect(_evaluate_alerts)
     prometheus_metrics.overview_metrics.connect(_overview_metrics)
 

@@ -16,8 +16,10 @@ from replication.log.status import failures, link_samples, selectors
 from replication.models import DestinationKind, LinkState, StorageClass
 from replication.regions.failover import drills
 from replication.regions.sync_status import region_watch
+from replication.regions.sync_status.core.region_contact import ContactState
 from replication.repair.healing import body_health
 from rs3gw.alerts import mail
+from rs3gw.alerts.core.alert_rules import REGION_LOST_RULE
 from rs3gw.alerts.core.decisions import Key
 from rs3gw.alerts.core.firing_periods import GAP_SECONDS, Span
 from rs3gw.alerts.core.measures import MEASURES, round_down
@@ -25,6 +27,8 @@ from rs3gw.alerts.models import (
     ABOUT_CHARS_MAX,
     AlertChannel,
     AlertMessage,
+    AlertRule,
+    AlertStanding,
     ChannelKind,
     MessageState,
     Reading,
@@ -46,6 +50,8 @@ TASK_MEASURES: dict[str, str] = {
     TaskState.STOPPED: "task_not_running",
 }
 notification_measures: Slot[[], Iterable[tuple[Key, float]]] = Slot()
+# Asks the member of this name; False if it does not answer.
+is_worker_down: Slot[[str], bool] = Slot()
 _failing_classes = prepared(StorageClass.objects.exclude(problem="").values_list("name"))
 _enabled_channels = prepared(AlertChannel.objects.filter(is_enabled=True))
 _current_readings = prepared(Reading.objects.filter(is_current=True))
@@ -57,7 +63,7 @@ def measure_all() -> dict[Key, float]:
     values = _measure_links(down) | _measure_node() | measure_tasks()
     for measure, names in (
         ("node_failed", down),
-        ("region_lost", [name for name, one in region_watch.contacts().items() if one.is_lost]),
+        ("region_lost", _lost_regions()),
         ("node_evicted", failures.evicted_nodes()),
         (
             "drill_failed",
@@ -72,6 +78,17 @@ def measure_all() -> dict[Key, float]:
     values.update(notification_measures())
     values = {key: round_down(MEASURES[key[0]], value) for key, value in values.items()}
     return {key: value for key, value in values.items() if value}
+
+
+def _lost_regions() -> list[str]:
+    """Return the lost regions. A node that has just started believes an alert that still fires."""
+    contacts = region_watch.contacts()
+    lost = [name for name, one in contacts.items() if one.is_lost]
+    if unknown := [name for name, one in contacts.items() if one.state is ContactState.UNKNOWN]:
+        firing = AlertStanding.objects.filter(node="", about__in=unknown, ended_at=0)
+        rules = [*AlertRule.objects.filter(measure="region_lost").values_list("name", flat=True)]
+        lost += firing.filter(rule__in=[REGION_LOST_RULE, *rules]).values_list("about", flat=True)
+    return lost
 
 
 def _measure_links(down: Collection[str]) -> dict[Key, float]:

@@ -77,7 +77,7 @@ def _evaluate_if_measuring_hangs() -> None:
 def _evaluation_input(values: Mapping[Key, float], now: float) -> EvaluationInput:
     """Return the input of `evaluate_rules`. History is read only for rules that may fire or end."""
     rules, channels, firing = selectors.rules(), selectors.channels(), selectors.firing_states()
-    own_id, routable = identity.load().node_id, [node.node_id for node in cluster.routable()]
+    own_id = identity.load().node_id
     names = {state.rule for state in firing}
     for (measure, _), value in values.items():
         names.update(r.name for r in rules if r.measure == measure and value > r.threshold)
@@ -87,9 +87,20 @@ def _evaluation_input(values: Mapping[Key, float], now: float) -> EvaluationInpu
     return EvaluationInput(
         node=own_id,
         nodes={node.node_id for node in cluster.members()},
-        reports_for_region=own_id == min(routable, default=own_id),
+        reports_for_region=_reports_for_region(
+            own_id, is_needed=any(rule.measure_spec.is_of_region for rule in relevant)
+        ),
         rules=rules,
         with_channels={rule.name for rule in rules if selectors.channels_for_rule(rule, channels)},
         spans=measuring.load_reading_history({rule.measure for rule in relevant}, since=since),
         states=firing,
     )
+
+
+def _reports_for_region(own_id: str, *, is_needed: bool) -> bool:
+    """Return whether no node whose name sorts earlier is able to send the region's alerts.
+
+    A node whose worker is down still counts as up, so it is asked, but only during such an alert.
+    """
+    earlier = sorted(node.node_id for node in cluster.routable() if node.node_id < own_id)
+    return all(is_needed and measuring.is_worker_down(node_id) for node_id in earlier)

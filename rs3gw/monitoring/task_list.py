@@ -71,3 +71,11 @@ def tasks_of_node(node_id: str = "") -> list[TaskStatus]:
         raise TasksUnavailable(
             f"{node_id} did not report its tasks. Check that it is running. {error.message}"
         ) from None
+
+
+def is_worker_down(node_id: str) -> bool:
+    """Return whether a member answers, and reports that nothing runs its scheduled tasks."""
+    try:
+        return task_states.is_scheduler_stopped(tasks_of_node(node_id))
+    except (NoSuchNode, TasksUnavailable):
+        return False

@@ -21,6 +21,7 @@ FOR_SECONDS_MAX = 3 * DAY_SECONDS
 REPEAT_SECONDS_MAX = 31 * DAY_SECONDS
 REPEAT_SECONDS_MIN = 300
 THRESHOLD_MAX = 1e12
+REGION_LOST_RULE = "Rs3gwRegionLost"
 
 
 class Severity(StrEnum):
@@ -118,7 +119,7 @@ _info = partial(Rule, severity=Severity.INFO, repeat_seconds=7.0 * DAY_SECONDS)
 DEFAULTS = (
     _critical("Rs3gwNodeFailed", "A node has failed", "node_failed", for_seconds=_MINUTE),
     _critical("Rs3gwNoQuorum", "A node cannot reach a majority", "no_quorum", for_seconds=_MINUTE),
-    _critical("Rs3gwRegionLost", "A region does not answer", "region_lost", for_seconds=0.0),
+    _critical(REGION_LOST_RULE, "A region does not answer", "region_lost", for_seconds=0.0),
     Rule("Rs3gwNodeEvicted", "A node must join again", "node_evicted"),
     Rule("Rs3gwCertificateEnds", "A certificate expires soon", "certificate_ends"),
     Rule("Rs3gwTaskHangs", "A background task hangs", "task_hangs", for_seconds=_MINUTE),

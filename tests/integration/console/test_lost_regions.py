@@ -1,10 +1,12 @@
 """A region that does not answer, and buckets without a copy: on the page, in REST and metrics."""
 
 import json
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
+from cluster import selectors as cluster
 from cluster.errors import PeerRefused, PeerUnreachable
 from cluster.transport import PeerClient, PeerResponse
 from replication.log.core.link_report_format import ReportedLink
@@ -13,10 +15,18 @@ from replication.models import ToldLinks
 from replication.regions.pauses import region_pauses
 from replication.regions.region_endpoints import CONTACT
 from replication.regions.sync_status import canaries, contact_file, region_watch
+from rs3gw.alerts import alert_registers
 from rs3gw.alerts import selectors as alerts
+from rs3gw.alerts import services as alert_services
+from rs3gw.alerts import tasks as alert_tasks
+from rs3gw.alerts.core.decisions import AlertState
+from rs3gw.alerts.models import AlertMessage
 from rs3gw.common import clock, process_state
+from rs3gw.common.background_tasks import task_states
+from rs3gw.monitoring import task_list
 from rs3gw.remote import printing
 
+LOST = "Rs3gwRegionLost"
 HEALTHY = {"reaches_caller": True, "has_paused": False, "has_worker": True, "nodes": [2, 2]}
 
 
@@ -127,3 +137,37 @@ def test_bucket_without_copy_is_warning_unless_rule_leads_here(probe, api, bucke
 def test_region_without_other_region_is_not_warned(api, bucket):
     found = overview(api)
     assert (found["level"], found["buckets_without_remote_copy"]) == ("ok", ["photos"])
+
+
+@pytest.mark.parametrize(
+    ("first_node", "is_sent_here"),
+    [("working", False), ("down", True), ("without worker", True)],
+)
+def test_next_node_reports_lost_region_if_first_node_cannot(
+    probe, monkeypatch, first_node, is_sent_here
+):
+    first = replace(cluster.self_info(), node_id="a-node")
+    up = [cluster.self_info()] if first_node == "down" else [first, cluster.self_info()]
+    monkeypatch.setattr(cluster, "routable", lambda: up)
+    state = "stopped" if first_node == "without worker" else "idle"
+    tasks = [replace(task, state=state) for task in task_states.local_statuses()]
+    monkeypatch.setattr(task_list, "tasks_of_node", {"a-node": tasks}.get)
+    alert_services.save_mail("ops", recipients=["ops@example.org"], author="olga")
+
+    probe(None)
+    alert_tasks.watch()
+
+    assert AlertMessage.objects.filter(document__alert__rule=LOST).count() == is_sent_here
+
+
+def test_restarted_node_does_not_end_or_repeat_alert_of_lost_region(probe):
+    alert_services.save_mail("ops", recipients=["ops@example.org"], author="olga")
+    now = clock.now()
+    sent_by_other_node = AlertState(rule=LOST, about="eu-west-1", since=now - 600, told_at=now - 60)
+    alert_registers.put_alert_state(sent_by_other_node)
+
+    alert_tasks.watch()
+    probe(None)
+
+    assert [alert.rule.name for alert in alerts.firing_alerts()] == [LOST]
+    assert not AlertMessage.objects.exists()
