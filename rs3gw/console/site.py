@@ -7,6 +7,7 @@ from typing import Any
 
 from django.conf import settings
 from django.contrib import admin
+from django.contrib.auth.views import PasswordChangeView
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import URLPattern, URLResolver, path, reverse
 
@@ -15,7 +16,7 @@ from rs3gw.common.identity import IdentityError
 from rs3gw.common.web.pages import registered
 from rs3gw.console import navigation, overview
 from rs3gw.people.core.roles import CONFIRM_NODE
-from rs3gw.people.login import AdminLoginView, sso_provider
+from rs3gw.people.login import AdminLoginView, OwnPasswordForm, sso_provider
 
 
 def node_name() -> str:
@@ -43,7 +44,6 @@ class Rs3gwAdminSite(admin.AdminSite):
     enable_nav_sidebar = False
     site_url = None
     empty_value_display = "–"
-    password_change_template = "admin/password_form.html"  # noqa: S105
     password_change_done_template = "admin/password_changed.html"  # noqa: S105
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
@@ -90,6 +90,17 @@ class Rs3gwAdminSite(admin.AdminSite):
         answer = view(request)
         assert isinstance(answer, HttpResponse)
         return answer
+
+    def password_change(
+        self, request: HttpRequest, extra_context: dict[str, Any] | None = None
+    ) -> Any:
+        request.current_app = self.name
+        return PasswordChangeView.as_view(
+            form_class=OwnPasswordForm,
+            template_name="admin/password_form.html",
+            success_url=reverse("admin:password_change_done"),
+            extra_context=self.each_context(request) | (extra_context or {}),
+        )(request)
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> list[Any]:
         """Hide Django's list of models."""

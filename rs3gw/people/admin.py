@@ -21,6 +21,7 @@ from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
 from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
 from rs3gw.people import services
 from rs3gw.people.core.roles import ROLE_DESCRIPTIONS, Role
+from rs3gw.people.login import PASSWORD_HELP
 from rs3gw.people.models import ApiToken
 
 if TYPE_CHECKING:
@@ -45,7 +46,7 @@ WORDING = {
     "username": ("Username", "Letters, digits and @ . + - _"),
     "is_active": ("May log in", "Turn this off to block the person without deleting them."),
     "usable_password": ("Logs in", ""),
-    "password1": ("Password", "At least 8 characters, and not a common password."),
+    "password1": ("Password", PASSWORD_HELP),
     "password2": ("Repeat the password", ""),
     "email": ("E-mail", ""),
 }

@@ -8,6 +8,7 @@ from allauth.socialaccount.providers.openid_connect.views import login as begin_
 from django.conf import settings
 from django.contrib import messages
 from django.contrib.admin.forms import AdminAuthenticationForm
+from django.contrib.auth.forms import PasswordChangeForm
 from django.contrib.auth.views import LoginView
 from django.core.exceptions import NON_FIELD_ERRORS
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
@@ -16,10 +17,16 @@ from django.urls import reverse
 from requests import RequestException
 
 logger = logging.getLogger(__name__)
+PASSWORD_HELP = "At least 8 characters, and not a common password."  # noqa: S105
 
 
 class LoginForm(AdminAuthenticationForm):
     """Counts wrong passwords, and refuses logins after too many."""
+
+    error_messages = {
+        **AdminAuthenticationForm.error_messages,
+        "invalid_login": "The username or password is wrong. Both are case-sensitive.",
+    }
 
     def clean(self) -> dict[str, Any]:
         username, password = (self.cleaned_data.get(name) for name in ("username", "password"))
@@ -33,6 +40,19 @@ class LoginForm(AdminAuthenticationForm):
             self.user_cache = self.checked.user
             self.confirm_login_allowed(self.user_cache)
         return self.cleaned_data
+
+
+class OwnPasswordForm(PasswordChangeForm):
+    error_messages = {
+        **PasswordChangeForm.error_messages,
+        "password_incorrect": "The old password is wrong.",
+    }
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self.fields["new_password1"].help_text = PASSWORD_HELP
+        repeated = self.fields["new_password2"]
+        repeated.label, repeated.help_text = "Repeat the new password", ""
 
 
 class AdminLoginView(LoginView):

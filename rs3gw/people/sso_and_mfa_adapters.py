@@ -18,6 +18,11 @@ from rs3gw.people.core.sso_group_roles import role_from_claims
 
 
 class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
+    error_messages = {
+        **DefaultAccountAdapter.error_messages,
+        "incorrect_password": "The password is wrong.",
+    }
+
     def is_open_for_signup(self, request: HttpRequest) -> bool:
         return False
 
@@ -45,6 +50,10 @@ class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
 class SecondFactorAdapter(DefaultMFAAdapter):  # type: ignore[misc]
     """Encrypts the secrets of second factors in the database."""
 
+    error_messages = {
+        **DefaultMFAAdapter.error_messages,
+        "incorrect_code": "This code is wrong or was used before. Enter the app's next code.",
+    }
     encrypt = staticmethod(services.encrypt_second_factor)
     decrypt = staticmethod(services.decrypt_second_factor)
 

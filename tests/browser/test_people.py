@@ -25,6 +25,11 @@ def test_second_factor_is_set_up_and_required_at_login(node, open_page, scheme):
     page.get_by_role("button", name="Activate").click()
     page.locator("text=recovery codes").first.wait_for()
     shoot(page, f"account-done-{scheme}")
+    for link, title in (("Make new ones", "Make new recovery"), ("Switch off", "Switch off the")):
+        page.goto("/admin/account/2fa/")
+        page.get_by_role("link", name=link).click()
+        page.get_by_role("heading", name=title).wait_for()
+        shoot(page, f"account-{link.split()[0].lower()}-{scheme}")
 
     page.goto("/admin/")
     page.click("#logout-form button")

@@ -12,6 +12,8 @@ STOCK = re.compile(
     r"-{9}|Save and (add|continue|view)|pbkdf2|argon2|<strong>hash|Raw passwords|Designates"
     r"|characters or fewer|Hold down|Password-based|for security.s sake|>Home<|>Go<|admin site"
     r"|related-widget|class=\"form-row|:\s*</(label|legend)>|successfully|quality time|[Mm]ain site"
+    r"|Third-Party|Recovery Codes|Account Inactive|Login Cancelled|Are you sure|for verification"
+    r"|[Aa]uthenticator (App|code)"
 )
 OTHER_PAGES = [
     "/admin/auth/",
@@ -20,6 +22,9 @@ OTHER_PAGES = [
     "/admin/account/2fa/",
     "/admin/account/reauthenticate/",
     "/admin/account/2fa/totp/activate/",
+    "/admin/account/inactive/",
+    "/admin/account/cancelled/",
+    "/admin/account/error/",
 ]
 
 
