@@ -14,8 +14,10 @@ from django.core.exceptions import ValidationError
 from django.template.loader import render_to_string
 from django.utils.datastructures import MultiValueDict
 from django.utils.safestring import SafeString
+from django.utils.text import capfirst
 
 from replication.regions.rules.core import transform_inputs
+from replication.regions.rules.core.rule_wording import describe_transform
 from replication.regions.rules.core.transform_inputs import INPUT_NAMES, BadInput, Step
 from rs3gw.common.web.form_fields import JsonField
 
@@ -101,10 +103,8 @@ class TransformsWidget(forms.Widget):
 
 
 def _describe(step: Step) -> str:
-    if step.get("kind") == "custom":
-        return f"Run the function {step.get('name')}"
-    options = ", ".join(f"{name} {value}" for name, value in step.items() if name != "kind")
-    return f"Then {step.get('kind')}: {options}"
+    text = describe_transform(step)
+    return capfirst(text) if step.get("kind") == "custom" else f"Then {text}"
 
 
 def _parse_steps(value: Any) -> list[Step]:

@@ -88,6 +88,29 @@ def rule_notes(rule: Rule) -> list[str]:
     return [sentence for sentence, applies in notes.items() if applies]
 
 
+def describe_transform(step: Mapping[str, Any]) -> str:
+    """Describe a step of a rule's transforms, such as `set the tags copy=yes`."""
+    kind = step.get("kind")
+    if kind == "custom":
+        return f"run the function {step.get('name')}"
+    if kind == "prefix":
+        old, new = step.get("from", ""), step.get("to", "")
+        if old and new:
+            return f"replace the key prefix “{old}” with “{new}”"
+        return f"remove the key prefix “{old}”" if old else f"add the key prefix “{new}”"
+    if kind == "recompress":
+        encoding = step.get("encoding")
+        return "decompress" if encoding == "identity" else f"compress with {encoding}"
+    if kind in ("headers", "metadata", "tags"):
+        pairs = [f"{name}={value}" for name, value in (step.get("set") or {}).items()]
+        actions = {"set": pairs, "remove": step.get("remove")}
+        return " and ".join(
+            f"{verb} the {kind} {', '.join(names)}" for verb, names in actions.items() if names
+        )
+    options = ", ".join(f"{name} {value}" for name, value in step.items() if name != "kind")
+    return f"{kind}: {options}"
+
+
 def format_option(name: str, value: Any) -> str:
     """Format an option's value from a rule's register for people."""
     if name == "filter":
@@ -100,6 +123,8 @@ def format_option(name: str, value: Any) -> str:
                 "; ".join(map(bandwidth_schedule_text.format_window, parse_schedule(value)))
                 or "none"
             )
+    if name == "transforms":
+        return "; ".join(map(describe_transform, value or ())) or "none"
     if name == "rpo_seconds":
         return format_duration(value) if value else "none"
     if isinstance(value, bool) or name == "since_hlc":

@@ -89,3 +89,14 @@ def test_custom_transform_and_order_survive_an_edit(console, bucket, region, mon
     console.post(url, fields)
     rule.refresh_from_db()
     assert rule.transforms == [{**ZSTD, "encoding": "gzip"}]
+
+
+def test_rule_history_shows_transforms_in_words(console, bucket, region, monkeypatch):
+    monkeypatch.setattr(rule_writes, "negotiate_with_region", lambda *_, **__: None)
+    rule_writes.save_rule(name="out", bucket="photos", region=region)
+    steps = ({"kind": "prefix", "from": "", "to": "old/"}, {"kind": "tags", "remove": ["a"]}, ZSTD)
+    rule = rule_writes.save_rule(name="out", bucket="photos", region=region, transforms=steps)
+
+    page = console.get(f"{RULES}{rule.pk}/history/").text
+
+    assert "add the key prefix “old/”; remove the tags a; compress with zstd" in page
