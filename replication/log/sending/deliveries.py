@@ -26,7 +26,7 @@ from replication.log.senders import OutgoingEvent, Retries, Route, Sender
 from replication.log.sending import lanes, link_breakers
 from replication.log.sending.link_breakers import LinkKey
 from replication.log.status import lane_counters
-from replication.models import Delivery, DeliveryState, Lane
+from replication.models import Delivery, DeliveryState, DestinationKind, Lane
 from rs3gw.common import clock, process_state
 from rs3gw.common.logs import log_format, request_log, spans
 from rs3gw.common.logs.log_format import fields
@@ -124,13 +124,16 @@ def record_results(
         position, event = parcel.entry.position, parcel.entry.event
         # An object that is older than its rule has waited only since the rule selects it.
         since_ms = max(event.created_at_ms, parcel.rule.selects_since_ms if parcel.rule else 0)
-        entries[position], ages[position] = parcel.entry, max(0.0, now - since_ms / 1000)
+        entries[position] = parcel.entry
+        # Accounts and other settings may be far older than the agreement to share them.
+        if parcel.rule or lane.destination_kind != DestinationKind.REGION:
+            ages[position] = max(0.0, now - since_ms / 1000)
         sent.append(batch_results.SentEvent(position, event.actor, event.seq))
     attempts = {parcel.entry.position: row.attempts for row, parcel in retries}
     outcome = batch_results.classify_results(
         sent, results, cursor=lane.cursor, attempts=attempts, now=now, rng=_RNG
     )
-    lane_counters.record_delivery_ages(lane.pk, [ages[position] for position in outcome.acked])
+    lane_counters.record_delivery_ages(lane.pk, [ages[one] for one in outcome.acked if one in ages])
     if outcome.retry or outcome.parked:
         _save_failures(lane, entries, outcome)
     log_sent(lane, entries, outcome, started)
