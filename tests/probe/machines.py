@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from contextlib import contextmanager
 from pathlib import Path
 
 import psutil
@@ -29,6 +30,7 @@ PAGE = ROOT / "docs" / "two-sites.md"
 HOSTS = {"us-east-1": "10.0.0.5", "eu-west-1": "10.1.0.5"}
 START_SECONDS = 90
 COMMAND_SECONDS = 400
+SERVE = "RS3GW_ENV_FILE=~/node/rs3gw.env rs3gw serve"
 
 
 def commands_under(heading):
@@ -42,6 +44,7 @@ class Machine:
 
     def __init__(self, region, ports):
         self.home, self._ports = scratch_directory("rs3gw-machine-"), ports
+        self._first = self
         self.node = {"region": region, "s3_url": f"http://127.0.0.1:{ports[region]}"}
         self._server = None
         programs = self.home / "bin"
@@ -81,6 +84,26 @@ class Machine:
                 stdout=log,
                 stderr=log,
             )
+
+    def start_second_node(self):
+        """Start a node of the same region on another machine, with a join token; return that."""
+        region = self.node["region"]
+        second = Machine(region, self._ports | {region: free_base_port(1)})
+        second._first = self
+        token = re.search(r"rs3gw-join\.\S+", self.shell("rs3gw join_token create --approved"))[0]
+        (second.home / "node").mkdir(mode=0o700)
+        (second.home / "token").write_text(token)
+        (second.home / "node" / "rs3gw.env").write_text(
+            f"RS3GW_REGION={region}\n"
+            f"RS3GW_BIND_ADDR=127.0.0.1:{second._ports[region]}\n"
+            f"RS3GW_CLUSTER_ADVERTISE_ADDR=127.0.0.1:{second._ports[region] + 1}\n"
+            "RS3GW_CLUSTER_ENABLED=true\n"
+            f"RS3GW_CLUSTER_SEED_NODES=127.0.0.1:{self._ports[region] + 1}\n"
+            f"RS3GW_JOIN_TOKEN_FILE={second.home}/token\n"
+            f"RS3GW_DATA_DIR={second.home}/node/data\n"
+        )
+        second.start(SERVE)
+        return second
 
     def wait_until_ready(self):
         ready_url = f"{self.node['s3_url']}/healthz/ready"
@@ -131,19 +154,33 @@ class Machine:
 
     @property
     def printed_key(self):
-        return re.search(r"access key (\S+) secret (\S+)", self.log).groups()
+        return re.search(r"access key (\S+) secret (\S+)", self._first.log).groups()
+
+    @property
+    def printed_login(self):
+        return re.search(r"user (\S+) password (\S+)", self._first.log).groups()
 
     def s3(self, key):
         return DevCluster.client_with(self.node, *key)
 
     def api(self, method, path, body=None):
-        user, password = re.search(r"user (\S+) password (\S+)", self.log).groups()
+        user, password = self.printed_login
         login = {"admin_user": user, "admin_password": password}
         response = call(login, self.node, method, path, body)
         return response.json() if response.content else None
 
 
-def empty_machines():
-    """Return a machine for each region of the page."""
+@contextmanager
+def new_regions():
+    """Yield a machine for each region of the page after step 1: running, and not paired."""
     ports = {region: free_base_port(1) for region in HOSTS}
-    return {region: Machine(region, ports) for region in HOSTS}
+    machines = {region: Machine(region, ports) for region in HOSTS}
+    try:
+        for region, script in commands_under("1."):
+            machines[region].start(script)
+        for machine in machines.values():
+            machine.wait_until_ready()
+        yield machines
+    finally:
+        for machine in machines.values():
+            machine.remove()

@@ -1,12 +1,14 @@
 """The page "Two sites" on real nodes, and the loss of the main region under load."""
 
 import re
+import time
+from contextlib import ExitStack
 
 import pytest
 from botocore.exceptions import ClientError
 
 from tests.probe.cluster import wait_until
-from tests.probe.machines import commands_under, empty_machines
+from tests.probe.machines import SERVE, commands_under, new_regions
 from tests.probe.objects import read
 from tests.probe.writers import Writers
 
@@ -22,19 +24,24 @@ MIRRORED_SECTIONS = ("buckets", "users", "access_keys")
 @pytest.fixture(scope="module")
 def machines():
     """Both machines after the steps 1 and 2."""
-    made = empty_machines()
-    try:
-        for region, script in commands_under("1."):
-            made[region].start(script)
-        for machine in made.values():
-            machine.wait_until_ready()
+    with new_regions() as made:
         (first, invite), (second, join) = commands_under("2.")
         token = re.search(r"rs3gw mirror join (\S+)", made[first].shell(invite))[1]
         made[second].shell(join.replace("TOKEN", token))
         yield made
-    finally:
-        for machine in made.values():
-            machine.remove()
+
+
+@pytest.fixture
+def second_nodes(machines):
+    """A second node in each region, which joins after the mirror was accepted."""
+    with ExitStack() as stack:
+        started = []
+        for machine in machines.values():
+            started.append(machine.start_second_node())
+            stack.callback(started[-1].remove)
+        for machine in started:
+            machine.wait_until_ready()
+        yield started
 
 
 def run_step(machines, heading):
@@ -91,9 +98,10 @@ def assert_same_state(east, west):
         assert state_of(east, key) == state_of(west, key)
 
 
-def assert_refuses_writes(machine, main):
-    with pytest.raises(ClientError, match=main):
-        machine.s3(APP_KEY).put_object(Bucket="orders", Key="refused", Body=b"")
+def assert_refuse_writes(machines, main):
+    for machine in machines:
+        with pytest.raises(ClientError, match=main):
+            machine.s3(APP_KEY).put_object(Bucket="orders", Key="refused", Body=b"")
 
 
 def test_page_leads_to_a_drill_that_passes(machines):
@@ -103,38 +111,54 @@ def test_page_leads_to_a_drill_that_passes(machines):
         wait_for_level(machine, "ok")
 
 
-def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines):
+def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines, second_nodes):
     east, west = machines[EAST], machines[WEST]
+    east_nodes, west_nodes = (east, second_nodes[0]), (west, second_nodes[1])
+    nodes = (*east_nodes, *west_nodes)
     (_, fail_over), (_, fail_back) = commands_under("When the main region is lost")
     add_app(east, "orders", APP_KEY, history={"days": 7}, quota_bytes=2**30)
-    with Writers([east.s3(APP_KEY), west.s3(APP_KEY)], "orders") as load:
-        wait_until(lambda: len(keys_in(west.s3(APP_KEY), "orders")) > 10, SECONDS, "the copy")
-        assert_refuses_writes(west, main=EAST)
+    for machine in nodes:
+        wait_for_level(machine, "ok")
 
-        east.kill()
-        arrived = set(keys_in(west.s3(APP_KEY), "orders"))
-        assert EAST in wait_for_level(west, "critical", NOTICE_SECONDS)["headline"]
+    def orders_in(region_nodes):
+        return {key for one in region_nodes for key in keys_in(one.s3(APP_KEY), "orders")}
+
+    with Writers([machine.s3(APP_KEY) for machine in nodes], "orders") as load:
+        wait_until(lambda: len(orders_in(west_nodes)) > 20, SECONDS, "the copy")
+        assert_refuse_writes(west_nodes, main=EAST)
+
+        for machine in east_nodes:
+            machine.kill()
+        noticed_by = time.monotonic() + NOTICE_SECONDS
+        arrived = orders_in(west_nodes)
+        for machine in west_nodes:
+            overview = wait_for_level(machine, "critical", noticed_by - time.monotonic())
+            assert EAST in overview["headline"]
         west.shell(f"{fail_over.strip()} --yes")
         load.write_more(5)
-        assert arrived <= set(keys_in(west.s3(APP_KEY), "orders"))
-        add_app(west, "invoices", LATE_KEY, history={"days": 3}, quota_bytes=2**20)
-        west.s3(LATE_KEY).put_object(Bucket="invoices", Key="first", Body=b"made in the west")
+        assert arrived <= orders_in(west_nodes)
+        add_app(west_nodes[1], "invoices", LATE_KEY, history={"days": 3}, quota_bytes=2**20)
+        late = west_nodes[1].s3(LATE_KEY)
+        late.put_object(Bucket="invoices", Key="first", Body=b"made in the west")
 
-        east.start("RS3GW_ENV_FILE=~/node/rs3gw.env rs3gw serve")
-        east.wait_until_ready()
+        for machine in east_nodes:
+            machine.start(SERVE)
+        for machine in east_nodes:
+            machine.wait_until_ready()
         wait_until(lambda: keys_in(east.s3(LATE_KEY), "invoices"), SECONDS, "the new bucket")
         wait_for_level(west, "ok")
-        assert_refuses_writes(east, main=WEST)
+        assert_refuse_writes(east_nodes, main=WEST)
         east.shell(f"{fail_back.strip()} --yes")
         load.write_more(5)
 
-    assert_refuses_writes(west, main=EAST)
+    assert_refuse_writes(west_nodes, main=EAST)
     east.s3(LATE_KEY).put_object(Bucket="invoices", Key="second", Body=b"made in the east")
-    assert_same_state(east, west)
+    for other in nodes[1:]:
+        assert_same_state(east, other)
     assert east.api("GET", "/api/config")["buckets"]["invoices"]["quota_bytes"] == 2**20
     differences = f"/api/mirrors/{WEST}/differences"
     wait_until(lambda: not east.api("GET", differences)["different"], SECONDS, "equal accounts")
-    for machine in (east, west):
+    for machine in nodes:
         s3 = machine.s3(APP_KEY)
         assert {key: read(s3, "orders", key) for key in load.acknowledged} == load.acknowledged
         wait_for_level(machine, "ok")
