@@ -401,4 +401,5 @@ def _peer_error(address: str, error: Exception) -> PeerError:
     if isinstance(error, ResponseTooLarge):
         return BrokenAnswer(f"{address} answered with more than {RESPONSE_BYTES_MAX} bytes.")
     kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
-    return kind(f"{address} does not answer: {str(error) or type(error).__name__}")
+    reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
+    return kind(f"{address} does not answer: {reason}")

@@ -10,6 +10,8 @@ from django.views.decorators.http import require_POST
 
 from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig
+from replication.regions import mirror_terms
+from replication.regions.mirrors.api import PERMISSION as MIRROR_PERMISSION
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
@@ -33,22 +35,24 @@ class Step:
 
 def first_steps(*, has_others: bool, has_regions: bool) -> tuple[Step, ...]:
     """Return the checklist; empty when everything on it is done."""
+    mirrors = mirror_terms.active_mirrors()
+    # A standby refuses the remaining steps: its buckets and objects come from the main region.
+    if any(mirror_terms.main_region(mirror) == mirror.region for mirror in mirrors):
+        return ()
     has_bucket = Bucket.objects.filter(state__in=SERVED_STATES).exists()
-    has_copy = has_others or (has_regions and BucketReplicationConfig.objects.exists())
+    has_copy = has_others or bool(mirrors)
+    has_copy = has_copy or (has_regions and BucketReplicationConfig.objects.exists())
     has_object = ObjectVersion.objects.exists()
     if has_bucket and has_copy and has_object:
         return ()
     new_bucket = Button("New bucket", "admin:storage_bucket_add")
-    connect = Button("Connect a region", "admin:connect")
-    new_rule = Button("New rule", "admin:replication_bucketreplicationconfig_add")
+    mirror = Button("Set up a mirror", "admin:mirrors", permission=MIRROR_PERMISSION)
     needs = "storage.change_objectversion"
     write = Button("Write it", "admin:test-object", field="object", value="test", permission=needs)
-    has_peers = has_others or has_regions
     return (
         Step("This node is up", is_done=True),
+        Step("Keep a second copy: in another region, or on more nodes", has_copy, mirror),
         Step("Create a bucket", has_bucket, new_bucket),
-        Step("Add a region that keeps a second copy, or start more nodes", has_peers, connect),
-        Step("Add a rule that sends the bucket there", has_copy, new_rule),
         Step(
             "Write a test object, and see where it arrives",
             has_object,

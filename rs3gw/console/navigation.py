@@ -79,7 +79,7 @@ SECTIONS = {
         Section("admin:usage", "history"),
     ),
     "Replication": (
-        Section("admin:mirrors", "copy"),
+        Section("admin:mirrors", "copy", ("admin:held-changes",)),
         Section("admin:replication_bucketreplicationconfig_changelist", "rule"),
         Section("admin:failover", "outage"),
         Section("admin:events", "event"),

@@ -8,6 +8,7 @@ from django.conf import settings
 
 from replication.log.status.link_reports import LinkReport
 from replication.models import RegionKind, ReplicationRegion
+from replication.regions import mirror_terms
 from replication.regions.sync_status.core.region_contact import ContactState
 from replication.regions.sync_status.region_watch import WatchReport
 from rs3gw.common import clock
@@ -55,6 +56,8 @@ def draw_map(
             _local_region_place(nodes),
             *(_remote_region_place(region, by_region, watch) for region in regions),
         ]
+        roles = _mirror_roles()
+        places = [_with_role(place, roles.get(place.name, "")) for place in places]
         routes = _region_routes(links, by_region, watch)
         title = "Regions"
     else:
@@ -66,6 +69,22 @@ def draw_map(
         return Drawing(title=title, matrix=draw_matrix(places, routes))
     rings = (draw_ring(places, routes, is_tall=False), draw_ring(places, routes, is_tall=True))
     return Drawing(title=title, rings=rings)
+
+
+def _mirror_roles() -> dict[str, str]:
+    roles = {}
+    for mirror in mirror_terms.active_mirrors():
+        main = mirror_terms.main_region(mirror)
+        for name in (settings.RS3GW_REGION, mirror.region):
+            roles[name] = "main" if name == main else "standby"
+    return roles
+
+
+def _with_role(place: Place, role: str) -> Place:
+    """Put the role before the other details, unless they describe a problem and need the room."""
+    return (
+        replace(place, detail=f"{role}, {place.detail}") if role and place.tone == "ok" else place
+    )
 
 
 def _local_region_place(nodes: Sequence[NodeFacts]) -> Place:

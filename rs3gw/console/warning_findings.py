@@ -117,13 +117,15 @@ def _mirror_offer_findings() -> Iterator[Finding]:
 
 def _held_change_findings() -> Iterator[Finding]:
     button, waiting = Button("Decide", "admin:held-changes"), held_changes.awaiting_approval()
+    regions = " and ".join(sorted({one.region for one in waiting}))
     if names := [one.bucket for one in waiting if one.kind == held_changes.DELETION]:
-        headline = f"Deleted in the mirror's other region: {abbreviated_list(names)}"
+        count = "1 bucket was" if len(names) == 1 else f"{len(names):,} buckets were"
+        headline = f"{count} deleted in {regions}: {abbreviated_list(names)}"
         detail = "The copies stay here until an admin approves their removal."
         yield Finding("warn", headline, detail, [button])
     if names := sorted({one.bucket for one in waiting if one.kind != held_changes.DELETION}):
         headline = f"Changes that weaken protection wait for approval: {abbreviated_list(names)}"
-        detail = "They come from the mirror's other region, and have no effect here until then."
+        detail = f"They come from {regions}, and have no effect here until then."
         yield Finding("warn", headline, detail, [button])
 
 

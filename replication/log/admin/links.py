@@ -75,7 +75,7 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Next probe")
     def next_probe(self, link: PeerLink) -> Any:
-        return link.probe_at if link.state != LinkState.CLOSED else None
+        return (link.probe_at if link.state != LinkState.CLOSED else None) or "–"
 
     @admin.display(description="Forced")
     def forced(self, link: PeerLink) -> str:

@@ -112,17 +112,28 @@ def run_action(request: HttpRequest, region: str, name: str) -> HttpResponse:
 def promote(request: HttpRequest, region: str) -> HttpResponse:
     current = takeover_plan.build_plan(_partner_or_404(region), asks=request.method == "GET")
     form: Any = PromoteForm(
-        request.POST or None, initial={"buckets": [row.bucket for row in current.movable]}
+        request.POST if request.method == "POST" else None,
+        initial={"buckets": [row.bucket for row in current.movable]},
     )
     form.fields["buckets"].choices = [(r.bucket, r.bucket) for r in current.outside if not r.unfit]
     if current.mirror:
         del form.fields["buckets"]
 
-    def save(*, hold_seconds: float, **options: Any) -> None:
+    if not current.is_reachable:
+        # Only a forced fail-over is possible, and it does not wait.
+        del form.fields["hold_seconds"]
+        form.fields["force"].required = True
+        form.fields["force"].error_messages["required"] = (
+            f"{region} does not answer, so the fail-over must be forced. Tick this to go on."
+        )
+
+    def save(*, hold_seconds: float = HOLD_SECONDS, **options: Any) -> None:
         operator_steps.promote(region, hold_seconds=math.ceil(hold_seconds), **options)
 
-    title = f"Make {settings.RS3GW_REGION} the main region"
-    context = {"title": title, "button": title, **_plan_context(current)}
+    context = _plan_context(current)
+    verb = "Keep" if context["view"].is_main_for_all else "Make"
+    title = f"{verb} {settings.RS3GW_REGION} the main region"
+    context |= {"title": title, "button": title}
     return _form_page(request, form, save, context, "replication/failover_promote.html")
 
 
@@ -130,13 +141,15 @@ def promote(request: HttpRequest, region: str) -> HttpResponse:
 @needs(SWITCH_PERMISSION)
 def hand_over(request: HttpRequest, region: str) -> HttpResponse:
     title = f"Ask {_partner_or_404(region)} to take over"
-    intro = (
-        f"{region} starts a planned fail-over. {settings.RS3GW_REGION} refuses writes while it "
-        f"sends its last changes, and is the standby afterwards. Then send your clients there."
-    )
+    effects = [
+        f"{region} starts a planned fail-over.",
+        f"{settings.RS3GW_REGION} refuses writes while it sends its last changes, and is the "
+        "standby afterwards.",
+        f"Then send your clients to {region}.",
+    ]
     form = forms.Form(request.POST if request.method == "POST" else None)
     notes = takeover_plan.build_plan(region, asks=False).notes
-    context = {"title": title, "button": title, "intro": " ".join([intro, *notes])}
+    context = {"title": title, "button": title, "effects": [*effects, *notes]}
     return _form_page(request, form, partial(operator_steps.hand_over, region), context)
 
 

@@ -13,6 +13,8 @@ from django.shortcuts import redirect
 from django.urls import reverse
 
 from cluster.errors import PeerError
+from replication.log import registers
+from replication.models import PairingInvite
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
 from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.mirrors import (
@@ -25,6 +27,8 @@ from replication.regions.mirrors import (
 )
 from replication.regions.mirrors.api import PERMISSION
 from replication.regions.mirrors.progress import MirrorStatus, NoSuchMirror
+from replication.regions.standby import held_changes
+from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import errors_as_messages, page, respond
@@ -33,6 +37,13 @@ admins_only = permission_required(PERMISSION, raise_exception=True)
 NAMES_SHOWN = 20
 # No region can have this name.
 NEW_REGION = "(new)"
+EFFECTS_OF_ENDING = (
+    "Nothing more is copied, not even changes that still wait.",
+    "The copies stay, and take writes again.",
+    "The mirror’s rules are deleted; rules from before the mirror stay.",
+    "Accounts, people and notification targets are no longer shared, unless they were before.",
+    "Each region keeps those that it has, so their keys and logins still work in both.",
+)
 
 
 class PatternsField(forms.CharField):
@@ -93,8 +104,18 @@ def overview(request: HttpRequest) -> HttpResponse:
         "own": settings.RS3GW_REGION,
         "mirrors": [_status_context(status) for status in found],
         "is_standby": any(status.origin == status.region for status in found),
+        "invite": _unused_invite(),
+        "held_count": len(held_changes.awaiting_approval()),
     }
     return respond(request, "replication/mirrors.html", context, live=["mirrors"])
+
+
+def _unused_invite() -> PairingInvite | None:
+    """Return this node's newest token that offers a mirror, if no region has paired since."""
+    newest = PairingInvite.objects.first()
+    if newest is None or newest.used_by or newest.expires_at <= clock.utcnow():
+        return None
+    return newest if registers.read(mirror_states.TOKEN_SCOPE, newest.invite_id) else None
 
 
 def _status_context(status: MirrorStatus) -> dict[str, Any]:
@@ -171,7 +192,9 @@ def accept(request: HttpRequest, region: str) -> HttpResponse:
     status = _status_or_404(region, for_offer=True)
     if status.offer is None or status.origin != region:
         return redirect("admin:mirrors")
-    context = {"title": f"Keep a copy of {region}?", "own": settings.RS3GW_REGION}
+    current = mirror_states.read(region).mirror
+    title = f"Accept new terms from {region}?" if current else f"Keep a copy of {region}?"
+    context = {"title": title, "current": current, "own": settings.RS3GW_REGION}
     return respond(request, "replication/mirror_accept.html", context | _status_context(status))
 
 
@@ -219,13 +242,12 @@ def end(request: HttpRequest, region: str) -> HttpResponse:
     def save(*, author: str) -> None:
         _flash_result(request, "Ended the mirror.", mirror_steps.end(region, author=author))
 
-    intro = (
-        "The copies stay, and take writes again. Nothing more is copied, not even changes that "
-        "still wait. The mirror’s rules are deleted; rules from before the mirror stay. Accounts, "
-        "people and notification targets are no longer shared, unless they were before. Each "
-        "region keeps those that it has, so their keys and logins still work in both."
-    )
-    context = {"title": f"End the mirror with {region}?", "intro": intro, "button": "End it"}
+    context = {
+        "title": f"End the mirror with {region}?",
+        "effects": EFFECTS_OF_ENDING,
+        "button": "End it",
+        "is_destructive": True,
+    }
     form = forms.Form(request.POST if request.method == "POST" else None)
     return _form_page(request, form, save, context)
 

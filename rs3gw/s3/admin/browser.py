@@ -10,7 +10,7 @@ from django.views.decorators.http import require_POST, require_safe
 from replication.log.errors import WriteIndeterminate
 from replication.log.status import selectors as replication
 from replication.models import OPEN_STATES, CopyJob
-from replication.regions import bucket_copies
+from replication.regions import bucket_copies, mirror_terms
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quota_checks
@@ -44,6 +44,7 @@ def show_buckets(request: HttpRequest) -> HttpResponse:
     context = {
         "title": "Buckets",
         "total": len(every),
+        "main_region": _region_that_creates_buckets(),
         "find": find,
         "buckets": [(*row, marks.get(row[0].name, ""), copies.get(row[0].name)) for row in shown],
         "hidden_count": max(0, len(rows) - BUCKETS_SHOWN),
@@ -52,6 +53,15 @@ def show_buckets(request: HttpRequest) -> HttpResponse:
         "counted_at": min((u.measured_at for u in counted if u.measured_at), default=None),
     }
     return respond(request, "s3/buckets.html", context)
+
+
+def _region_that_creates_buckets() -> str:
+    """Return the main region if this one is its read-only standby, else ""."""
+    for mirror in mirror_terms.active_mirrors():
+        is_standby = mirror_terms.main_region(mirror) == mirror.region
+        if is_standby and mirror.writes == mirror_terms.WRITES_MAIN:
+            return mirror.region
+    return ""
 
 
 @page("buckets/browse/", "browse")

@@ -110,6 +110,7 @@ def change_setting(request: HttpRequest) -> HttpResponse:
     context = {
         "title": handler.title,
         "meaning": handler.meaning,
+        "main_region": bucket.writes_held_for,
         "has_preview": handler.has_preview,
         "form": form,
         "crumbs": breadcrumbs(bucket, ""),

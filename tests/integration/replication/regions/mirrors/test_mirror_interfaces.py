@@ -70,6 +70,7 @@ def test_mirror_is_offered_accepted_edited_and_ended_in_admin(new_region):
     assert "is not a pattern" in origin.open("new/", {**terms, "exclude": "A"})
 
     command = re.search(r"rs3gw mirror join [\w-]+", origin.open("new/", terms))[0]
+    assert "Waiting for the other region" in origin.open("")
     offer = standby.open("join/", {"token": command})
     assert "its admins are admins here" in offer
     assert "another bucket named taken" in offer
@@ -79,6 +80,10 @@ def test_mirror_is_offered_accepted_edited_and_ended_in_admin(new_region):
 
     assert "1 of 2" in origin.open("")
     assert "1 of 1" in origin.open(f"{EU}/change/", {"writes": "main", "exclude": "taken"})
+    origin.open(f"{EU}/change/", {"writes": "both", "exclude": "taken"})
+    new_terms = standby.open(f"{US}/accept/")
+    assert "Until now: all buckets except taken, and only the main region takes" in new_terms
+    assert "Offered: all buckets except taken, and both regions take" in new_terms
     assert "Ended the mirror" in origin.open(f"{EU}/end/", {})
 
 
