@@ -118,7 +118,7 @@ def configured_labels() -> Mapping[str, str]:
         labels[LABEL_COMMIT] = commit()
     labels[LABEL_FEATURES] = (
         "failover gate history mail minio notifications people read-through sts timed-pauses"
-        " endpoint-class mirror notification_formats people-shares"
+        " endpoint-class mirror notification_formats people-shares forwarded-bodies"
     )
     labels[LABEL_SETTINGS] = to_label(shared_settings())
     return labels

@@ -182,7 +182,7 @@ class PeerClient:
         content_type: str = "application/octet-stream",
         timeout_seconds: float = STREAM_TIMEOUT_SECONDS,
     ) -> PeerResponse:
-        """Send a body in pieces; `path` must contain its hash.
+        """Send a body in pieces. They are not signed: the receiver must check their hash.
 
         `size_bytes` is None if the size is unknown. Raises as `request` does.
         """

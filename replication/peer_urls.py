@@ -17,6 +17,7 @@ from replication.repair import peer_views as repair
 urlpatterns = [
     path("events", log.events),
     path("blob/<str:sha256>", log.blob),
+    path("blobs/forwarded", log.forwarded_blob),
     *routes(log.blobs_wanted, log.read_upload, log.end_upload, log.list_uploads),
     *routes(repair.read_key, repair.merge_key, repair.claim_key, repair.release_key),
     *routes(repair.frontier, repair.digest, repair.blobs_held, repair.known_versions),

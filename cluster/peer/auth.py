@@ -107,7 +107,7 @@ def signed(
     """Let a view answer only signed requests.
 
     Most views use `cluster.peer.serving` instead. This one gets a `SignedRequest`. With
-    `body="stream"` it reads the body itself, and must compare it with the hash in the path.
+    `body="stream"` it reads the body itself, and must check or name it by its hash.
     `scopes` are "cluster" and registered prefixes. A retryable error of the view is answered 503.
     So is any request to an unconfirmed node, which is meant for the original.
     """

@@ -29,6 +29,12 @@ def holder_ids(sha256: str) -> list[str]:
     return current_plan().holders(sha256, settings.RS3GW_REPLICATION_FACTOR)
 
 
+def is_every_member_a_holder() -> bool:
+    """Return whether all bodies have the same holders, whatever their hash."""
+    factor = settings.RS3GW_REPLICATION_FACTOR
+    return not factor or factor >= sum(member.weight > 0 for member in current_plan().members)
+
+
 def write_target_ids(sha256: str, reachable: Collection[str]) -> list[str]:
     """Return the members that store the replicas of a new body, given the reachable ones."""
     return write_targets(

@@ -58,6 +58,8 @@ EVENTS = Endpoint(
     scopes=_ANY_NODE,
 )
 CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE))
+# Takes a stream, so it is no `Endpoint`.
+FORWARDED_BODY_PATH = "/_cluster/blobs/forwarded"
 WANTED_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/wanted",

@@ -68,6 +68,8 @@ _SHA256 = re.compile(r"^[0-9a-f]{64}$")
 _RANGE = re.compile(r"^bytes=([0-9]{1,18})-([0-9]{1,18})$")
 # Taken by batches that are being applied or wait for the database.
 _apply_slots = threading.BoundedSemaphore(settings.RS3GW_APPLY_QUEUE_MAX)
+# A forwarded body takes as long as its client, so only a few threads may receive one.
+_forward_slots = threading.BoundedSemaphore(settings.RS3GW_PEER_THREADS // 4)
 
 
 class NotFound(RequestRefused):
@@ -191,7 +193,10 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         h
         for h in hashes
         if _SHA256.match(h)
-        and bodies.should_receive_body(h, from_member=from_member and h not in must_take)
+        and (
+            bodies.should_receive_body(h, from_member=from_member and h not in must_take)
+            or (h in must_take and _is_in_trash(h))
+        )
     ]
     for sha256 in set(hashes).difference(wanted):
         if _SHA256.match(sha256):
@@ -199,6 +204,31 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
             blobs.reset_age(sha256)
     begun = {h: size for h in wanted if (size := partial_bodies.received_bytes(h))}
     return {"wanted": wanted, "begun": begun}
+
+
+def _is_in_trash(sha256: str) -> bool:
+    """Return whether a body may be deleted at any moment, as an early part of a long upload may."""
+    return blobs.has_file(sha256) and not blobs.is_installed(sha256)
+
+
+@signed(body="stream")
+def forwarded_blob(request: SignedRequest) -> HttpResponse:
+    """Store a body that a member is still receiving, under the hash of the bytes that arrive.
+
+    Changed bytes get another name, which nothing refers to, and the member sends the body again.
+    """
+    if request.method != "PUT":
+        return _error_response(405, "MethodNotAllowed", "Send a body with PUT.")
+    if not _forward_slots.acquire(blocking=False):
+        message = "This node is receiving too many bodies. Send this one when it is complete."
+        return _retry_later("Busy", message, BODY_RETRY_SECONDS)
+    try:
+        staged = blobs.stage_raw(iter(partial(request.META["wsgi.input"].read, READ_BYTES), b""))
+    except ConnectionError:
+        return _error_response(400, "IncompleteBody", "The body was cut off, and is discarded.")
+    finally:
+        _forward_slots.release()
+    return _install_blob(staged)
 
 
 @signed(body="stream", scopes=("cluster", "pair"))
@@ -236,9 +266,13 @@ def _receive_whole_blob(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
     if staged.sha256_hex != sha256:
         staged.discard()
         return _error_response(422, "BadDigest", "The bytes do not match the hash in the path.")
+    return _install_blob(staged)
+
+
+def _install_blob(staged: blobs.StagedBody) -> HttpResponse:
     inline = staged.inline
     if inline is not None:
-        commit.run(lambda: rows.upsert_inline(sha256, inline))
+        commit.run(lambda: rows.upsert_inline(staged.sha256_hex, inline))
     staged.install()
     return JsonResponse({"size_bytes": staged.size_bytes})
 

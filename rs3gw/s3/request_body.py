@@ -6,7 +6,9 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from django.conf import settings
 
-from rs3gw.s3 import ignored_headers
+from replication.log.sending.transfer_locks import LARGE_BODY_BYTES_MIN
+from replication.log.writes.body_forwarding import Forwarding
+from rs3gw.s3 import ignored_headers, quota_checks
 from rs3gw.s3.core import chunked_bodies, known_elements, known_headers
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request import S3Request
@@ -23,13 +25,14 @@ _HEX_SHA256 = re.compile(r"[0-9a-fA-F]{64}")
 
 
 def receive_body(
-    request: S3Request, *, key: bytes | None = None, algorithm: str = ""
+    request: S3Request, *, key: bytes | None = None, algorithm: str = "", is_forwarded: bool = False
 ) -> blobs.StagedBody:
     """Receive the body of an object or part, and check it against the declared digests.
 
     Args:
         key: Encrypts the body; None to store it as it is.
         algorithm: A checksum to compute although the client did not declare it.
+        is_forwarded: It is stored as it is, so it may go to its holders while it arrives.
 
     Raises:
         S3Error: Something does not match; nothing was stored.
@@ -40,18 +43,37 @@ def receive_body(
     if algorithm and algorithm not in algorithms:
         algorithms.append(algorithm)
     length = request.headers.get("content-length", "")
-    staged = blobs.stage(
-        decoder or _read_plain_body(request),
-        algorithms=algorithms,
-        key=key,
-        expected_bytes=int(length) if _SIZE.fullmatch(length) else 0,
-    )
+    expected_bytes = int(length) if _SIZE.fullmatch(length) else 0
+    forwarding = None
+    if is_forwarded and (expected_bytes >= LARGE_BODY_BYTES_MIN or decoder is not None):
+        forwarding = _forwarding(request, is_encrypted=key is not None)
+    staged = None
     try:
+        staged = blobs.stage(
+            decoder or _read_plain_body(request),
+            algorithms=algorithms,
+            key=key,
+            expected_bytes=expected_bytes,
+            on_write=forwarding.on_write if forwarding else None,
+        )
         _verify_digests(request, staged, md5_hex, declared, decoder)
-    except S3Error:
-        staged.discard()
+    except BaseException:
+        if forwarding:
+            forwarding.abort()
+        if staged:
+            staged.discard()
         raise
+    if forwarding:
+        forwarding.finish(staged.sha256_hex)
     return staged
+
+
+def _forwarding(request: S3Request, *, is_encrypted: bool) -> Forwarding | None:
+    if quota_checks.declared_bytes(request) < LARGE_BODY_BYTES_MIN:
+        return None
+    # A body is named by the hash of the bytes that are stored.
+    is_named = not is_encrypted and _HEX_SHA256.fullmatch(request.declared_sha256)
+    return Forwarding(request.bucket, request.declared_sha256.lower() if is_named else "")
 
 
 def receive_file(

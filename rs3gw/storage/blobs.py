@@ -19,7 +19,7 @@ from django.conf import settings
 
 from rs3gw.common import clock
 from rs3gw.common.private_file import sync_directory
-from rs3gw.storage import disk_reserve, file_sums, rows, s3_bodies
+from rs3gw.storage import disk_reserve, file_sums, parallel_digests, rows, s3_bodies
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.core.disk_states import DiskUse
@@ -27,7 +27,7 @@ from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable, EntityTooLarge, StorageFull
-from rs3gw.storage.incoming_files import IncomingFile, folders_for_writing, no_disk_error
+from rs3gw.storage.incoming_files import IncomingFile, OnWrite, folders_for_writing, no_disk_error
 
 EMPTY_SHA256 = hashlib.sha256(b"").hexdigest()
 
@@ -88,6 +88,7 @@ def stage(
     algorithms: Collection[str] = (),
     key: bytes | None = None,
     expected_bytes: int = 0,
+    on_write: OnWrite | None = None,
 ) -> StagedBody:
     """Receive a body in one pass, hashing while it is written.
 
@@ -96,6 +97,7 @@ def stage(
         algorithms: Checksums to compute besides MD5 and SHA-256.
         key: 32 bytes to encrypt the body with; None stores it as it is.
         expected_bytes: Its size if that is known, to choose a disk that has room for it.
+        on_write: Called whenever its temporary file has grown.
 
     Raises:
         EntityTooLarge: The body exceeds RS3GW_OBJECT_SIZE_MAX.
@@ -103,16 +105,23 @@ def stage(
     """
     digests = Digests(algorithms)
     if key is None:
-        return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES, expected_bytes)
+        return _stage(
+            chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES, expected_bytes, on_write
+        )
     salt = secrets.token_bytes(encrypted_bodies.SALT_BYTES)
-    encrypted = encrypted_bodies.encrypt_stream(_hash_chunks(chunks, digests), key, salt)
-    body = stage_raw(encrypted, expected_bytes=expected_bytes)
+    with contextlib.closing(parallel_digests.hashed(chunks, digests)) as hashed:
+        encrypted = encrypted_bodies.encrypt_stream(_limit_size(hashed, digests), key, salt)
+        body = stage_raw(encrypted, expected_bytes=expected_bytes, on_write=on_write)
     body.size_bytes, body.md5_hex, body.plain_sha256_hex, body.checksums = digests.finish()
     return body
 
 
 def stage_raw(
-    chunks: Iterable[bytes], *, expected_bytes: int = 0, folders: Sequence[Folder] | None = None
+    chunks: Iterable[bytes],
+    *,
+    expected_bytes: int = 0,
+    folders: Sequence[Folder] | None = None,
+    on_write: OnWrite | None = None,
 ) -> StagedBody:
     """Receive a body as a node stores it, encrypted or not; nothing but its name is computed.
 
@@ -124,12 +133,13 @@ def stage_raw(
         StorageFull: The disk is full or fails.
     """
     size_max_bytes = encrypted_bodies.encrypted_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
-    return _stage(chunks, Digests(also=["sha256"]), size_max_bytes, expected_bytes, folders)
+    return _stage(
+        chunks, Digests(also=["sha256"]), size_max_bytes, expected_bytes, on_write, folders
+    )
 
 
-def _hash_chunks(chunks: Iterable[bytes], digests: Digests) -> Iterator[bytes]:
+def _limit_size(chunks: Iterable[bytes], digests: Digests) -> Iterator[bytes]:
     for chunk in chunks:
-        digests.update(chunk)
         if digests.size_bytes > settings.RS3GW_OBJECT_SIZE_MAX_BYTES:
             raise EntityTooLarge
         yield chunk
@@ -140,6 +150,7 @@ def _stage(
     digests: Digests,
     size_max_bytes: int,
     expected_bytes: int,
+    on_write: OnWrite | None,
     folders: Sequence[Folder] | None = None,
 ) -> StagedBody:
     head = bytearray()
@@ -148,7 +159,7 @@ def _stage(
         digests.update(chunk)
         head += chunk
         if len(head) > settings.RS3GW_INLINE_BODY_MAX_BYTES:
-            file = IncomingFile(folders or folders_for_writing(), expected_bytes)
+            file = IncomingFile(folders or folders_for_writing(), expected_bytes, on_write)
             return _stage_file(file, head, iterator, digests, size_max_bytes)
     if not disk_reserve.has_database_space(int(clock.monotonic() * 10)):
         raise StorageFull.because("The body cannot be written", disk_reserve.disk_full_error())
@@ -164,11 +175,11 @@ def _stage_file(
 ) -> StagedBody:
     try:
         file.write(head)
-        for chunk in rest:
-            digests.update(chunk)
-            file.write(chunk)
-            if file.size_bytes > size_max_bytes:
-                raise EntityTooLarge
+        with contextlib.closing(parallel_digests.hashed(rest, digests)) as hashed:
+            for chunk in hashed:
+                file.write(chunk)
+                if file.size_bytes > size_max_bytes:
+                    raise EntityTooLarge
         folder, temporary = file.finish()
     except OSError as error:
         file.discard()

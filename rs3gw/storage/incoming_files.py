@@ -6,11 +6,11 @@ import os
 import secrets
 import shutil
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
-from rs3gw.storage import disk_reserve, file_sums
+from rs3gw.storage import disk_reserve, file_sums, writeback
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums
 from rs3gw.storage.core.disk_choice import order_for_writing
 from rs3gw.storage.disks import disk_list
@@ -22,6 +22,8 @@ BUFFER_BYTES = 2**20
 # A disk with a call that is this late is tried last: it may have begun to hang.
 BUSY_SECONDS = 0.25
 Chunk = bytes | bytearray
+# Called with a growing file and its size. It is open, and can be read, at least at the first call.
+OnWrite = Callable[[BodyFile, int], None]
 
 
 def folders_for_writing(name: str = "") -> list[Folder]:
@@ -60,8 +62,11 @@ class IncomingFile:
         expected_bytes: The body's size if it is known, to choose a disk that has room.
     """
 
-    def __init__(self, folders: Sequence[Folder], expected_bytes: int = 0) -> None:
+    def __init__(
+        self, folders: Sequence[Folder], expected_bytes: int = 0, on_write: OnWrite | None = None
+    ) -> None:
         self._folders = folders
+        self._on_write = on_write
         self._expected_bytes = expected_bytes
         self._file: BodyFile | None = None
         self._buffer: list[Chunk] = []
@@ -76,16 +81,21 @@ class IncomingFile:
         self._buffered_bytes += len(chunk)
         self.size_bytes += len(chunk)
         if self._buffered_bytes > self._buffer_bytes_max:
-            self._flush(None)
+            self._report_write(self._flush(None))
 
     def finish(self) -> tuple[Folder, Path]:
         """Sync and close the file; return where it is."""
         file = self._flush(self._summing.result())
+        self._report_write(file)
         return file.folder, Path(file.name)
 
     def discard(self) -> None:
         if self._file is not None:
             self._file.folder.run_later(partial(_remove, self._file))
+
+    def _report_write(self, file: BodyFile) -> None:
+        if self._on_write is not None:
+            self._on_write(file, self.size_bytes)
 
     def _flush(self, sums: BlockSums | None) -> BodyFile:
         chunks, size_bytes = self._buffer, self.size_bytes if sums else self._buffered_bytes
@@ -133,8 +143,10 @@ def _create(
 
 def _append(file: BodyFile, chunks: list[Chunk], sums: BlockSums | None) -> None:
     """Write chunks; with `sums`, they are the last ones."""
+    before_bytes = file.tell()
     for chunk in chunks:
         write_all(file, chunk)
+    writeback.start_writeback(file.fileno(), before_bytes, before_bytes + sum(map(len, chunks)))
     if sums is not None:
         require_space(file.folder)
         file_sums.store_sums(file, sums)

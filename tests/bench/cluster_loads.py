@@ -37,9 +37,9 @@ class Measurement:
     node_ms: tuple[float, ...]
 
 
-def signed(port, method, key, body=b""):
+def signed(port, method, key, body=b"", *, signs_payload=False):
     """Return a whole request for a key of the benchmark's bucket."""
-    return request(port, method, BUCKET, key, body=body, keys=KEYS)
+    return request(port, method, BUCKET, key, body=body, keys=KEYS, signs_payload=signs_payload)
 
 
 class Turn:
@@ -66,6 +66,7 @@ class Turn:
             "delete": lambda: self._on_small_keys("DELETE"),
             "put-one": lambda: self._put_small("one", 1, self._seconds)[0],
             "put-large": lambda: self._put_large(1),
+            "put-signed": lambda: self._put_large(1, signs_payload=True),
             "put-large-4": lambda: self._put_large(4),
             "put-parts": self._put_parts,
             "get-large": self._get_large,
@@ -79,9 +80,12 @@ class Turn:
     def _port(self, connection):
         return self._ports[connection % len(self._ports)]
 
-    def _requests(self, method, keys, size_bytes=0):
+    def _requests(self, method, keys, size_bytes=0, **options):
         return [
-            [signed(self._port(connection), method, key, os.urandom(size_bytes)) for key in own]
+            [
+                signed(self._port(connection), method, key, os.urandom(size_bytes), **options)
+                for key in own
+            ]
             for connection, own in enumerate(keys)
         ]
 
@@ -120,11 +124,14 @@ class Turn:
         options = {"has_body": method != "HEAD", "repeats": method != "DELETE"}
         return self._send(requests, seconds=self._seconds, **options)[0]
 
-    def _put_large(self, connections):
-        keys = [f"{self._prefix}/large{connections}-{number}" for number in range(LARGE_OBJECTS)]
+    def _put_large(self, connections, *, signs_payload=False):
+        keys = [
+            f"{self._prefix}/large{len(self._large_keys) + number}"
+            for number in range(LARGE_OBJECTS)
+        ]
         self._large_keys += keys
         shares = [keys[first::connections] for first in range(connections)]
-        puts = self._requests("PUT", shares, LARGE_BYTES)
+        puts = self._requests("PUT", shares, LARGE_BYTES, signs_payload=signs_payload)
         return self._send(puts, megabytes=LARGE_BYTES / 1e6)[0]
 
     def _get_large(self):

@@ -25,6 +25,7 @@ LOADS = {
     "delete": Row("`DELETE`, 16 clients", "/s"),
     "put-one": Row("`PUT` of 4 KiB, one client", "/s"),
     "put-large": Row("`PUT` of 64 MiB, one client", "MB/s"),
+    "put-signed": Row("`PUT` of 64 MiB, one client, signed payload", "MB/s", is_in_readme=False),
     "put-large-4": Row("`PUT` of 64 MiB, 4 clients", "MB/s", is_in_readme=False),
     "put-parts": Row("parts of 16 MiB, one client", "MB/s", is_in_readme=False),
     "get-large": Row("`GET` of 64 MiB, one client", "MB/s", is_in_readme=False),

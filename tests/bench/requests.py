@@ -3,6 +3,7 @@
 One round writes objects, reads them, deletes them, and ends with large ones.
 """
 
+import hashlib
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -40,10 +41,21 @@ class Figure:
     client_share: float
 
 
-def request(port, method, bucket, key="", *, query=(), body=b"", keys=(ACCESS_KEY, SECRET_KEY)):
-    """Return a whole signed request; its payload is not signed."""
+def request(
+    port,
+    method,
+    bucket,
+    key="",
+    *,
+    query=(),
+    body=b"",
+    keys=(ACCESS_KEY, SECRET_KEY),
+    signs_payload=False,
+):
+    """Return a whole signed request."""
     path, text = target_of(bucket, key, query)
-    headers = signed_headers(method, f"127.0.0.1:{port}", path, text, {}, keys=keys)
+    payload = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest()} if signs_payload else {}
+    headers = signed_headers(method, f"127.0.0.1:{port}", path, text, payload, keys=keys)
     lines = [f"{method} {path}{'?' if text else ''}{text} HTTP/1.1"]
     lines += [f"{name}: {value}" for name, value in headers.items()]
     if method in ("PUT", "POST"):

@@ -51,7 +51,7 @@ def target_of(bucket, key="", query=()):
 
 
 def signed_headers(method, host, path, query, headers, *, keys=(ACCESS_KEY, SECRET_KEY), now=None):
-    """Return headers with a signature of everything but the payload."""
+    """Return headers with a signature ; it covers the payload only if they have its hash."""
     access_key, secret_key = keys
     amz_date = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(now))
     scope = f"{amz_date[:8]}/{REGION}/s3/aws4_request"
@@ -68,7 +68,7 @@ def signed_headers(method, host, path, query, headers, *, keys=(ACCESS_KEY, SECR
         query=query,
         headers=signed,
         signed_headers=names,
-        payload_hash=signature_v4.UNSIGNED_PAYLOAD,
+        payload_hash=signed["x-amz-content-sha256"],
     )
     key = signature_v4.signing_key(secret_key, scope)
     signature = signature_v4.sign(key, signature_v4.string_to_sign(amz_date, scope, canonical))

@@ -16,6 +16,7 @@ from typing import Any
 from django.conf import settings
 
 from cluster import conf
+from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core import protocol_versions
 from cluster.errors import BrokenAnswer
@@ -44,7 +45,8 @@ from replication.log.member_endpoints import (
 )
 from replication.log.senders import OutgoingEvent, Send
 from replication.log.sending import throttling
-from rs3gw.common import identity
+from replication.log.sending.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
+from rs3gw.common import clock, identity
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.errors import BodyMissing
 from rs3gw.storage.models import Bucket
@@ -52,6 +54,10 @@ from rs3gw.storage.models import Bucket
 CONTENT_TYPE = FRAMES_CONTENT_TYPE
 ABOUT_EVENTS = "events"
 WANTED_MAX = 1000
+# While another transfer of a body is under way: how often to ask the member, and the lowest
+# rate that is waited for.
+MEMBER_POLL_SECONDS = 1.0
+OTHER_TRANSFER_BYTES_PER_SECOND_MIN = 1024 * 1024
 MEMBERS_HEADER = "X-Rs3gw-Members"
 DEFER_HEADER = "X-Rs3gw-Defer"
 
@@ -367,11 +373,42 @@ def send_bodies(
         answer = call(client, WANTED_BODIES, OfferedBodies(bodies=asked, take=sorted(must_take)))
         wanted, begun = set(answer["wanted"]), answer.get("begun", {})
         for sha256, size_bytes in asked:
-            if sha256 in wanted:
-                with contextlib.suppress(BodyMissing):
+            if sha256 not in wanted:
+                continue
+            with (
+                contextlib.suppress(BodyMissing),
+                _sole_transfer(client, sha256, size_bytes) as is_needed,
+            ):
+                if is_needed:
                     start = begun.get(sha256, 0)
                     sent = sent.plus(_send_body(client, sha256, size_bytes, start, coding))
     return sent
+
+
+def lacks_body(client: cluster_transport.PeerClient, sha256: str, size_bytes: int) -> bool:
+    """Return whether a member lacks a body, whether or not placement chose that member."""
+    offer = OfferedBodies(bodies=[(sha256, size_bytes)], take=[sha256])
+    return sha256 in call(client, WANTED_BODIES, offer)["wanted"]
+
+
+@contextlib.contextmanager
+def _sole_transfer(
+    client: cluster_transport.PeerClient, sha256: str, size_bytes: int
+) -> Iterator[bool]:
+    """Wait for this node's other transfer of a body to a member; yield if it is still missing."""
+    if size_bytes < LARGE_BODY_BYTES_MIN or cluster_selectors.member(client.name) is None:
+        yield True
+        return
+    deadline = clock.monotonic() + size_bytes / OTHER_TRANSFER_BYTES_PER_SECOND_MIN
+    with contextlib.closing(TransferLock(client.name, sha256)) as lock:
+        is_locked = False
+        # Asking also ends the wait for a member that has stopped answering.
+        is_missing = True
+        while is_missing and not is_locked and clock.monotonic() < deadline:
+            throttling.raise_if_interrupted()
+            is_locked = lock.acquire(MEMBER_POLL_SECONDS)
+            is_missing = lacks_body(client, sha256, size_bytes)
+        yield is_missing
 
 
 def _send_body(

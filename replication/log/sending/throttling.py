@@ -320,6 +320,13 @@ def is_transfer_resumable() -> bool:
     return _current.get() is not None
 
 
+def raise_if_interrupted() -> None:
+    """Raise `TransferInterrupted` if the current transfer must end; call it while waiting."""
+    flow = _current.get()
+    if flow is not None and flow.must_end():
+        raise TransferInterrupted
+
+
 def idle_callback() -> Callable[[], None] | None:
     """Return the callback to run while this thread waits for a response, or None."""
     flow = _current.get()

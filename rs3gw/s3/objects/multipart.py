@@ -8,7 +8,7 @@ from django.http import HttpResponse
 
 from replication.log import bodies
 from replication.log.errors import WritesHeld
-from replication.log.writes import bucket_consistency, multipart_uploads
+from replication.log.writes import body_forwarding, bucket_consistency, multipart_uploads
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quota_checks
 from rs3gw.s3.core import xml
@@ -108,8 +108,9 @@ def put_part(request: S3Request) -> HttpResponse:
     part_checksums.check_part_algorithm(request.headers, algorithm)
     sealed = upload.headers.get("encryption", {})
     key = encryption.part_key(sealed, request.headers)
-    body = receive_body(request, key=key, algorithm=algorithm)
+    body = receive_body(request, key=key, algorithm=algorithm, is_forwarded=True)
     part = multipart_parts.put_part(upload=upload, number=part_number, body=body)
+    body_forwarding.send_part(request.bucket, body, is_encrypted=key is not None)
     response = S3Response()
     response["ETag"] = f'"{part.etag}"'
     encryption.add_encryption_headers(response, sealed)
@@ -136,6 +137,7 @@ def copy_part(request: S3Request) -> HttpResponse:
     chunks = bodies.open_body(source, start, length, key=source_key)
     body = blobs.stage(chunks, algorithms=algorithms, key=key)
     part = multipart_parts.put_part(upload=upload, number=part_number, body=body)
+    body_forwarding.send_part(request.bucket, body, is_encrypted=key is not None)
     request.stored_bytes = length
     result = xml.tags(LastModified=iso_date(part.uploaded_at), ETag=f'"{part.etag}"')
     response = xml_response(

@@ -7,7 +7,7 @@ object but the last usually have one length.
 
 import base64
 import hashlib
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -65,12 +65,20 @@ class Digests:
                 self._hashes[name] = _XXHASHES[name]()
             else:
                 self._hashes[name] = getattr(hashlib, name)(usedforsecurity=False)
+        self._updated = self._hashes
+
+    def split_off_slowest(self) -> Callable[[bytes], None]:
+        """Return the function that updates MD5, or else SHA-256; `update` no longer calls it."""
+        slowest = self._hashes.get("md5") or self._hashes["sha256"]
+        self._updated = {name: one for name, one in self._hashes.items() if one is not slowest}
+        update: Callable[[bytes], None] = slowest.update
+        return update
 
     def update(self, data: bytes) -> None:
         self.size_bytes += len(data)
         for name, value in self._crcs.items():
             self._crcs[name] = getattr(crt, name)(data, value)
-        for state in self._hashes.values():
+        for state in self._updated.values():
             state.update(data)
 
     def finish(self) -> tuple[int, str, str, dict[str, str]]:

@@ -1,0 +1,177 @@
+"""Sends a large body to its holders before its object is committed.
+
+If the holders are known in advance, a thread for each one follows the temporary file while the body
+arrives. So the client never waits for a holder, and nothing piles up in memory. The stream is ended
+only after the body has passed all checks; a holder discards a stream that is cut off.
+
+This only saves time. The write still asks each holder for the body, and sends it if it is missing.
+"""
+
+import contextlib
+import logging
+import os
+import threading
+from collections.abc import Iterator
+from functools import partial
+
+from cluster import selectors as cluster_selectors
+from cluster import transport
+from cluster.core.node import NodeInfo
+from cluster.rpc import peer_threads
+from replication.log import body_holders
+from replication.log.member_endpoints import FORWARDED_BODY_PATH
+from replication.log.sending import event_transport, link_breakers
+from replication.log.sending.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
+from replication.log.writes import bucket_consistency
+from rs3gw.common import identity
+from rs3gw.storage.blobs import StagedBody
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
+from rs3gw.storage.disks.body_folders import BodyFile
+from rs3gw.storage.models import Bucket
+
+logger = logging.getLogger(__name__)
+FEATURE = "forwarded-bodies"
+READ_BYTES = 512 * 1024
+# A holder does not wait longer for the next bytes either.
+PAUSE_SECONDS_MAX = 30.0
+# No more than a peer has threads, so that no stream waits behind those of slow clients.
+_stream_slots = threading.BoundedSemaphore(peer_threads.THREADS_MAX)
+
+
+class UploadAbandoned(Exception):
+    """The body was refused, or has stopped arriving."""
+
+
+class Forwarding:
+    """The streams of one arriving body. Pass `on_write` to `blobs.stage`, then `finish` or `abort`.
+
+    Args:
+        sha256: The name that the body will have if it is valid; "" if that is unknown.
+    """
+
+    def __init__(self, bucket: Bucket, sha256: str = "") -> None:
+        self._bucket, self._sha256 = bucket, sha256
+        self._changed = threading.Condition()
+        self._has_started = self._is_complete = self._is_aborted = False
+        self._written_bytes = 0
+        self._open_streams: set[str] = set()
+        self._locks: dict[str, TransferLock] = {}
+
+    def on_write(self, file: BodyFile, written_bytes: int) -> None:
+        """Record that the temporary file has grown; the first call starts the streams."""
+        with self._changed:
+            self._written_bytes = written_bytes
+            self._changed.notify_all()
+        if not self._has_started:
+            self._has_started = True
+            old_members = cluster_selectors.nodes_without(FEATURE)
+            for node in _other_holders(self._bucket, self._sha256):
+                if node.node_id not in old_members:
+                    self._start_stream(node, file)
+
+    def finish(self, sha256: str) -> None:
+        """Let the holders keep the body. Other senders of it now wait for these streams."""
+        with self._changed:
+            # Not earlier: a client could block the transfers of any body by declaring its hash.
+            self._locks = {node_id: TransferLock(node_id, sha256) for node_id in self._open_streams}
+            for lock in self._locks.values():
+                lock.acquire()
+            self._is_complete = True
+            self._changed.notify_all()
+
+    def abort(self) -> None:
+        """Cut the streams off, so that the holders discard what they have received."""
+        with self._changed:
+            self._is_aborted = True
+            self._changed.notify_all()
+
+    def _start_stream(self, node: NodeInfo, file: BodyFile) -> None:
+        if not _stream_slots.acquire(blocking=False):
+            return
+        with contextlib.ExitStack() as cleanup:
+            cleanup.callback(self._end_stream, node.node_id)
+            with self._changed:
+                self._open_streams.add(node.node_id)
+            # Without a free descriptor or thread, the body is sent after it has arrived.
+            with contextlib.suppress(OSError, RuntimeError):
+                reader = cleanup.enter_context(BodyFile(file.folder, os.dup(file.fileno())))
+                key = (node.node_id, "PUT", FORWARDED_BODY_PATH)
+                if peer_threads.threads.submit(key, partial(self._stream, node, reader)):
+                    cleanup.pop_all()
+
+    def _stream(self, node: NodeInfo, file: BodyFile) -> None:
+        try:
+            with file, _logged_failure(node):
+                client = transport.client(node)
+                if not self._sha256 or event_transport.lacks_body(client, self._sha256, 0):
+                    client.send_stream("PUT", FORWARDED_BODY_PATH, self._follow(file), None)
+        finally:
+            self._end_stream(node.node_id)
+
+    def _end_stream(self, node_id: str) -> None:
+        with self._changed:
+            self._open_streams.discard(node_id)
+            if lock := self._locks.pop(node_id, None):
+                lock.close()
+        _stream_slots.release()
+
+    def _follow(self, file: BodyFile) -> Iterator[bytes]:
+        """Yield the file as it grows, until the body is complete."""
+        offset = 0
+        while available_bytes := self._wait_for_bytes_after(offset):
+            read = partial(os.pread, file.fileno(), min(READ_BYTES, available_bytes), offset)
+            chunk = file.run(read)
+            if not chunk:
+                raise UploadAbandoned
+            offset += len(chunk)
+            yield chunk
+
+    def _wait_for_bytes_after(self, offset: int) -> int:
+        """Return how many bytes can be read after `offset`; 0 at the end of a valid body."""
+        with self._changed:
+            has_news = self._changed.wait_for(
+                lambda: self._written_bytes > offset or self._is_complete or self._is_aborted,
+                PAUSE_SECONDS_MAX,
+            )
+            if self._is_aborted or not has_news:
+                raise UploadAbandoned
+            return self._written_bytes - offset
+
+
+def send_part(bucket: Bucket, body: StagedBody, *, is_encrypted: bool) -> None:
+    """Start sending a stored part to its holders, so that completing the upload need not."""
+    if body.size_bytes < LARGE_BODY_BYTES_MIN:
+        return
+    stored_bytes = encrypted_size(body.size_bytes) if is_encrypted else body.size_bytes
+    for node in _other_holders(bucket, body.sha256_hex):
+        send = partial(_send_part, node, body.sha256_hex, stored_bytes)
+        peer_threads.threads.submit((node.node_id, "PUT", "part"), send)
+
+
+def _send_part(node: NodeInfo, sha256: str, size_bytes: int) -> None:
+    with _logged_failure(node):
+        if not link_breakers.should_skip_member(node.node_id):
+            client = transport.client(node)
+            event_transport.send_bodies(client, [(sha256, size_bytes)], must_take=[sha256])
+
+
+def _other_holders(bucket: Bucket, sha256: str) -> list[NodeInfo]:
+    """Return the members that a write would wait for; none if they depend on an unknown hash."""
+    if not bucket_consistency.requires_acks(bucket):
+        return []
+    if not sha256 and not body_holders.is_every_member_a_holder():
+        return []
+    others = [node for node in cluster_selectors.routable() if not node.is_self]
+    usable = {node.node_id: node for node in link_breakers.usable_members(others)}
+    targets = body_holders.write_target_ids(sha256 or "0" * 64, {identity.load().node_id, *usable})
+    return [usable[node_id] for node_id in targets if node_id in usable]
+
+
+@contextlib.contextmanager
+def _logged_failure(node: NodeInfo) -> Iterator[None]:
+    try:
+        yield
+    except (transport.PeerError, UploadAbandoned) as error:
+        logger.debug("a body was not forwarded to %s: %r", node.node_id, error)
+    except Exception:
+        logger.exception("a body was not forwarded to %s", node.node_id)
