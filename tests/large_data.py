@@ -8,10 +8,10 @@ from django.db import connection
 
 from rs3gw.common import clock, database, hlc, ids
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import key_heads, rows
+from rs3gw.storage import clock_shards, key_heads, rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import causal_context
-from rs3gw.storage.models import Bucket, BucketUsage
+from rs3gw.storage.models import Bucket
 
 EMPTY_SHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
@@ -42,14 +42,15 @@ def _empty_object(bucket, key, **fields):
     return Entry(bucket_id=bucket.pk, key=key, etag=EMPTY_ETAG, sha256=EMPTY_SHA256, **fields)
 
 
-def add_versions(bucket, key, count, *, age_days=30, deleted=0):
+def add_versions(bucket, key, count, *, deleted=0):
     """Give a key empty versions from three writers in turn; return their ids, the oldest first.
 
-    `deleted` tombstones of other versions follow them.
+    Those of a new key are a month old. `deleted` tombstones of other versions follow them.
     """
     writers = [_new_writer() for _ in range(3)]
-    context = causal_context(key_heads.read_heads(bucket.pk, key))
-    first = hlc.pack(clock.now_ms() - age_days * DAY_MS)
+    heads = key_heads.read_heads(bucket.pk, key)
+    context = causal_context(heads)
+    first = max([hlc.pack(clock.now_ms() - 30 * DAY_MS), *(one.stamp.hlc + 1 for one in heads)])
     entries = []
     for number in range(count + deleted):
         actor = writers[number % 3]
@@ -66,8 +67,11 @@ def add_versions(bucket, key, count, *, age_days=30, deleted=0):
             )
         )
         context = context.merge(VectorClock({actor: number + 1}))
-    values = [rows.entry_values(e, is_latest=e.seq == count) for e in entries]
+    values = [rows.entry_values(e, is_latest=e.seq == (count or deleted)) for e in entries]
+    for head in heads:
+        rows.set_latest(head.row_id, is_latest=False)
     database.execute_many(rows.INSERT_ENTRY, values)
+    rows.observe_clock(clock_shards.shard_of(bucket.name, key), entries[-1].hlc)
     rows.upsert_inline(EMPTY_SHA256, b"")
     return [entry.version_id for entry in entries[:count]]
 
@@ -85,7 +89,7 @@ def add_objects(bucket, keys):
     rows.upsert_inline(EMPTY_SHA256, b"")
 
 
-def add_buckets(names, *, owner="root", is_counted=False):
+def add_buckets(names, *, owner="root"):
     """Add empty buckets, and return them."""
     actor, now = _new_writer(), clock.utcnow()
     Bucket.objects.bulk_create(
@@ -101,7 +105,4 @@ def add_buckets(names, *, owner="root", is_counted=False):
         )
         for number, name in enumerate(names)
     )
-    buckets = list(Bucket.objects.filter(create_actor=actor))
-    if is_counted:
-        BucketUsage.objects.bulk_create(BucketUsage(bucket=b, measured_at=now) for b in buckets)
-    return buckets
+    return list(Bucket.objects.filter(create_actor=actor))
