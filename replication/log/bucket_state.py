@@ -35,7 +35,7 @@ from rs3gw.storage import bucket_rows, commit
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage.core.objects import NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
-from rs3gw.storage.models import Bucket, BucketState, ObjectState, ObjectVersion
+from rs3gw.storage.models import Bucket, BucketState
 
 _HAS_EARLIER = (
     "SELECT 1 FROM storage_bucket b JOIN storage_bucket earlier "
@@ -112,14 +112,12 @@ def mark_deleted(bucket: Bucket, *, stamp: Stamp, seen: VectorClock) -> list[str
     return sorted(str(generation.incarnation) for generation in group)
 
 
-def delete_context_for(bucket: Bucket) -> VectorClock | None:
-    """Return the causal context for deleting this bucket; None while changes are in flight."""
+def delete_context(history: VectorClock) -> VectorClock | None:
+    """Return the context for deleting a bucket with this history; None if changes are missing."""
     frontiers = selectors.frontiers()
     members = {node.actor for node in cluster_selectors.members()}
-    contents = list(bucket_rows.version_clocks(bucket))
-    writers = {actor for history in contents for actor in history}
-    of_members = {a: frontiers.get(a, 0) for a in writers if a & ~SHARD_MASK in members}
-    return bucket_delete_context(contents, of_members)
+    of_members = {a: frontiers.get(a, 0) for a in history if a & ~SHARD_MASK in members}
+    return bucket_delete_context([history], of_members)
 
 
 def apply_delete(event: ReplicationEvent, incarnations: Sequence[str], seen: VectorClock) -> None:
@@ -300,7 +298,7 @@ def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) ->
     if family.seen:
         bucket_rows.purge_versions(home, family.seen)
     # Older versions count too, but not values that lost against a concurrent write.
-    live = ObjectVersion.objects.filter(bucket=home, state=ObjectState.LIVE)
+    live = bucket_rows.live_versions(home)
     return live.filter(Q(is_latest=True) | ~Q(version_id=NULL_VERSION)).exists()
 
 

@@ -115,8 +115,13 @@ def placement_decision(event: ReplicationEvent) -> int:
     return found if isinstance(found, int) and 0 <= found < 2**63 else HERE
 
 
+def attributes_to_json(attributes: Iterable[Attribute]) -> list[list[Any]]:
+    """Return changed attributes as the field `changes` of an event has them."""
+    return [[a.name, dict(a.value), a.stamp.actor, a.stamp.seq, a.stamp.hlc] for a in attributes]
+
+
 def _attributes_payload(attributes: Iterable[Attribute]) -> dict[str, object]:
-    found = [[a.name, dict(a.value), a.stamp.actor, a.stamp.seq, a.stamp.hlc] for a in attributes]
+    found = attributes_to_json(attributes)
     return {"changes": found} if found else {}
 
 

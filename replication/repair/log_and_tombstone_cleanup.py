@@ -55,7 +55,7 @@ from replication.repair import eviction
 from replication.repair.anti_entropy import index_sums
 from rs3gw.common import clock, database, hlc, process_state
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import commit, conflict_strategies, conflicts, rows, versions
+from rs3gw.storage import commit, conflict_strategies, conflicts, rows, short_transactions, versions
 from rs3gw.storage.core.copy_wanted import STAND_IN, decided_hlc
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
@@ -88,7 +88,8 @@ _ORPHANS = (
 )
 # Where the last run stopped: (hlc, row id).
 _cursor: list[tuple[int, int]] = [(-1, 0)]
-EVENTS_PER_BATCH = 1000
+ENTRIES_PER_BATCH = 500
+EVENTS_PER_BATCH = 500
 OPEN_STATES = (DeliveryState.RETRY, DeliveryState.PARKED)
 SKIPS_KEPT = timedelta(days=30)
 
@@ -124,8 +125,7 @@ def _purge_stable_tombstones(common: CommonProgress, before: int) -> int:
             if (row[1],) not in kept and common.is_settled(_tombstone_from_row(row))
         ]
         places = sorted({(row[1], row[2], row[3]) for row in settled})
-        if places:
-            removed += commit.run(partial(_purge_versions, places, common, before))
+        removed += _purge_versions(places, common, before)
         checked += len(page)
         _cursor[0] = (page[-1][6], page[-1][0]) if len(page) == BATCH_ROWS else (-1, 0)
         if len(page) < BATCH_ROWS:
@@ -147,7 +147,8 @@ def _purge_versions(
         age = max(sibling.stamp.hlc, decided_hlc(sibling.placing))
         return age < before and common.is_settled(sibling)
 
-    def forget(bucket_id: int, key: str, version_id: str) -> int:
+    def forget(place: tuple[int, str, str]) -> int:
+        bucket_id, key, version_id = place
         pick = conflict_strategies.winner_picker(bucket_id)
         # A damaged row keeps its own key from being cleaned up, but not the other keys.
         with suppress(EntryDamaged):
@@ -159,7 +160,7 @@ def _purge_versions(
             )
         return 0
 
-    return sum(forget(*place) for place in places)
+    return sum(short_transactions.run_each(places, forget))
 
 
 def purge_obsolete_rows() -> None:
@@ -238,7 +239,7 @@ def _purge_revisions() -> int:
 
 def _purge_deliveries(before: datetime) -> int:
     done = Delivery.objects.filter(state=DeliveryState.DONE, settled_at__lt=before)
-    return done.delete()[0]
+    return short_transactions.delete_in_batches(done)
 
 
 def _purge_buckets(common: CommonProgress) -> int:
@@ -262,7 +263,8 @@ def _purge_buckets(common: CommonProgress) -> int:
         if not step.is_last:
             BucketFarewell.objects.filter(pk=step.pk).update(mark=here, is_last=True)
             continue
-        commit.run(partial(_remove_entries, bucket))
+        while commit.run(partial(_remove_entries, bucket, ENTRIES_PER_BATCH)) == ENTRIES_PER_BATCH:
+            pass
         # Taking entries out of the sums of the index needs the row of their bucket.
         if index_sums.apply_pending_changes():
             removed += commit.run(partial(_remove_bucket, bucket))
@@ -277,19 +279,19 @@ def _may_still_be_referenced(bucket: Bucket) -> bool:
     return is_remote or bucket_owners.is_name_referenced(name) or renamed.exists()
 
 
-def _remove_entries(bucket: Bucket) -> bool:
-    """Lock a deleted bucket and delete its entries; return False if it is in use again."""
+def _remove_entries(bucket: Bucket, limit: int | None = None) -> int | None:
+    """Lock a deleted bucket and delete entries; return how many, or None if it is in use again."""
     locked = Bucket.objects.select_for_update().filter(pk=bucket.pk, state=BucketState.DELETED)
     if not locked.exists():
-        return False
-    ids = ObjectVersion.objects.filter(bucket=bucket).values_list("pk", flat=True)
-    rows.delete_versions(list(ids))
-    return True
+        return None
+    ids = list(ObjectVersion.objects.filter(bucket=bucket).values_list("pk", flat=True)[:limit])
+    rows.delete_versions(ids)
+    return len(ids)
 
 
 def _remove_bucket(bucket: Bucket) -> int:
     name = bucket_state.base_name(bucket)
-    if not _remove_entries(bucket):
+    if _remove_entries(bucket) is None:
         return 0
     conflicts.delete_bucket_records(bucket)
     BucketFarewell.objects.filter(pk=bucket.pk).delete()

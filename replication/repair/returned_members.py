@@ -38,6 +38,7 @@ from rs3gw.storage import (
     conflict_strategies,
     key_heads,
     rows,
+    short_transactions,
     version_attributes,
     versions,
 )
@@ -84,7 +85,7 @@ def reconcile_after_eviction(node: NodeInfo) -> int:
     # Review deletes last: they are needed to see which values lose against them.
     count = _review_rows(context, node, sent, deletes=False)
     _review_rows(context, node, sent, deletes=True)
-    commit.run(lambda: _drop_unsent_events(notice, context.old, sent))
+    _drop_unsent_events(notice, context.old, sent)
     outcome = f"joined again from {node.node_id}; {count} objects in quarantine"
     Eviction.objects.filter(pk=notice.pk).update(ended_at=clock.utcnow(), outcome=outcome)
     logger.warning("this node %s", outcome)
@@ -118,7 +119,7 @@ def _review_rows(
         known = _fetch_all_reports(context, page)
         fates = [(e, _choose_action(context, e, k)) for e, k in zip(page, known, strict=True)]
         sent |= {(entry.actor, entry.seq) for entry, fate in fates if fate == RejoinAction.SEND}
-        commit.run(partial(_apply_actions, fates, node))
+        short_transactions.run_each(fates, partial(_apply_action, node=node))
         count += sum(fate == RejoinAction.SET_ASIDE for _, fate in fates)
     return count
 
@@ -227,19 +228,19 @@ def _version_siblings(entry: Entry) -> list[Sibling]:
     return key_heads.read_version(entry.bucket_id, entry.key, entry.version_id)
 
 
-def _apply_actions(fates: Sequence[tuple[Entry, RejoinAction]], node: NodeInfo) -> None:
-    buckets = Bucket.objects.in_bulk({entry.bucket_id for entry, _ in fates})
-    for entry, fate in fates:
-        bucket = buckets[entry.bucket_id]
-        has_live = any(not s.is_tombstone for s in _version_siblings(entry))
-        if would_expose_sibling(fate, is_tombstone=entry.is_tombstone, has_live_rival=has_live):
-            continue
-        if fate == RejoinAction.WRITE_AGAIN:
-            _rewrite_as_new_change(entry, bucket)
-        elif fate == RejoinAction.SET_ASIDE:
-            _quarantine_and_remove(entry, bucket, node)
-        elif fate == RejoinAction.DROP:
-            _remove_from_index(entry)
+def _apply_action(decision: tuple[Entry, RejoinAction], *, node: NodeInfo) -> None:
+    entry, fate = decision
+    if fate not in (RejoinAction.WRITE_AGAIN, RejoinAction.SET_ASIDE, RejoinAction.DROP):
+        return
+    has_live = any(not s.is_tombstone for s in _version_siblings(entry))
+    if would_expose_sibling(fate, is_tombstone=entry.is_tombstone, has_live_rival=has_live):
+        return
+    if fate == RejoinAction.WRITE_AGAIN:
+        _rewrite_as_new_change(entry, Bucket.objects.get(pk=entry.bucket_id))
+    elif fate == RejoinAction.SET_ASIDE:
+        _quarantine_and_remove(entry, Bucket.objects.get(pk=entry.bucket_id), node)
+    else:
+        _remove_from_index(entry)
 
 
 def _rewrite_as_new_change(entry: Entry, bucket: Bucket) -> None:
@@ -313,9 +314,13 @@ def _drop_unsent_events(
     events = list(waiting.values_list("pk", "actor", "seq"))
     dropped = [row for row in events if (row[1], row[2]) not in sent]
     for start in range(0, len(dropped), PAGE_ROWS):
-        chunk = [row_id for row_id, _, _ in dropped[start : start + PAGE_ROWS]]
-        ReplicationEventRecord.objects.filter(pk__in=chunk).delete()
+        commit.run(partial(_drop_events, dropped[start : start + PAGE_ROWS], old))
+
+
+def _drop_events(events: Sequence[tuple[int, int, int]], old: Mapping[int, int]) -> None:
+    """Delete events by (row id, actor, seq), and record the gaps of this node's old writers."""
+    ReplicationEventRecord.objects.filter(pk__in=[row_id for row_id, _, _ in events]).delete()
     for actor in old:
         member_progress.record_skipped_events(
-            actor, [seq for _, writer, seq in dropped if writer == actor]
+            actor, [seq for _, writer, seq in events if writer == actor]
         )

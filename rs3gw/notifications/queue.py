@@ -14,11 +14,10 @@ from django.db.models import F, Max, QuerySet
 from replication.log.core.applied_sequences import AppliedRanges
 from rs3gw.common import clock, database, hlc
 from rs3gw.notifications.models import Notification, NotificationTarget, Stream
-from rs3gw.storage import commit
+from rs3gw.storage import commit, short_transactions
 
 logger = logging.getLogger(__name__)
 HEAD_ROWS = 200
-DELETE_ROWS = 900
 GAPS_MAX = 1000
 # Ends the name of a stream of reads, which only the node that answered them has.
 READS_SUFFIX = "-reads"
@@ -118,7 +117,7 @@ def merge_done_ranges(
         first = rows.order_by("number").values_list("number", flat=True).first()
         for low, high in [(1, ranges.frontier), *ranges.islands]:
             if first is not None and first <= high:
-                _delete_in_batches(rows.filter(number__range=(low, high)))
+                short_transactions.delete_in_batches(rows.filter(number__range=(low, high)))
     return known
 
 
@@ -145,7 +144,9 @@ def trim(target: NotificationTarget) -> None:
     rows, limit = pending_rows(target.name), target.queue_limit
     too_old = hlc.pack(clock.now_ms() - target.retention_days * 86_400_000)
     too_many = rows.order_by("-hlc").values_list("hlc", flat=True)[limit : limit + 1]
-    if count := _delete_in_batches(rows.filter(hlc__lte=max([too_old, *too_many]))):
+    if count := short_transactions.delete_in_batches(
+        rows.filter(hlc__lte=max([too_old, *too_many]))
+    ):
         count_dropped(target.name, count, "they waited too long, or too many waited")
 
 
@@ -154,11 +155,3 @@ def count_dropped(target: str, count: int, reason: str) -> None:
     NotificationTarget.objects.filter(name=target).update(
         dropped=F("dropped") + count, dropped_at=clock.now()
     )
-
-
-def _delete_in_batches(rows: QuerySet[Notification]) -> int:
-    """Delete in small transactions, because writes wait for each."""
-    count = 0
-    while ids := list(rows.values_list("pk", flat=True)[:DELETE_ROWS]):
-        count += commit.run(Notification.objects.filter(pk__in=ids).delete)[0]
-    return count

@@ -1,12 +1,14 @@
 """Inserts buckets, and moves or purges their contents when two buckets have the same name."""
 
-from collections.abc import Iterator
+import json
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from typing import Any
 from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, database, hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import conflicts, rows
 from rs3gw.storage.core.siblings import Stamp
@@ -21,6 +23,10 @@ from rs3gw.storage.models import (
 from rs3gw.storage.versions import merge_entry, remove_rows
 
 MOVE_ROWS = 500
+# The plus keeps the planner from reading all rows of the bucket.
+_RECENT_DOTS = (
+    "SELECT actor, seq, context FROM storage_objectversion WHERE id > %s AND +bucket_id = %s"
+)
 
 
 def insert_bucket(
@@ -46,11 +52,21 @@ def insert_bucket(
     )
 
 
-def version_clocks(bucket: Bucket) -> Iterator[VectorClock]:
-    """Yield the vector clock of each value in a bucket, tombstones too: context plus dot."""
-    versions = ObjectVersion.objects.filter(bucket=bucket).values_list("actor", "seq", "context")
-    for actor, seq, context in versions.iterator():
-        yield VectorClock.from_json(context).with_dot(actor, seq)
+def combined_history(bucket: Bucket, *, after_id: int = 0) -> VectorClock:
+    """Return the dots and contexts of a bucket's values after a row id, tombstones included."""
+    seen: dict[int, int] = {}
+    if after_id:
+        versions: Iterable[Sequence[Any]] = (
+            (actor, seq, json.loads(context))
+            for actor, seq, context in database.fetch_all(_RECENT_DOTS, (after_id, bucket.pk))
+        )
+    else:
+        of_bucket = ObjectVersion.objects.filter(bucket=bucket)
+        versions = of_bucket.values_list("actor", "seq", "context").iterator()
+    for actor, seq, context in versions:
+        for writer, number in ((actor, seq), *VectorClock.from_json(context).items()):
+            seen[writer] = max(number, seen.get(writer, 0))
+    return VectorClock(seen)
 
 
 def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
@@ -82,8 +98,13 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
 
 def has_objects_beyond_clock(bucket: Bucket, seen: VectorClock) -> bool:
     """Return whether a bucket holds an object that `seen` does not cover."""
-    live = ObjectVersion.objects.filter(bucket=bucket, state=ObjectState.LIVE)
-    return live.exclude(_covered_by_clock(seen)).exists()
+    return live_versions(bucket).exclude(_covered_by_clock(seen)).exists()
+
+
+def live_versions(bucket: Bucket) -> QuerySet[ObjectVersion]:
+    """Return the versions of a bucket that are no deletes, by the index without tombstones."""
+    listed = ObjectVersion.objects.filter(bucket=bucket).exclude(state=ObjectState.TOMBSTONE)
+    return listed.filter(state=ObjectState.LIVE)
 
 
 def _covered_by_clock(seen: VectorClock) -> Q:

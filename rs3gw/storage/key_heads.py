@@ -9,6 +9,7 @@ writer's order. Both are always read.
 
 from collections.abc import Collection, Iterator, Sequence
 from functools import lru_cache
+from typing import NamedTuple
 
 from rs3gw.common.database import Row, fetch_all, fetch_for_each, fetch_one, fetch_where_in
 from rs3gw.common.vector_clock import EMPTY_CLOCK
@@ -29,7 +30,8 @@ _PLACING_BITS = (1, 0)
 _OF_KEY = "FROM storage_objectversion v WHERE v.bucket_id = %s AND v.key = %s"
 _VALUES = f"SELECT {rows.SIBLING_COLUMNS} {_OF_KEY}"
 _FIRST_VALUES = f"{_VALUES} ORDER BY v.version_id LIMIT {rows.FEW_VALUES + 1}"
-_FIRST_ENTRIES = f"SELECT {rows.ENTRY_COLUMNS} {_OF_KEY} ORDER BY v.version_id LIMIT %s"
+_IDS = "v.hlc, v.actor, v.seq, v.id, v.version_id"
+_FIRST_IDS = f"SELECT {_IDS} {_OF_KEY} ORDER BY v.version_id LIMIT %s"
 # SQLite uses a partial index only for conditions that are spelled as in its definition.
 _IS_STAND_IN = f'v."placing" >= {STAND_IN}'
 _FROM_POSITION = (
@@ -42,7 +44,7 @@ _PAGE = (
     "WHERE o.bucket_id = v.bucket_id AND o.key = v.key AND o.version_id = v.version_id "
     f"AND o.id <> v.id) {_FROM_POSITION}"
 )
-_ORDER_PAGE = f"SELECT v.hlc, v.actor, v.seq, v.id, v.state {_FROM_POSITION}"
+_ORDER_PAGE = f"SELECT {_IDS}, v.state {_FROM_POSITION}"
 _OF_VERSION = f"{_VALUES} AND v.version_id = %s"
 _WITH_DOT = (
     f"SELECT {rows.SIBLING_COLUMNS} FROM storage_objectversion v "  # noqa: S608  (our own columns)
@@ -54,6 +56,16 @@ _EXISTING_KEYS = (
     "(SELECT 1 FROM storage_objectversion v WHERE v.bucket_id = %s AND v.key = k.column1)"
 )
 _VERSION_IDS = "SELECT version_id FROM storage_objectversion WHERE id IN"
+
+
+class ValueIds(NamedTuple):
+    """The stamp, the row and the version of a value."""
+
+    hlc: int
+    actor: int
+    seq: int
+    row_id: int
+    version_id: str
 
 
 def read_heads(
@@ -178,20 +190,27 @@ def existing_keys(bucket_id: int, keys: Sequence[str]) -> set[str]:
 
 def newest_entries_of_key(bucket_id: int, key: str, limit: int) -> list[Entry]:
     """Return the newest values of a key, deletes too, the newest first; skip damaged ones."""
-    found = fetch_all(_FIRST_ENTRIES, (bucket_id, key, limit + 1))
-    if len(found) > limit:
-        unordered = [(r[4], r[2], r[3], r[0]) for r in _read_unordered(bucket_id, key, ())]
-        newest = sorted({*unordered, *_newest_stamps(bucket_id, key, limit)}, reverse=True)
-        found = rows.read_rows([stamp[3] for stamp in newest[:limit]])
-    entries = rows.intact_entries(found)
+    newest = newest_values(bucket_id, key, limit)
+    entries = rows.intact_entries(rows.read_rows([value.row_id for value in newest]))
     return sorted(entries, key=lambda entry: (entry.hlc, entry.actor, entry.seq), reverse=True)
 
 
+def newest_values(bucket_id: int, key: str, limit: int) -> list[ValueIds]:
+    """Return the ids of the newest values of a key, deletes too; their rows are not checked."""
+    found = fetch_all(_FIRST_IDS, (bucket_id, key, limit + 1))
+    if len(found) > limit:
+        unordered = [(r[4], r[2], r[3], r[0], r[1]) for r in _read_unordered(bucket_id, key, ())]
+        stamps = {*unordered, *_newest_stamps(bucket_id, key, limit)}
+        # Only a damaged row has other types.
+        found = sorted((r for r in stamps if {*map(type, r[:3])} == {int}), reverse=True)[:limit]
+    return list(map(ValueIds._make, found))
+
+
 def _newest_stamps(bucket_id: int, key: str, limit: int) -> Iterator[Row]:
-    """Yield hlc, actor, seq and row id of at least the `limit` newest values of each writer."""
+    """Yield the `ValueIds` of at least the `limit` newest values of each writer."""
     for placing_bit in _PLACING_BITS:
         position = _START
         while page := fetch_all(_ORDER_PAGE, (bucket_id, key, placing_bit, *position, limit)):
-            group = (page[0][4], page[0][1])
-            yield from (row[:4] for row in page if (row[4], row[1]) == group)
+            group = (page[0][5], page[0][1])
+            yield from (row[:5] for row in page if (row[5], row[1]) == group)
             position = (group[0], group[1] - 1, NO_LIMIT, NO_LIMIT)

@@ -10,7 +10,7 @@ from django.db import IntegrityError
 from django.db.models import Q, Sum
 
 from rs3gw.common import clock, database, identity, ids
-from rs3gw.storage import commit, rows
+from rs3gw.storage import commit, rows, short_transactions
 from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core import checksums
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
@@ -249,4 +249,4 @@ def pending_outcomes(*, after: int, limit: int) -> list[EndedUpload]:
 def delete_old_outcomes(*, before: datetime) -> None:
     """Delete the outcomes from before a date, once all members know them."""
     old = EndedUpload.objects.filter(ended_at__lt=before, is_confirmed=True, untold=[])
-    commit.run(old.delete)
+    short_transactions.delete_in_batches(old)

@@ -269,7 +269,7 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
         row_sums.dump(dict(headers.tags)) if headers.tags else "{}",
         row_sums.dump(dict(entry.checksums)) if entry.checksums else "{}",
         entry.checksum_type,
-        row_sums.dump([part.to_json() for part in entry.parts]) if entry.parts else "[]",
+        _parts_column(entry.parts) if entry.parts else "[]",
         entry.origin_node,
         is_latest,
         entry.origin_region,
@@ -279,6 +279,13 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
     has_sums = clock.now() >= damaged_rows.checksums_start_time()
     sums = row_sums.row_checksums(values) if has_sums else (None, None)
     return (*values[1:], *sums, entry.last_modified)
+
+
+def _parts_column(parts: Sequence[PartInfo]) -> str:
+    values = [part.to_json() for part in parts]
+    # `dump` is slow for 10,000 parts, and needed only to put several checksums in order.
+    is_ordered = all(len(part.checksums) < 2 for part in parts)
+    return json.dumps(values, ensure_ascii=False) if is_ordered else row_sums.dump(values)
 
 
 def delete_versions(row_ids: Sequence[int], *, keeps_attributes: bool = False) -> None:
@@ -376,7 +383,7 @@ def to_entry(row: Sequence[Any]) -> Entry:
         headers=headers,
         checksums={} if row[16] == "{}" else json.loads(row[16]),
         checksum_type=row[17],
-        parts=() if row[18] == "[]" else tuple(map(PartInfo.from_json, json.loads(row[18]))),
+        parts=() if row[18] == "[]" else _parts(row[18]),
         last_modified=clock.from_ms(
             int(headers.imported.get(MODIFIED_MS, row[6] >> hlc.LOGICAL_BITS))
         ),
@@ -392,6 +399,12 @@ def to_entry(row: Sequence[Any]) -> Entry:
 def _headers(content_type: str, headers: str, metadata: str, tags: str) -> ObjectHeaders:
     found = {**json.loads(headers), "content_type": content_type}
     return ObjectHeaders.from_json(found, json.loads(metadata), json.loads(tags))
+
+
+# Clients read a large object in hundreds of ranges, and it has up to 10,000 parts.
+@lru_cache(maxsize=4)
+def _parts(text: str) -> tuple[PartInfo, ...]:
+    return tuple(map(PartInfo.from_json, json.loads(text)))
 
 
 def raise_damaged(row_id: int) -> NoReturn:

@@ -19,6 +19,7 @@ from rs3gw.storage import (
     conflicts,
     key_heads,
     rows,
+    short_transactions,
     version_attributes,
 )
 from rs3gw.storage.clock_shards import shard_of
@@ -255,8 +256,10 @@ def purge_values(
 
 
 def _lock(bucket_id: int, key: str) -> None:
-    bucket_name = Bucket.objects.values_list("name", flat=True).get(pk=bucket_id)
-    rows.observe_clock(shard_of(bucket_name, key), 0)
+    row = database.fetch_one("SELECT name FROM storage_bucket WHERE id = %s", (bucket_id,))
+    if row is None:
+        raise Bucket.DoesNotExist
+    rows.observe_clock(shard_of(row[0], key), 0)
 
 
 def remove_rows(bucket_id: int, key: str, row_ids: Collection[int]) -> None:
@@ -376,7 +379,7 @@ def apply_strategies() -> int:
     changed = Bucket.objects.exclude(resolution=F("resolution_in_force")).order_by("pk")
     for bucket in changed[:BATCHES_MAX]:
         for _ in range(BATCHES_MAX):
-            count = commit.run(lambda bucket=bucket: _reevaluate_batch(bucket.pk))  # type: ignore[misc]
+            count = _reevaluate_batch(bucket.pk)
             decided += count
             if count < BATCH_ROWS:
                 break
@@ -387,9 +390,20 @@ def _reevaluate_batch(bucket_id: int) -> int:
     """Re-evaluate a batch; after the last, record that the strategy is in force."""
     rule = Bucket.objects.values_list("resolution", flat=True).get(pk=bucket_id)
     standing = ConflictRecord.objects.filter(bucket=bucket_id, is_standing=True)
-    found = list(standing.exclude(rule=rule).order_by("pk")[:BATCH_ROWS])
-    for record in found:
-        reevaluate_conflict(record)
+    outdated = standing.exclude(rule=rule)
+    found = list(outdated.order_by("pk").values_list("pk", "key")[:BATCH_ROWS])
+
+    def reevaluate(conflict: tuple[int, str]) -> None:
+        _lock(bucket_id, conflict[1])
+        # A write may have resolved it in the meantime.
+        if record := standing.filter(pk=conflict[0]).first():
+            reevaluate_conflict(record)
+
+    def finish() -> None:
+        if not outdated.exists():
+            Bucket.objects.filter(pk=bucket_id, resolution=rule).update(resolution_in_force=rule)
+
+    short_transactions.run_each(found, reevaluate)
     if len(found) < BATCH_ROWS:
-        Bucket.objects.filter(pk=bucket_id).update(resolution_in_force=rule)
+        commit.run(finish)
     return len(found)

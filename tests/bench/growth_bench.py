@@ -28,6 +28,7 @@ USUAL = {
     "rules": 100,
     "targets": 5,
 }
+ALL = "all"
 FACTOR = 10
 ROUNDS = 3
 LISTED_RATIO = 2.0
@@ -98,7 +99,8 @@ def measure_dimension(dimension, rounds, word):
         calls = {name: call for name, call in node.calls().items() if word in name}
         node.count_buckets()
         usual = {name: meter.measure(call, rounds) for name, call in calls.items()}
-        node.grow(dimension, FACTOR * USUAL[dimension])
+        for each in USUAL if dimension == ALL else [dimension]:
+            node.grow(each, FACTOR * USUAL[each])
         node.count_buckets()
         return {name: (usual[name], meter.measure(call, rounds)) for name, call in calls.items()}
 
@@ -117,7 +119,7 @@ def tables(found, *, shows_all=False):
         longest = max(costs, key=lambda name, costs=costs: costs[name][1].hold_ms)
         summary.append(
             [
-                f"{dimension}: {USUAL[dimension]:,} to {FACTOR * USUAL[dimension]:,}",
+                dimension,
                 str(len(costs)),
                 report.number(statistics.median(ratios)),
                 f"{costs[longest][1].hold_ms:.0f} ms ({longest})",
@@ -139,7 +141,7 @@ def tables(found, *, shows_all=False):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--write-docs", action="store_true")
-    parser.add_argument("--dimensions", default=",".join(USUAL))
+    parser.add_argument("--dimensions", default=",".join([*USUAL, ALL]))
     parser.add_argument("--calls", default="", help="only calls whose name contains this")
     parser.add_argument("--rounds", type=int, default=ROUNDS)
     parser.add_argument("--all", action="store_true", help="also list calls that did not grow")

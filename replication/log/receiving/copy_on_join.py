@@ -7,7 +7,7 @@ copied.
 """
 
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -35,7 +35,14 @@ from replication.log.status import selectors
 from replication.models import AppliedActor, Register
 from rs3gw.common import clock, database, identity
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import clock_shards, commit, rows, version_attributes, versions
+from rs3gw.storage import (
+    clock_shards,
+    commit,
+    rows,
+    short_transactions,
+    version_attributes,
+    versions,
+)
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
@@ -44,6 +51,7 @@ from rs3gw.storage.version_attributes import VersionDot
 logger = logging.getLogger(__name__)
 PAGE_ROWS = 200
 MERGE_ROWS = 50
+ATOMIC_STEPS_MAX = 100
 REQUEST_TIMEOUT_SECONDS = 5.0
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
@@ -222,7 +230,21 @@ def merge_page(batch: Batch) -> None:
 
 
 def merge_control_snapshot(snapshot: Mapping[str, Any]) -> None:
-    commit.run(lambda: _apply_snapshot(snapshot))
+    """Merge the writers, buckets and registers of another node, a few at a time."""
+    steps: list[Callable[[], None]] = [
+        *(partial(_merge_remote_writer, *item) for item in snapshot.get("remote", {}).items()),
+        *(partial(_merge_bucket, record) for record in snapshot["buckets"]),
+        *(
+            partial(_merge_register, record)
+            for record in snapshot["registers"]
+            if registers.is_defined(record["scope"])
+        ),
+    ]
+    if len(steps) <= ATOMIC_STEPS_MAX:
+        # A request that waits for one bucket must not see it without its policy.
+        commit.run(lambda: [step() for step in steps])
+    else:
+        short_transactions.run_each(steps, lambda step: step())
 
 
 def adopt_frontiers(frontiers: Mapping[str, int]) -> None:
@@ -230,23 +252,18 @@ def adopt_frontiers(frontiers: Mapping[str, int]) -> None:
     commit.run(lambda: _adopt_frontiers(frontiers))
 
 
-def _apply_snapshot(snapshot: Mapping[str, Any]) -> None:
-    for actor, region in snapshot.get("remote", {}).items():
-        # These writers belong to another region, which sends their changes itself.
-        AppliedActor.objects.get_or_create(actor=int(actor))
-        unnamed = AppliedActor.objects.filter(actor=int(actor), region="")
-        unnamed.update(is_remote=True, region=str(region))
-    for record in snapshot["buckets"]:
-        bucket_state.create_from_record(record["incarnation"], record)
-        if record["delete_hlc"]:
-            bucket_state.apply_delete_from_snapshot(
-                record["incarnation"],
-                record["delete_hlc"],
-                VectorClock.from_json(record["delete_context"]),
-            )
-    for record in snapshot["registers"]:
-        if registers.is_defined(record["scope"]):
-            _merge_register(record)
+def _merge_remote_writer(actor: str, region: str) -> None:
+    """Record a writer of another region, which sends its changes itself."""
+    AppliedActor.objects.get_or_create(actor=int(actor))
+    unnamed = AppliedActor.objects.filter(actor=int(actor), region="")
+    unnamed.update(is_remote=True, region=str(region))
+
+
+def _merge_bucket(record: Mapping[str, Any]) -> None:
+    bucket_state.create_from_record(record["incarnation"], record)
+    if record["delete_hlc"]:
+        seen = VectorClock.from_json(record["delete_context"])
+        bucket_state.apply_delete_from_snapshot(record["incarnation"], record["delete_hlc"], seen)
 
 
 def _merge_register(record: Mapping[str, Any]) -> None:

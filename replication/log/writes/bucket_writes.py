@@ -23,7 +23,15 @@ from replication.log.writes.register_writes import local_event
 from replication.models import AppliedActor, Register
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
-from rs3gw.storage import clock_shards, commit, rows, selectors
+from rs3gw.storage import (
+    bucket_rows,
+    clock_shards,
+    commit,
+    rows,
+    selectors,
+    short_transactions,
+    usage,
+)
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.core.siblings import Stamp
@@ -34,7 +42,7 @@ from rs3gw.storage.errors import (
     InvalidBucketName,
     ProtectedByHistory,
 )
-from rs3gw.storage.models import Bucket, MultipartUpload
+from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 
 # The specification gives policy and tagging event kinds of their own.
 SETTING_KINDS = {
@@ -102,18 +110,31 @@ def delete_bucket(*, bucket: Bucket) -> None:
     write_modes.preflight(mode)
     shard = clock_shards.shard_of(bucket.name, "")
 
-    def change() -> ReplicationEvent:
+    def check() -> int:
         # Lock every shard, so that no object is written to the bucket at the same time.
         for other in range(clock_shards.shard_count()):
             rows.observe_clock(other, 0)
-        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         if not selectors.is_bucket_empty(bucket):
             raise BucketNotEmpty
         if bucket.history:
             raise ProtectedByHistory(
                 "The bucket keeps its history. An operator must turn that off first."
             )
-        seen = bucket_state.delete_context_for(bucket)
+        return usage.newest_row_id()
+
+    # An emptied bucket may have millions of tombstones. They are read without the lock.
+    newest_id = commit.run(check)
+    history = bucket_rows.combined_history(bucket)
+    if bucket_state.delete_context(history) is None:
+        raise BucketStillFilling
+    short_transactions.delete_in_batches(UploadPart.objects.filter(upload__bucket=bucket))
+    short_transactions.delete_in_batches(MultipartUpload.objects.filter(bucket=bucket))
+
+    def change() -> ReplicationEvent:
+        check()
+        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
+        recent = bucket_rows.combined_history(bucket, after_id=newest_id)
+        seen = bucket_state.delete_context(history.merge(recent))
         if seen is None:
             raise BucketStillFilling
         MultipartUpload.objects.filter(bucket=bucket).delete()

@@ -17,11 +17,13 @@ import secrets
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call_many, start_calls
+from replication.log import entry_conversion
 from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch
 from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.member_endpoints import (
@@ -37,9 +39,10 @@ from replication.log.sending import link_breakers
 from replication.log.status.selectors import frontiers
 from replication.log.writes.session_tokens import is_satisfied
 from rs3gw.common import clock, identity, process_state, shared_state
-from rs3gw.storage import key_heads
+from rs3gw.storage import key_heads, version_attributes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
+from rs3gw.storage.version_attributes import VersionDot
 
 VERSIONS_MAX = 100
 CLAIM_WAIT_SECONDS_MAX = 3.0
@@ -68,11 +71,34 @@ def versions_digest(batch: Batch) -> str:
         [event.actor, event.seq, event.version_id, event.payload.get("changes", [])]
         for event in batch.events
     ]
+    return _digest(versions)
+
+
+def _local_digest(bucket: Bucket, key: str) -> str:
+    """Return the digest of `versions_batch` without reading whole entries, which is slow."""
+    values = key_heads.newest_values(bucket.pk, key, VERSIONS_MAX)
+    changed = version_attributes.dots_with_attributes((one.actor, one.seq) for one in values)
+
+    def changes(actor: int, seq: int) -> list[list[Any]]:
+        found = version_attributes.read(VersionDot(actor, seq), with_tier=True)
+        return entry_conversion.attributes_to_json(found)
+
+    return _digest(
+        [
+            [actor, seq, version_id, changes(actor, seq) if (actor, seq) in changed else []]
+            for _, actor, seq, _, version_id in values
+        ]
+    )
+
+
+def _digest(versions: list[list[Any]]) -> str:
     return hashlib.sha256(json.dumps(sorted(versions), sort_keys=True).encode()).hexdigest()[:32]
 
 
 def encode_key_response(bucket: Bucket | None, key: str, known_digest: str) -> bytes:
     """Encode this node's versions of a key; b"" if the requesting node has the same."""
+    if bucket is not None and _local_digest(bucket, key) == known_digest:
+        return b""
     batch = _EMPTY_BATCH if bucket is None else versions_batch(bucket, key)
     return b"" if versions_digest(batch) == known_digest else encode_batch(batch)
 
@@ -87,8 +113,7 @@ DIFFERING_VERSIONS = READ_KEY.parsed_by(_decode_key_response)
 
 def key_request(bucket: Bucket, key: str) -> KeyRequest:
     """Return the request for a key's versions, with the digest of the local ones."""
-    digest = versions_digest(versions_batch(bucket, key))
-    return {"bucket": bucket.name, "key": key, "digest": digest}
+    return {"bucket": bucket.name, "key": key, "digest": _local_digest(bucket, key)}
 
 
 def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = None) -> None:

@@ -50,7 +50,7 @@ from replication.regions.transforms.core.event_rewriting import (
 )
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import clock_shards, commit, key_heads, rows, selectors
+from rs3gw.storage import clock_shards, key_heads, rows, selectors, short_transactions
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.versions import write_entry
@@ -67,7 +67,9 @@ HELD_DELETES_ERROR = (
 def resend_deletes(selection: Selection, items: Sequence[Item]) -> int:
     """Delete keys that the copy still has, if the rules replicate deletes; return how many."""
     replicated = [item for item in items if replicates_delete(selection, item)]
-    shards = commit.run(lambda: [_write_tombstone(selection.bucket, item) for item in replicated])
+    shards = short_transactions.run_each(
+        replicated, lambda item: _write_tombstone(selection.bucket, item)
+    )
     for shard in {shard for shard in shards if shard is not None}:
         notifier.notify(shard)
     return len({item.key for item in replicated})

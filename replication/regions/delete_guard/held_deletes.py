@@ -36,7 +36,15 @@ from replication.regions import own_people
 from replication.regions.delete_guard import core, delete_counts
 from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
 from rs3gw.common import clock, identity
-from rs3gw.storage import clock_shards, commit, key_heads, rows, selectors, versions
+from rs3gw.storage import (
+    clock_shards,
+    commit,
+    key_heads,
+    rows,
+    selectors,
+    short_transactions,
+    versions,
+)
 from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.models import Bucket
 
@@ -113,7 +121,8 @@ def _apply_decision(hold: DeleteHold) -> None:
         if hold.state == HoldState.RELEASED:
             _apply_deletes(hold, events)
         else:
-            for shard in commit.run(partial(_rewrite_objects, events)):
+            rewritten = short_transactions.run_each(events, _rewrite_deleted_object)
+            for shard in {shard for shard in rewritten if shard is not None}:
                 notifier.notify(shard)
         HeldDelete.objects.filter(pk__in=[row.pk for row in page]).delete()
 
@@ -159,17 +168,15 @@ def _apply_deletes(hold: DeleteHold, events: Sequence[ReplicationEvent]) -> None
             logger.error("a released delete cannot be applied: %s", result.reason)
 
 
-def _rewrite_objects(events: Sequence[ReplicationEvent]) -> set[int]:
-    """Rewrite the objects that the deletes would remove; return the shards that grew."""
-    shards: set[int] = set()
-    for event in events:
-        if entry_conversion.placement_decision(event) != HERE:
-            # The event would only remove a copy, and the source still has the object.
-            continue
-        bucket = selectors.find_incarnation(event.bucket_incarnation)
-        if bucket is not None and _rewrite_object(bucket, event):
-            shards.add(clock_shards.shard_of(bucket.name, event.key))
-    return shards
+def _rewrite_deleted_object(event: ReplicationEvent) -> int | None:
+    """Write the object of a rejected delete again; return the shard of the log that has it."""
+    if entry_conversion.placement_decision(event) != HERE:
+        # The event would only remove a copy, and the source still has the object.
+        return None
+    bucket = selectors.find_incarnation(event.bucket_incarnation)
+    if bucket is None or not _rewrite_object(bucket, event):
+        return None
+    return clock_shards.shard_of(bucket.name, event.key)
 
 
 def _rewrite_object(bucket: Bucket, event: ReplicationEvent) -> bool:

@@ -3,6 +3,7 @@
 Costs are counted in instructions of SQLite.
 """
 
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
@@ -10,11 +11,22 @@ from botocore.exceptions import ClientError
 from django.db import connection
 
 from replication.log.writes import quorum_reads
+from replication.repair import log_and_tombstone_cleanup
 from rs3gw.common import cache, clock, hlc, identity
+from rs3gw.common.sqlite import lock_holds
+from rs3gw.common.sqlite.base import WriterLock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.models import S3User
-from rs3gw.storage import clock_shards, key_heads, listing, selectors, versions
+from rs3gw.storage import (
+    clock_shards,
+    commit,
+    key_heads,
+    listing,
+    selectors,
+    short_transactions,
+    versions,
+)
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.core.siblings import causal_context
@@ -63,7 +75,7 @@ def key_operations(s3, bucket, version_ids):
         "list older versions": lambda: s3.list_object_versions(
             Bucket=bucket.name, MaxKeys=5, KeyMarker="k", VersionIdMarker=version_ids[20]
         ),
-        "quorum read": lambda: quorum_reads.versions_batch(bucket, "k"),
+        "quorum read": lambda: quorum_reads.key_request(bucket, "k"),
         "PUT": lambda: s3.put_object(**at, Body=b"x"),
         "delete a version": lambda: s3.delete_object(**at, VersionId=version_ids[10]),
         "delete versions": lambda: s3.delete_objects(
@@ -120,3 +132,63 @@ def test_cost_of_a_quota_does_not_grow_with_the_buckets(s3, monkeypatch):
             refused(write, size=200)
         costs.append((accepted.count, rejected.count))
     assert all(many <= 1.4 * few for few, many in zip(*costs, strict=True)), costs
+
+
+def test_digest_of_a_request_is_that_of_the_versions(s3):
+    s3.create_bucket(Bucket="photos")
+    bucket = selectors.get_bucket("photos")
+    add_versions(bucket, "k", 150)
+    s3.put_object_tagging(Bucket="photos", Key="k", Tagging={"TagSet": [{"Key": "a", "Value": ""}]})
+    digest = quorum_reads.versions_digest(quorum_reads.versions_batch(bucket, "k"))
+    assert quorum_reads.key_request(bucket, "k")["digest"] == digest
+
+
+@pytest.fixture
+def transactions(monkeypatch):
+    """The steps of each transaction; only its number of items ends one."""
+    found, run = [], commit.run
+
+    def counted(change, **options):
+        with sqlite_steps() as steps:
+            result = run(change, **options)
+        found.append(steps.count)
+        return result
+
+    monkeypatch.setattr(short_transactions, "SECONDS_MAX", 3600)
+    monkeypatch.setattr(commit, "run", counted)
+    return found
+
+
+def test_transactions_of_an_emptied_bucket_do_not_grow_with_it(s3, transactions, settings):
+    settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS = 0
+    longest = []
+    for count in (600, 2400):
+        name = f"emptied-{count}"
+        s3.create_bucket(Bucket=name)
+        add_versions(selectors.get_bucket(name), "k", 0, deleted=count)
+        transactions.clear()
+        s3.delete_bucket(Bucket=name)
+        deleting = max(transactions)
+        for _ in range(3):
+            log_and_tombstone_cleanup.purge_obsolete_rows()
+        longest.append((deleting, max(transactions)))
+    assert all(many <= 1.4 * few for few, many in zip(*longest, strict=True)), longest
+
+
+def test_long_work_is_split_into_transactions(db, transactions):
+    assert short_transactions.run_each(range(250), str) == list(map(str, range(250)))
+    add_buckets(f"bucket-{number}" for number in range(600))
+    assert short_transactions.delete_in_batches(Bucket.objects.exclude(name="bucket-0")) == 599
+    assert len(transactions) == 3 + 2
+
+
+def test_holds_of_the_write_lock_are_counted_across_connections(tmp_path):
+    path = str(tmp_path / "db.lock")
+    for _ in range(2):
+        with closing(WriterLock(path)) as lock, lock:
+            pass
+    lock_holds.record(path, 2.0)
+    counts, seconds = lock_holds.read(path)
+    assert sum(counts) == 3
+    assert counts[lock_holds.BOUNDS_SECONDS.index(5.0)] >= 1
+    assert seconds >= 2

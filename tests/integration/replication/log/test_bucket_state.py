@@ -232,9 +232,8 @@ def test_bucket_in_delete_conflict_is_deleted_with_its_last_object():
 def test_bucket_is_not_deleted_while_its_changes_are_in_flight(monkeypatch):
     create(LOW, A, 1, 10)()
     tombstone = VectorClock({B: 2})
-    monkeypatch.setattr(bucket_rows, "version_clocks", lambda bucket: [tombstone])
     members = [SimpleNamespace(actor=B)]
     monkeypatch.setattr(bucket_state.cluster_selectors, "members", lambda: members)
-    assert bucket_state.delete_context_for(Bucket.objects.get()) is None
+    assert bucket_state.delete_context(tombstone) is None
     AppliedActor.objects.create(actor=B, frontier=2)
-    assert bucket_state.delete_context_for(Bucket.objects.get()) == tombstone
+    assert bucket_state.delete_context(tombstone) == tombstone

@@ -177,7 +177,7 @@ def test_joining_node_copies_versions_and_their_attributes(node):
         with transaction.atomic():
             for model in (ObjectVersion, VersionAttribute, RegisterRevision, Register, Bucket):
                 model.objects.all().delete()
-            copy_on_join._apply_snapshot(snapshot)
+            copy_on_join.merge_control_snapshot(snapshot)
             copy_on_join.merge_page(copy_on_join.decode_batch(page))
             assert state() == expected
             assert VersionAttribute.objects.count() == 3
