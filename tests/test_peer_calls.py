@@ -102,7 +102,7 @@ def test_gossip_of_protocol_version_1_survives_decoding_and_encoding(name, forma
         (members.FRONTIER, {}, "frontier", b""),
         (members.FRONTIER, {"highest": "1", "told": 512}, "frontier?highest=1&told=512", b""),
         (members.ENTRIES_BY_DOT, {"dots": [(1, 2)]}, "entries", b'{"dots": [[1, 2]]}'),
-        (members.READ_UPLOAD.at("a/b c"), None, "uploads/a%2Fb%20c", b""),
+        (members.READ_UPLOAD.at("a/b c"), {}, "uploads/a%2Fb%20c", b""),
         (regions.NODE_REPORTS, "eu-west-1", "failover/node", b"eu-west-1"),
     ],
 )

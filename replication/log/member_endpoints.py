@@ -8,7 +8,6 @@ from typing import Any, NotRequired, TypedDict
 
 from cluster.rpc import (
     ACKNOWLEDGED,
-    EMPTY,
     JSON_OBJECT,
     Endpoint,
     Format,
@@ -228,6 +227,13 @@ class UploadDescription(TypedDict, total=False):
     parts: list[Any]
 
 
+class PartsQuery(TypedDict, total=False):
+    """Asks for the first `limit` parts after a number. Earlier releases return all parts."""
+
+    after: int
+    limit: int
+
+
 class UploadQuery(TypedDict, total=False):
     incarnation: str
     prefix: str
@@ -241,7 +247,10 @@ class UploadPage(TypedDict, total=False):
 
 
 READ_UPLOAD = Endpoint(
-    "GET", "/_cluster/uploads/<upload_id>", request=EMPTY, answer=json_of(UploadDescription)
+    "GET",
+    "/_cluster/uploads/<upload_id>",
+    request=query_of(PartsQuery),
+    answer=json_of(UploadDescription),
 )
 END_UPLOAD = Endpoint(
     "POST",

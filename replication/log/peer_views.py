@@ -36,6 +36,7 @@ from replication.log.member_endpoints import (
     READ_UPLOAD,
     WANTED_BODIES,
     OfferedBodies,
+    PartsQuery,
     UploadDescription,
     UploadOutcomeReport,
     UploadPage,
@@ -310,8 +311,8 @@ def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
 
 
 @serve(READ_UPLOAD)
-def read_upload(caller: Caller, _: None) -> UploadDescription:
-    description = multipart_uploads.describe_upload(caller.path_argument)
+def read_upload(caller: Caller, query: PartsQuery) -> UploadDescription:
+    description = multipart_uploads.describe_upload(caller.path_argument, **query)
     if description is None:
         raise UnknownUpload
     return description

@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID
 
 from django.db import DEFAULT_DB_ALIAS
-from django.db.models import Q, Sum
+from django.db.models import Count, Min, Q, Sum
 from django.db.models.base import ModelState
 
 from rs3gw.common import database
@@ -121,6 +121,23 @@ def list_buckets(owner: str | None = None) -> list[Bucket]:
     return sorted(found, key=lambda bucket: bucket.name)
 
 
+def page_of_buckets(
+    owner: str | None, *, prefix: str, after: str, region: str, limit: int
+) -> list[Bucket]:
+    """Return served buckets by name, with only the fields of ListBuckets; "" is any region."""
+    if "\0" in prefix + after + region:
+        # No name has this character, and PostgreSQL refuses it.
+        return []
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES, name__gte=prefix, name__gt=after)
+    if end := key_order.successor(prefix):
+        buckets = buckets.filter(name__lt=end)
+    if owner is not None:
+        buckets = buckets.filter(owner=owner)
+    if region:
+        buckets = buckets.filter(region=region)
+    return list(buckets.only("name", "created_at", "region").order_by("name")[:limit])
+
+
 def search_buckets(part: str, *, limit: int) -> list[Bucket]:
     """Return the first buckets whose name contains `part`, sorted by name."""
     return list(Bucket.objects.filter(state__in=SERVED_STATES, name__icontains=part)[:limit])
@@ -129,6 +146,23 @@ def search_buckets(part: str, *, limit: int) -> list[Bucket]:
 def list_buckets_with_usage() -> list[Bucket]:
     """Return the buckets that are served, by name, each with its `usage` where it was counted."""
     return list(Bucket.objects.filter(state__in=SERVED_STATES).select_related("usage"))
+
+
+def find_buckets_with_usage(part: str, *, limit: int) -> tuple[list[Bucket], int]:
+    """Return the first served buckets whose name contains `part`, and how many there are in all."""
+    served = Bucket.objects.filter(state__in=SERVED_STATES)
+    matches = [pk for pk, name in served.values_list("pk", "name") if part in name]
+    return list(served.filter(pk__in=matches[:limit]).select_related("usage")), len(matches)
+
+
+def bucket_totals() -> dict[str, Any]:
+    """Return the `total` number of buckets, what they hold, and the time of the oldest count."""
+    return Bucket.objects.filter(state__in=SERVED_STATES).aggregate(
+        total=Count("pk"),
+        object_count=Sum("usage__object_count", default=0),
+        size_bytes=Sum("usage__size_bytes", default=0),
+        counted_at=Min("usage__measured_at"),
+    )
 
 
 def largest_buckets(limit: int) -> list[BucketUsage]:

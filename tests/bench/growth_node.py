@@ -37,10 +37,22 @@ JSON = "application/json"
 AT = {"Bucket": "photos", "Key": "state"}
 IN_BUCKET = {"Bucket": "photos"}
 TAGS = {"TagSet": [{"Key": "kind", "Value": "state"}]}
-SETTINGS = (
-    "acl cors encryption lifecycle_configuration location logging notification_configuration "
-    "ownership_controls policy replication request_payment tagging versioning website"
-).split()
+SETTINGS = [
+    "acl",
+    "cors",
+    "encryption",
+    "lifecycle_configuration",
+    "location",
+    "logging",
+    "notification_configuration",
+    "ownership_controls",
+    "policy",
+    "replication",
+    "request_payment",
+    "tagging",
+    "versioning",
+    "website",
+]
 # The names that fill the parameters of REST routes, by the start of the route.
 NAMES = {
     "/api/buckets/": "photos",

@@ -26,6 +26,7 @@ from replication.log.member_endpoints import (
     END_UPLOAD,
     LIST_UPLOADS,
     READ_UPLOAD,
+    PartsQuery,
     UploadDescription,
     UploadOutcomeReport,
     UploadPage,
@@ -40,6 +41,7 @@ from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.errors import InvalidPart, NodesUnreachable, NoSuchUpload
 from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
+from rs3gw.storage.multipart_parts import PART_NUMBER_MAX
 
 ENDED_RETENTION = timedelta(days=1)
 STALE_AFTER = timedelta(hours=1)
@@ -47,6 +49,7 @@ MINUTES_PER_HOUR = 60
 Json = dict[str, Any]
 # Until then, the client's request may still wait for other nodes itself.
 CONFIRM_AFTER = timedelta(minutes=1)
+_NO_PARTS = PartsQuery(limit=0)
 PAGE_ROWS = 200
 
 
@@ -67,7 +70,9 @@ class MergedUpload:
     ended: UploadOutcomeReport | None = None
 
 
-def describe_upload(upload_id: str) -> UploadDescription | None:
+def describe_upload(
+    upload_id: str, *, after: int = 0, limit: int | None = None
+) -> UploadDescription | None:
     """Return this node's description of an upload, None if it is unknown here."""
     ended = multipart_parts.find_ended_upload(upload_id)
     if ended is not None:
@@ -82,7 +87,7 @@ def describe_upload(upload_id: str) -> UploadDescription | None:
         return None
     return {
         "upload": _upload_record(upload),
-        "parts": [_part_record(p) for p in upload.parts.all()],
+        "parts": [_part_record(p) for p in upload.parts.filter(number__gt=after)[:limit]],
     }
 
 
@@ -147,10 +152,10 @@ def _filter_routable(nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
 
 
 def _fetch_descriptions(
-    nodes: Sequence[NodeInfo], upload_id: str
+    nodes: Sequence[NodeInfo], upload_id: str, parts: PartsQuery = _NO_PARTS
 ) -> list[UploadDescription | None]:
     """Return each node's description: {} if it knows nothing, None if it did not answer."""
-    replies = call_many(_filter_routable(nodes), READ_UPLOAD.at(upload_id), None)
+    replies = call_many(_filter_routable(nodes), READ_UPLOAD.at(upload_id), parts)
     unknown = replies.refused_with(HTTPStatus.NOT_FOUND)
     return [{} if node.node_id in unknown else replies.answers.get(node.node_id) for node in nodes]
 
@@ -213,10 +218,14 @@ def _save_row(record: Json) -> MultipartUpload:
     )
 
 
-def gather_parts(upload_id: str) -> MergedUpload:
-    """Return an upload, merged from all members that respond."""
-    answers = _fetch_descriptions(_other_members(), upload_id)
-    descriptions = [answer for answer in (describe_upload(upload_id), *answers) if answer]
+def gather_parts(upload_id: str, *, after: int = 0, limit: int = PART_NUMBER_MAX) -> MergedUpload:
+    """Return an upload, merged from all members that respond.
+
+    It has at least the first `limit` parts after a number, and may have others.
+    """
+    answers = _fetch_descriptions(_other_members(), upload_id, PartsQuery(after=after, limit=limit))
+    own = describe_upload(upload_id, after=after, limit=limit)
+    descriptions = [answer for answer in (own, *answers) if answer]
     parts: dict[int, PartInfo] = {}
     arrived: dict[int, datetime] = {}
     for answer in descriptions:
@@ -376,6 +385,7 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     )
     _fetch_parts(chosen, is_sealed=bool(entry.headers.encryption))
     members = [node.node_id for node in _other_members()]
+    digest = _part_list_digest(completion.parts)
 
     def end(stored: Entry) -> None:
         if multipart_parts.find_ended_upload(upload.upload_id) is not None:
@@ -383,7 +393,7 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
         multipart_parts.end_upload(
             upload.upload_id,
             UploadOutcome.COMPLETED,
-            _completion_result(stored, upload.bucket, completion.parts),
+            _completion_result(stored, upload.bucket, digest),
             is_confirmed=False,
             untold=members,
         )
@@ -395,14 +405,12 @@ def complete_upload(*, upload: MultipartUpload, completion: Completion) -> Entry
     return stored
 
 
-def _completion_result(
-    entry: Entry, bucket: Bucket, named: Sequence[tuple[int, str]]
-) -> dict[str, object]:
+def _completion_result(entry: Entry, bucket: Bucket, parts_digest: str) -> dict[str, object]:
     """Return the result to store for a client that repeats its request."""
     return {
         "bucket": bucket.name,
         "key": entry.key,
-        "named": _part_list_digest(named),
+        "named": parts_digest,
         "etag": entry.etag,
         "version_id": entry.version_id,
         "checksums": dict(entry.checksums),
@@ -426,7 +434,7 @@ def previous_completion(
     """
     here = multipart_parts.find_ended_upload(upload_id)
     if here is None:
-        there = gather_parts(upload_id).ended
+        there = gather_parts(upload_id, limit=0).ended
         if there is None or not _is_same_completion(
             there["outcome"], there["result"], bucket, key, parts
         ):
@@ -483,7 +491,7 @@ def abort_upload(*, upload: MultipartUpload) -> None:
     Raises:
         NoSuchUpload: It was completed or aborted in the meantime.
     """
-    ended = gather_parts(upload.upload_id).ended
+    ended = gather_parts(upload.upload_id, limit=0).ended
     if ended is not None:
         if ended.get("is_confirmed", True):
             record_ended(upload.upload_id, ended["outcome"], ended["result"])

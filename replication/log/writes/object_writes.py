@@ -29,6 +29,7 @@ from rs3gw.storage import (
     past_versions,
     rows,
     selectors,
+    short_transactions,
     version_attributes,
     versions,
 )
@@ -304,7 +305,7 @@ def delete_object(
 
 
 def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
-    """Commit about a hundred deletes together, and wait for the members once.
+    """Commit about a hundred deletes in few transactions, and wait for the members once.
 
     Each of them gets its `result`, which may be an error. None is exclusive.
     """
@@ -319,7 +320,8 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
             by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
     sent = []
     for shard, some in by_shard.items():
-        for delete, stored, event in commit.run(partial(_store_deletes, bucket, shard, some)):
+        done = short_transactions.run_each(some, partial(_store_delete, bucket, shard))
+        for delete, stored, event in filter(None, done):
             pushed = (
                 None
                 if mode == ReplicationMode.ASYNCHRONOUS
@@ -346,23 +348,21 @@ def _skippable_deletes(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> list
     return [one for one in deletes if one.condition is None and (bucket.id, one.key) in unknown]
 
 
-def _store_deletes(
-    bucket: Bucket, shard: int, deletes: Sequence[DeleteRequest]
-) -> list[tuple[DeleteRequest, Entry, ReplicationEvent]]:
+def _store_delete(
+    bucket: Bucket, shard: int, delete: DeleteRequest
+) -> tuple[DeleteRequest, Entry, ReplicationEvent] | None:
     rows.observe_clock(shard, 0)
-    current, done = current_bucket(bucket), []
-    for delete in deletes:
-        try:
-            entry = delete.make(current)
-            siblings = key_heads.read_heads(current.id, delete.key, [entry.version_id])
-        except Rs3gwError as error:
-            delete.result = error
-            continue
-        # A refused delete must not take a number: other nodes would wait for it.
-        stamp, position = rows.allocate_stamp(shard, clock.now_ms())
-        stored = versions.write_entry(entry, stamp=stamp, inline=None, siblings=siblings)
-        done.append((delete, stored, _append_to_log(stored, current, shard, position)))
-    return done
+    current = current_bucket(bucket)
+    try:
+        entry = delete.make(current)
+        siblings = key_heads.read_heads(current.id, delete.key, [entry.version_id])
+    except Rs3gwError as error:
+        delete.result = error
+        return None
+    # A refused delete must not take a number: other nodes would wait for it.
+    stamp, position = rows.allocate_stamp(shard, clock.now_ms())
+    stored = versions.write_entry(entry, stamp=stamp, inline=None, siblings=siblings)
+    return delete, stored, _append_to_log(stored, current, shard, position)
 
 
 def _new_entry(bucket: Bucket, key: str, headers: ObjectHeaders, **known: Any) -> Entry:

@@ -34,23 +34,18 @@ BUCKETS_SHOWN = 500
 def show_buckets(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
     regions = replication.regions_by_bucket()
-    every = [(bucket, selectors.usage_of(bucket)) for bucket in selectors.list_buckets_with_usage()]
-    counted = [usage for _, usage in every if usage is not None]
     find = request.GET.get("find", "")
-    rows = [(one, usage, regions.get(one.name)) for one, usage in every if find in one.name]
-    shown = rows[:BUCKETS_SHOWN]
+    found, match_count = selectors.find_buckets_with_usage(find, limit=BUCKETS_SHOWN)
+    shown = [(one, selectors.usage_of(one), regions.get(one.name)) for one in found]
     marks = policy_warnings.badges_by_bucket(bucket for bucket, *_ in shown)
     copies = bucket_copies.statuses_by_name(bucket for bucket, *_ in shown)
     context = {
         "title": "Buckets",
-        "total": len(every),
+        **selectors.bucket_totals(),
         "main_region": _region_that_creates_buckets(),
         "find": find,
         "buckets": [(*row, marks.get(row[0].name, ""), copies.get(row[0].name)) for row in shown],
-        "hidden_count": max(0, len(rows) - BUCKETS_SHOWN),
-        "object_count": sum(usage.object_count for usage in counted),
-        "size_bytes": sum(usage.size_bytes for usage in counted),
-        "counted_at": min((u.measured_at for u in counted if u.measured_at), default=None),
+        "hidden_count": match_count - len(shown),
     }
     return respond(request, "s3/buckets.html", context)
 

@@ -30,7 +30,7 @@ from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey, StorageBusy
 
-# Keys in one transaction; other writers get their turn between two batches.
+# Keys for which the other nodes are awaited together.
 BATCH_KEYS = 100
 # Together less than the 60 seconds after which most clients give up.
 WAIT_SECONDS_MAX = 10.0

@@ -43,11 +43,9 @@ def list_buckets(request: S3Request) -> HttpResponse:
     prefix, region = request.query.get("prefix", ""), request.query.get("bucket-region", "")
     limit = query_int(request, "max-buckets", BUCKETS_MAX, BUCKETS_MAX, least=1, most=BUCKETS_MAX)
     after = _parse_token(request.query.get("continuation-token", ""))
-    found = [
-        bucket
-        for bucket in selectors.list_buckets(request.caller.owner)
-        if bucket.name.startswith(prefix) and bucket.name > after and region in ("", bucket.region)
-    ]
+    found = selectors.page_of_buckets(
+        request.caller.owner, prefix=prefix, after=after, region=region, limit=limit + 1
+    )
     shown = found[:limit]
     items = "".join(
         xml.element(

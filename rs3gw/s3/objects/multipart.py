@@ -241,7 +241,7 @@ def list_parts(request: S3Request) -> HttpResponse:
     encryption.check_upload_key(sealed, request.headers, is_needed=False)
     limit = query_int(request, "max-parts", PAGE_MAX, PAGE_MAX)
     after = query_int(request, "part-number-marker", 0, NUMBER_MAX)
-    gathered = multipart_uploads.gather_parts(upload.upload_id)
+    gathered = multipart_uploads.gather_parts(upload.upload_id, after=after, limit=limit + 1)
     if gathered.ended is not None:
         raise NoSuchUpload
     remaining = [gathered.parts[n] for n in sorted(gathered.parts) if n > after]
@@ -316,11 +316,12 @@ def _fill_page(
 ) -> None:
     """Fill a page with uploads and common prefixes, after a marker."""
     seen_group = key_order.common_prefix(key_marker, prefix, delimiter) if key_marker else None
+    rows = PAGE_MAX if delimiter else page.keys_max + 1
     while page.keys_max > 0:
         batch = multipart_uploads.gather_uploads(
-            bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=PAGE_MAX
+            bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=rows
         )
-        for upload in batch[:PAGE_MAX]:
+        for upload in batch[:rows]:
             group = key_order.common_prefix(upload.key, prefix, delimiter)
             if group is None:
                 if not page.add_entry(upload.key, upload):
@@ -329,9 +330,9 @@ def _fill_page(
                 if not page.add_group(group):
                     return
                 seen_group = group
-        if len(batch) <= PAGE_MAX:
+        if len(batch) <= rows:
             return
-        key_marker, id_marker = batch[PAGE_MAX - 1].key, batch[PAGE_MAX - 1].upload_id
+        key_marker, id_marker = batch[rows - 1].key, batch[rows - 1].upload_id
         if seen_group is not None and key_marker.startswith(seen_group):
             # Continue behind all keys with this prefix.
             key_marker, id_marker = seen_group + GROUP_END, ""
