@@ -7,7 +7,7 @@ not stop the others. Events of other regions pass a `Gate` first.
 
 import json
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 
@@ -47,13 +47,16 @@ from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, commit, rows, version_attributes, versions
 from rs3gw.storage.core.copy_wanted import HERE, decided_hlc
-from rs3gw.storage.core.siblings import ConcurrentWinner, Dot, Sibling, Stamp
+from rs3gw.storage.core.siblings import NULL_VERSION, ConcurrentWinner, Dot, Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
 # Keeps the write lock for less than 100 ms.
 TRANSACTION_EVENTS_MAX = 170
+# So many events of a bucket without versions take as long as a version, or a bucket or setting.
+VERSION_COST = 2
+SETTING_COST = 8
 SETTING_NAMES = {
     EventKind.PUT_BUCKET_POLICY: ("policy", "policy"),
     EventKind.DELETE_BUCKET_POLICY: ("policy", ""),
@@ -138,8 +141,7 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     accepted, results = (list(batch.events), {}) if is_admitted else _validate_events(batch, gate)
     applied: list[ItemResult] = []
     shards: set[int] = set()
-    for start in range(0, len(accepted) or 1, TRANSACTION_EVENTS_MAX):
-        end = start + TRANSACTION_EVENTS_MAX
+    for start, end in _transaction_ranges(accepted):
         # What the sender has sent completely is recorded with the last events.
         part = batch if end >= len(accepted) else replace(batch, through={})
         some_results, some_shards = _commit_events(accepted[start:end], part, sender, gate)
@@ -161,6 +163,20 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     for actor, seq, reason in batch.unknown:
         answer.append(ItemResult(actor=actor, seq=seq, code="parked", reason=reason))
     return answer
+
+
+def _transaction_ranges(events: Sequence[ReplicationEvent]) -> Iterator[tuple[int, int]]:
+    """Split events into at least one range, each of which holds the write lock briefly."""
+    start = cost = 0
+    for index, event in enumerate(events):
+        if cost >= TRANSACTION_EVENTS_MAX:
+            yield start, index
+            start, cost = index, 0
+        if event.kind not in entry_conversion.KEY_KINDS:
+            cost += SETTING_COST
+        else:
+            cost += 1 if event.version_id == NULL_VERSION else VERSION_COST
+    yield start, len(events)
 
 
 def _commit_events(

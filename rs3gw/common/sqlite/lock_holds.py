@@ -40,6 +40,9 @@ def record(path: str, seconds: float) -> None:
 
 def log_long_hold(seconds: float) -> None:
     """Log a hold with the innermost function that is not part of the database layer."""
+    if threading.current_thread() is threading.main_thread():
+        # A migration or a restore, while the node serves nobody.
+        return
     skipped = ("/django/", "/contextlib.py", "/rs3gw/common/")
     names = [f.name for f in traceback.extract_stack() if not any(s in f.filename for s in skipped)]
     logger.info(

@@ -3,8 +3,11 @@
 import boto3
 import pytest
 from botocore.config import Config
+from django.db import connection
 
 from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY, Node
+
+collect_ignore = [] if connection.vendor == "sqlite" else ["test_flat_costs.py"]
 
 
 @pytest.fixture(scope="session")

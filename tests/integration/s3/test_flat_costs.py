@@ -8,7 +8,6 @@ from datetime import timedelta
 
 import pytest
 from botocore.exceptions import ClientError
-from django.db import connection
 
 from replication.log.writes import quorum_reads
 from replication.repair import log_and_tombstone_cleanup
@@ -35,8 +34,6 @@ from rs3gw.storage.models import Bucket
 from tests.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
 from tests.integration.s3.in_process import client_of_views
 from tests.large_data import add_buckets, add_objects, add_versions, sqlite_steps
-
-pytestmark = pytest.mark.skipif(connection.vendor != "sqlite", reason="counts steps of SQLite")
 
 
 @pytest.fixture

@@ -92,7 +92,7 @@ def test_repeated_completion_is_refused_while_peer_reports_it_unconfirmed(
     ended = {**multipart_uploads.describe_upload(upload.upload_id)["ended"], "is_confirmed": False}
     EndedUpload.objects.all().delete()
     gathered = multipart_uploads.MergedUpload(ended=ended)
-    monkeypatch.setattr(multipart_uploads, "gather_parts", lambda _: gathered)
+    monkeypatch.setattr(multipart_uploads, "gather_parts", lambda _, **_options: gathered)
     with pytest.raises(UploadSettling):
         repeat_completion(upload, named)
     ended["is_confirmed"] = True
