@@ -23,7 +23,7 @@ INSTALLED_APPS = [
     "allauth",
     "allauth.account",
     "allauth.mfa",
-    "allauth.socialaccount",
+    "rs3gw.people.sso_app.SingleSignOnConfig",
     "allauth.socialaccount.providers.openid_connect",
     "rs3gw.people",
     "rs3gw.audit",

@@ -1,10 +1,13 @@
-"""Paths of the control plane on the S3 port. Everything else on that port is S3."""
+"""Paths of the control plane on the S3 port. Everything else on that port is S3.
+
+A web process imports this module, and with it the admin and the API, at their first request.
+"""
 
 from django.contrib import admin
 from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
-from rs3gw.monitoring import health_checks, metrics_view, site_health
+from rs3gw.monitoring import health_urls, metrics_view, site_health
 
 admin.autodiscover()
 
@@ -29,11 +32,7 @@ urlpatterns = [
     path("api/", include("rs3gw.audit.api.urls")),
     re_path(r"^api/?$", RedirectView.as_view(pattern_name="api-docs")),
     re_path(r"^metrics/?$", metrics_view.MetricsView.as_view(), name="metrics"),
-    # For `mc ready`, and load balancers that were set up for MinIO.
-    path("minio/health/live", health_checks.liveness),
-    re_path(r"^minio/health/(?:ready|cluster|cluster/read)$", health_checks.readiness),
-    re_path(r"^healthz/live/?$", health_checks.liveness, name="live"),
-    re_path(r"^healthz/ready/?$", health_checks.readiness, name="ready"),
+    *health_urls.urlpatterns,
     re_path(r"^healthz/region/?$", site_health.site_health_check),
     re_path(r"^healthz/buckets/(?P<name>[^/]+)/?$", site_health.site_health_check),
 ]

@@ -18,7 +18,7 @@ from rs3gw.common.rest.api_operations import Data, Serializer, operation
 from rs3gw.storage import listing, local_writes, selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.models import Bucket
-from rs3gw.storage.quota_fields import QuotaSerializer, pop_quota
+from rs3gw.storage.quota_serializer import QuotaSerializer, pop_quota
 
 OBJECTS_MAX = 1000
 _FIELDS_OF_NEW_BUCKET = ("name", "owner", "quota_bytes", "quota_objects")

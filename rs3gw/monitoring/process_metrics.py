@@ -4,6 +4,7 @@ The process that answers Prometheus wakes all others, and each reports to the su
 counting a request costs no more than in a single process, and needs no disk.
 """
 
+import contextlib
 import logging
 import os
 import threading
@@ -49,8 +50,14 @@ class ProcessReports:
             self._of_dead = sum_metrics([*self._of_dead, *(f for f in former if f.type != "gauge")])
         self._latest[number] = pid, taken_at, families
 
-    def count_since(self, moment: float) -> int:
-        return sum(taken_at >= moment for _, taken_at, _ in self._latest.values())
+    def remove(self, number: int) -> None:
+        """Keep the counters of a process that has ended, and its start as that of the node."""
+        _, _, families = self._latest.pop(number, (0, 0.0, ()))
+        kept = [f for f in families if f.type != "gauge" or f.name.endswith(NON_ADDITIVE_SUFFIXES)]
+        self._of_dead = sum_metrics([*self._of_dead, *kept])
+
+    def have_all_reported(self, since: float) -> bool:
+        return all(taken_at >= since for _, taken_at, _ in self._latest.values())
 
     def families(self) -> list[Metric]:
         return [f for _, _, families in self._latest.values() for f in families] + self._of_dead
@@ -58,6 +65,7 @@ class ProcessReports:
 
 _reports = shared_state.in_supervisor(__name__, ProcessReports())
 _wakeup_fds: list[int] = []
+_reporting = threading.Lock()
 
 
 def create_wakeup_fds(process_count: int) -> None:
@@ -69,11 +77,22 @@ def start_reporting(number: int) -> None:
     def report() -> None:
         while os.eventfd_read(_wakeup_fds[number]):
             try:
-                _reports.add(number, os.getpid(), clock.monotonic(), list(REGISTRY.collect()))
+                send_report(number)
             except (shared_state.SupervisorTimeout, OSError):
                 logger.exception("web process %d cannot report its metrics", number)
 
+    with contextlib.suppress(shared_state.SupervisorTimeout):
+        _reports.add(number, os.getpid(), clock.monotonic(), ())
     threading.Thread(target=report, name="metrics", daemon=True).start()
+
+
+def send_report(number: int) -> None:
+    with _reporting:
+        _reports.add(number, os.getpid(), clock.monotonic(), list(REGISTRY.collect()))
+
+
+def forget_process(number: int) -> None:
+    _reports.remove(number)
 
 
 def collect() -> Iterable[Metric]:
@@ -84,6 +103,6 @@ def collect() -> Iterable[Metric]:
     for waker in _wakeup_fds:
         os.eventfd_write(waker, 1)
     deadline = asked_at + WAIT_SECONDS_MAX
-    while _reports.count_since(asked_at) < len(_wakeup_fds) and clock.monotonic() < deadline:
+    while not _reports.have_all_reported(asked_at) and clock.monotonic() < deadline:
         clock.sleep(POLL_SECONDS)
     return sum_metrics(_reports.families())

@@ -1,11 +1,14 @@
 """URLs below /admin/account/: second factors and single sign-on, handled by allauth."""
 
 from allauth.account.views import account_inactive, reauthenticate
+from allauth.socialaccount import providers
 from allauth.socialaccount import views as socialaccount
 from django.urls import include, path
 from django.views.generic import RedirectView
 
 from rs3gw.people.login import redirect_to_sso
+
+providers.registry.load()
 
 urlpatterns = [
     path("login/", RedirectView.as_view(pattern_name="admin:login"), name="account_login"),

@@ -14,8 +14,9 @@ from types import SimpleNamespace
 from typing import Any
 from urllib.parse import unquote
 
-from django.core.handlers.wsgi import WSGIRequest
+from django.core.handlers.wsgi import WSGIHandler, WSGIRequest
 from django.db import OperationalError
+from django.http import HttpRequest
 from django.http.response import HttpResponseBase, HttpResponseNotFound
 from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
@@ -35,9 +36,28 @@ CONTROL_PREFIXES = ("/admin", "/api", "/metrics", "/healthz", "/static")
 _MINIO_HEALTH = r"/minio/health/(live|ready|cluster|cluster/read)\Z"
 _is_control = re.compile(rf"({'|'.join(CONTROL_PREFIXES)})(/|\Z)|{_MINIO_HEALTH}").match
 _is_monitoring = re.compile(r"/(healthz|metrics|minio|static)").match
+_is_health_check = re.compile(rf"/healthz/(live|ready)/?\Z|{_MINIO_HEALTH}").match
+HEALTH_URLS = "rs3gw.monitoring.health_urls"
 PEER_PREFIX = "/_cluster/"
 WAIT_SECONDS_MAX = 5.0
 View = Callable[..., HttpResponseBase]
+
+
+class ClientRequests:
+    """Counts this process's requests on the S3 port, except health checks."""
+
+    count = 0
+
+
+class ControlHandler(WSGIHandler):
+    """Django's handler; health checks have their own URLs, so they do not load all the others."""
+
+    def get_response(self, request: HttpRequest) -> HttpResponseBase:
+        if _is_health_check(request.path_info):
+            request.urlconf = HEALTH_URLS  # type: ignore[attr-defined]
+        else:
+            ClientRequests.count += 1
+        return super().get_response(request)
 
 
 class LeanHandler:
@@ -145,7 +165,7 @@ def _is_signed(environ: dict[str, Any]) -> bool:
 
 def s3_port_app() -> WsgiApp:
     """Return the WSGI application of the S3 port."""
-    control = import_string("rs3gw.wsgi.application")
+    control = ControlHandler()
     endpoint = LeanHandler("rs3gw.s3.views.endpoint", is_s3=True)
 
     def app(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
@@ -164,6 +184,7 @@ def s3_port_app() -> WsgiApp:
             chunks.close()  # type: ignore[attr-defined]
             return _disk_failure_response(start_response, is_s3=False)
         deferral.before_client_request()
+        ClientRequests.count += 1
         return endpoint(environ, start_response)
 
     return app

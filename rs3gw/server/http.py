@@ -4,6 +4,9 @@ Each listener has threads of its own, so that S3 clients and peers cannot starve
 write on one node waits for the cluster port of another. A thread stays with a connection while
 requests follow each other quickly; a connection that is idle, slow with its head, or closing
 waits in a selector and costs no thread. At the limit of connections, idle ones make way for new.
+
+Threads start when they are needed, and end when they are not. Processes come and go too, so a
+listener can pass its connections to the same port's listener in another process.
 """
 
 import logging
@@ -11,11 +14,13 @@ import queue
 import selectors
 import socket
 import threading
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from rs3gw.common import clock, shared_state
 from rs3gw.server.connection import Connection, ListenerState, NextStep
+from rs3gw.server.connection_handover import Inboxes, plan_moves
 from rs3gw.server.http_limits import ServerLimits, WsgiApp
 from rs3gw.server.request_admission import Admission
 from rs3gw.server.socket_io import Channel
@@ -31,6 +36,14 @@ ACCEPT_RETRY_SECONDS = 0.05
 YIELD_SECONDS = 0.005
 POLL_SECONDS = 0.01
 JOIN_SECONDS = 1.0
+# Threads that were not needed for this long end, except for the last ones.
+SPARE_THREAD_SECONDS = 15.0
+THREADS_KEPT = 2
+# A connection counts as active for this long after a response.
+ACTIVE_SECONDS = 0.1
+REQUESTS_PER_REPORT = 32
+# How often connections are spread; each one with TLS costs a handshake.
+SPREAD_SECONDS, SPREAD_TLS_SECONDS = 0.2, 2.0
 BUSY = (
     b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\n"
     b"Connection: close\r\n\r\n"
@@ -48,7 +61,7 @@ class ListenerConfig:
     Attributes:
         certificate: None for plain HTTP.
         admission: None if only the number of threads limits requests.
-        processes: How many processes share the port; each has `threads`.
+        processes: How many processes may share the port; each has `threads`.
         on_thread_end: Called in each thread before it exits, to release its resources.
     """
 
@@ -80,6 +93,15 @@ class Listener(ListenerState):
         # While this process leaves a connection to others: until when, and `_accepted` then.
         self._yielded: tuple[float, int] | None = None
         self._accepted = shared_state.shared_integers()
+        self._active_counts = shared_state.shared_integers(config.processes)
+        self._is_accepting = shared_state.shared_integers(config.processes)
+        self._inboxes = Inboxes(config.processes)
+        self._is_handing_over = self._has_left_port = self._has_handed_over = False
+        self._spread_at = 0.0
+        self.moves = deque()
+        self.on_activity: Callable[[], None] = _noop
+        self._worker_count = self._busy_peak = 0
+        self._peak_since = 0.0
         self.ready = queue.SimpleQueue()
         self._served: queue.SimpleQueue[tuple[Connection, NextStep]] = queue.SimpleQueue()
         # In the order in which they were parked.
@@ -94,9 +116,9 @@ class Listener(ListenerState):
         self._new_channel = config.certificate.channel if config.certificate else Channel
         self.admission = config.admission
         limits = config.limits
-        shortest = min(
-            limits.idle_timeout_seconds, limits.head_timeout_seconds, limits.closing_seconds * 4
-        )
+        shortest = min(limits.idle_timeout_seconds, limits.head_timeout_seconds)
+        self._slow_sweep_seconds = min(SWEEP_SECONDS_MAX, max(POLL_SECONDS, shortest / 4))
+        shortest = min(shortest, limits.closing_seconds * 4)
         if config.admission is not None:
             shortest = min(shortest, config.admission.config.wait_seconds)
         self._sweep_seconds = min(SWEEP_SECONDS_MAX, max(POLL_SECONDS, shortest / 4))
@@ -104,11 +126,16 @@ class Listener(ListenerState):
     def start(self, process: int = 0) -> None:
         """Start to accept connections, in the process with this number."""
         self._process = process
-        self._open_counts[process] = self._idle_counts[process] = 0
+        self.forget_process(process)
         self._wake_in, self._wake_out = socket.socketpair()
         self._wake_in.setblocking(False)
         self._wake_out.setblocking(False)
         self._start_thread(self._select)
+        self._is_accepting[process] = True
+
+    def forget_process(self, process: int) -> None:
+        self._open_counts[process] = self._idle_counts[process] = self._active_counts[process] = 0
+        self._is_accepting[process] = False
 
     def _start_thread(self, target: Callable[[], None]) -> None:
         name = f"{self._config.name}-{len(self._threads)}"
@@ -144,10 +171,12 @@ class Listener(ListenerState):
         self._close_unserved()
         self._wake_in.close()
         self._wake_out.close()
+        self._inboxes.close()
 
     def close(self) -> None:
         """Close the port in a process that did not call `start`."""
         self._socket.close()
+        self._inboxes.close()
 
     def _close_unserved(self) -> None:
         """Close the connections that still waited for a thread when the last one ended."""
@@ -172,31 +201,145 @@ class Listener(ListenerState):
         except BlockingIOError:
             logger.debug("the selector is awake already")
 
+    # --- sharing the load with other processes ---------------------------------------------
+
+    def accepting(self) -> list[int]:
+        """Return the numbers of the processes that take connections."""
+        return [process for process, does in enumerate(self._is_accepting) if does]
+
+    @property
+    def is_crowded(self) -> bool:
+        return len(self._busy) * 2 >= max(self._config.threads, 2 * THREADS_KEPT + 1)
+
+    def report_activity(self) -> None:
+        """Call `on_activity`, but not again before `rearm_activity`."""
+        if self.report_at_count != float("inf"):
+            self.report_at_count = float("inf")
+            self.on_activity()
+
+    def rearm_activity(self) -> None:
+        self.report_at_count = self.answered_count + REQUESTS_PER_REPORT
+
+    def publish_activity(self) -> int:
+        """Return the number of active connections, and publish it to the other processes."""
+        since = clock.monotonic() - ACTIVE_SECONDS
+        count = len(self._busy) + self._served.qsize()
+        count += sum(connection.waits_since > since for connection in list(self._parked))
+        self._active_counts[self._process] = count
+        return count
+
+    def rest(self) -> None:
+        """Call it before `publish_activity` pauses."""
+        self._active_counts[self._process] = 0
+        self.moves.clear()
+
+    def spread_connections(self) -> None:
+        """Pass active connections to processes that have fewer, each after its next response."""
+        counts = {process: self._active_counts[process] for process in self.accepting()}
+        if clock.monotonic() < self._spread_at or self._process not in counts:
+            return
+        targets = plan_moves(self._process, counts)
+        self.moves = deque(targets)
+        for target in targets:
+            self._active_counts[target] += 1
+        if targets:
+            seconds = SPREAD_TLS_SECONDS if self._config.certificate else SPREAD_SECONDS
+            self._spread_at = clock.monotonic() + seconds
+
+    def hand_over_all(self) -> bool:
+        """Take no more connections, and pass the open ones on; call it until it returns True.
+
+        A connection with TLS ends with its next response, or at its idle timeout.
+        """
+        self._is_accepting[self._process] = False
+        self._is_handing_over = True
+        others = self.accepting()
+        self.moves = deque(others * (self.open_count() + 1))
+        self._wake()
+        return self._has_handed_over
+
+    def _hand_over_parked(self, selector: selectors.BaseSelector) -> None:
+        if not self._has_left_port:
+            if not self._yielded:
+                selector.unregister(self._socket)
+            self._yielded = None
+        self._receive_moved(selector)
+        if others := self.accepting():
+            for index, connection in enumerate([c for c in self._parked if c.movable_socket]):
+                selector.unregister(connection)
+                del self._parked[connection]
+                self._move(selector, connection, others[index % len(others)])
+        self._has_left_port = True
+        # Only this thread knows that no connection is between two of its states.
+        self._has_handed_over = not self._closing and not self.open_count()
+
+    def _move(self, selector: selectors.BaseSelector, connection: Connection, target: int) -> None:
+        sock, connection.moves_to = connection.movable_socket, None
+        if sock is None or not self._is_accepting[target] or not self._inboxes.send(target, sock):
+            self._park(selector, connection)
+            return
+        connection.close()
+        if not self._is_accepting[target]:
+            # It began to end just now, and may not read its inbox again.
+            self._receive_moved(selector, target)
+        self.open_count()
+
+    def _receive_moved(self, selector: selectors.BaseSelector, process: int | None = None) -> None:
+        limits = self._config.limits
+        for sock in self._inboxes.receive(self._process if process is None else process):
+            try:
+                peer, channel = sock.getpeername(), Channel(sock, limits.progress_timeout_seconds)
+            except OSError:
+                sock.close()
+            else:
+                self._park(selector, Connection(channel, peer[:2], self._base, limits))
+        self.open_count()
+
     # --- the selector's thread -------------------------------------------------------------
 
     def _select(self) -> None:
         with selectors.DefaultSelector() as selector:
             selector.register(self._socket, selectors.EVENT_READ, self._accept_or_yield)
             selector.register(self._wake_out, selectors.EVENT_READ, self._collect_served)
-            sweep_at = clock.monotonic() + self._sweep_seconds
+            inbox = self._inboxes.reader(self._process)
+            selector.register(inbox, selectors.EVENT_READ, self._receive_moved)
+            swept_at = clock.monotonic()
             while not self._stopping.is_set():
+                sweep_at = self._next_sweep(swept_at)
                 wake_at = self._yielded[0] if self._yielded else sweep_at
-                self._poll_once(selector, max(0.0, wake_at - clock.monotonic()))
+                timeout = None if wake_at is None else max(0.0, wake_at - clock.monotonic())
+                self._poll_once(selector, timeout)
+                if self._is_handing_over:
+                    self._hand_over_parked(selector)
                 if self._yielded and clock.monotonic() >= self._yielded[0]:
                     self._resume_accepting(selector)
-                if clock.monotonic() >= sweep_at:
+                if sweep_at is not None and clock.monotonic() >= sweep_at:
                     self._sweep(selector)
-                    sweep_at = clock.monotonic() + self._sweep_seconds
+                    swept_at = clock.monotonic()
             # What has arrived by now is still served.
-            self._accept_all(selector)
-            if not self._yielded:
-                selector.unregister(self._socket)
+            if not self._has_left_port:
+                self._receive_moved(selector)
+                self._accept_all(selector)
+                if not self._yielded:
+                    selector.unregister(self._socket)
+            selector.unregister(inbox)
             self._socket.close()
             self._poll_once(selector, 0)
             for connection in (*self._parked, *self._closing):
                 connection.close()
 
-    def _poll_once(self, selector: selectors.BaseSelector, timeout_seconds: float) -> None:
+    def _next_sweep(self, swept_at: float) -> float | None:
+        """Return when to look for timeouts; an idle process sleeps for as long as it can."""
+        is_filling = sum(self._open_counts) * 4 >= self._config.limits.connections_max
+        if self._closing or is_filling or (self.admission and self.admission.running_count):
+            return swept_at + self._sweep_seconds
+        if len(self._busy) > 1:
+            return swept_at + self._sweep_seconds
+        if self._parked or self._busy or self._worker_count > THREADS_KEPT:
+            return swept_at + self._slow_sweep_seconds
+        return None
+
+    def _poll_once(self, selector: selectors.BaseSelector, timeout_seconds: float | None) -> None:
         for key, _ in selector.select(timeout_seconds):
             connection = key.data
             if not isinstance(connection, Connection):
@@ -212,10 +355,16 @@ class Listener(ListenerState):
     def _dispatch(self, connection: Connection) -> None:
         with self._lock:
             self._busy.add(connection)
+            busy_count = len(self._busy)
+        self._busy_peak = max(self._busy_peak, busy_count)
+        # Small requests of other nodes come all the time, and two of them often at once.
+        if busy_count > THREADS_KEPT or self.admission is not None:
+            self.report_activity()
         # Each thread has buffers and a database connection, so it starts only when it is needed.
-        if len(self._threads) <= min(len(self._busy), self._config.threads):
+        if self._worker_count < min(busy_count, self._config.threads):
             try:
                 self._start_thread(self._work)
+                self._worker_count += 1
             except RuntimeError:
                 self._threads.pop()
                 logger.exception("the system cannot start another thread")
@@ -232,7 +381,8 @@ class Listener(ListenerState):
 
         Clients keep their connections, so left to the kernel one process would often get most work.
         """
-        if self.open_count() <= min(self._open_counts) + 1:
+        counts = [self._open_counts[process] for process in self.accepting()]
+        if self.open_count() <= min(counts, default=0) + 1 or len(counts) < 2:
             self._accept(selector)
         else:
             selector.unregister(self._socket)
@@ -317,6 +467,8 @@ class Listener(ListenerState):
             connection, step = self._served.get()
             if step is NextStep.PARK:
                 self._park(selector, connection)
+            elif step is NextStep.MOVE and connection.moves_to is not None:
+                self._move(selector, connection, connection.moves_to)
             else:
                 self._close_connection(selector, connection, step)
 
@@ -335,6 +487,16 @@ class Listener(ListenerState):
             if not self._close_idle(selector):
                 break
         self._idle_counts[self._process] = sum(c.is_idle for c in self._parked)
+        self._end_spare_threads()
+
+    def _end_spare_threads(self) -> None:
+        if clock.monotonic() - self._peak_since < SPARE_THREAD_SECONDS:
+            return
+        while self._worker_count > max(THREADS_KEPT, self._busy_peak):
+            self._worker_count -= 1
+            self.ready.put(None)
+        self._threads = [thread for thread in self._threads if thread.is_alive()]
+        self._busy_peak, self._peak_since = len(self._busy), clock.monotonic()
 
     # --- the worker threads ------------------------------------------------------------------
 
@@ -382,6 +544,27 @@ class HttpServer:
     def close(self) -> None:
         for listener in self.listeners:
             listener.close()
+
+    def accepting(self) -> list[int]:
+        """Return the numbers of the processes that take connections on all ports."""
+        return self.listeners[-1].accepting()
+
+    def call_on_activity(self, callback: Callable[[], None]) -> None:
+        """Have `callback` called when load may have begun, once after each `rearm_activity`."""
+        for listener in self.listeners:
+            listener.on_activity = callback
+
+    def rearm_activity(self) -> None:
+        for listener in self.listeners:
+            listener.rearm_activity()
+
+    def rest(self) -> None:
+        for listener in self.listeners:
+            listener.rest()
+
+    def hand_over_all(self) -> bool:
+        """Pass the connections to other processes; return whether none is left."""
+        return all([listener.hand_over_all() for listener in self.listeners])  # noqa: C419  (all run)
 
     def retire(self) -> None:
         for listener in self.listeners:

@@ -53,10 +53,15 @@ class AdmissionConfig:
 
 
 class Admission:
-    """The request slots and the queue of one port."""
+    """The request slots and the queue of one port.
+
+    Attributes:
+        unstarted_share: Returns for how many processes that do not run yet this one must queue.
+    """
 
     def __init__(self, config: AdmissionConfig) -> None:
         self.config = config
+        self.unstarted_share: Callable[[], float] = lambda: 0.0
         self._running = 0
         self._waiting: deque[Waiter] = deque()
         self._lock = threading.Lock()
@@ -115,7 +120,8 @@ class Admission:
         if self._running < self.config.running_max:
             self._running += 1
             return Outcome.RUN
-        if len(self._waiting) < self.config.waiting_max:
+        capacity = self.config.running_max + self.config.waiting_max
+        if len(self._waiting) < self.config.waiting_max + capacity * self.unstarted_share():
             return Outcome.WAIT
         self.config.on_shed("full")
         return Outcome.SHED

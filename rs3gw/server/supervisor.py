@@ -1,4 +1,4 @@
-"""The main process of `rs3gw serve`: it forks web processes and worker, and replaces dead ones.
+"""The main process of `rs3gw serve`: it forks the worker and the wanted web processes.
 
 It has loaded the code and opened the ports, so a new process starts at once and shares most
 of its memory. Threads and database connections do not survive a fork, so the supervisor has none.
@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from multiprocessing.connection import Connection, Pipe, wait
 
 from rs3gw.common import clock, shared_state
+from rs3gw.server.process_pool import ProcessPool
 
 logger = logging.getLogger(__name__)
 RESTART_SECONDS_MIN = 2.0
@@ -26,11 +27,20 @@ _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, FORCE_
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _libc = ctypes.CDLL(None)
 _is_stopping = shared_state.shared_integers()
+# In a child, the first is a copy from the time of its fork, and the second calls the supervisor.
+pool_at_fork = ProcessPool()
+pool = shared_state.in_supervisor(__name__, pool_at_fork)
 
 
 def die_with_parent() -> None:
     """Make the kernel kill this process when its parent thread ends; also for `preexec_fn`."""
     _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+def _release_free_memory() -> None:
+    # Only the GNU C library has this function.
+    if hasattr(_libc, "malloc_trim"):
+        _libc.malloc_trim(0)
 
 
 def fork() -> int:
@@ -57,14 +67,28 @@ def is_node_stopping() -> bool:
 
 @dataclass(slots=True)
 class Child:
-    """A process that is kept running. The worker stops last: it sends the last writes."""
+    """A process that is kept running. The worker stops last: it sends the last writes.
+
+    Attributes:
+        number: That of a web process in the pool; None for the worker.
+        on_exit: Called in the supervisor when a process that is no longer wanted has exited.
+    """
 
     name: str
     run: Callable[[], object]
-    is_web: bool = True
+    number: int | None = None
+    on_exit: Callable[[], object] | None = None
     pid: int = 0
     start_at: float = 0.0
     pipe: Connection | None = None
+
+    @property
+    def is_web(self) -> bool:
+        return self.number is not None
+
+    @property
+    def is_wanted(self) -> bool:
+        return self.number is None or self.number in pool_at_fork.wanted
 
 
 class Supervisor:
@@ -80,11 +104,13 @@ class Supervisor:
         """Keep the children running until SIGTERM or SIGINT."""
         # Otherwise the garbage collector of each child writes to the pages that they share.
         gc.freeze()
+        _release_free_memory()
         while not is_node_stopping():
-            for child in self._children:
+            wanted = [child for child in self._children if child.is_wanted]
+            for child in wanted:
                 if not child.pid and child.start_at <= clock.monotonic():
                     self._start(child)
-            starts = [child.start_at for child in self._children if not child.pid]
+            starts = [child.start_at for child in wanted if not child.pid]
             self._wait(min(starts) - clock.monotonic() if starts else None)
 
     def stop(self, seconds_max: float) -> None:
@@ -141,14 +167,21 @@ class Supervisor:
         with contextlib.suppress(ChildProcessError):
             while (ended := os.waitpid(-1, os.WNOHANG))[0]:
                 for child in [child for child in self._children if child.pid == ended[0]]:
-                    child.pid = 0
-                    if not is_node_stopping():
-                        status = os.waitstatus_to_exitcode(ended[1])
-                        logger.warning(
-                            "process %r exited with status %d; restarting it",
-                            child.name,
-                            status,
-                        )
+                    child.pid, child.pipe = 0, None
+                    self._on_exit(child, os.waitstatus_to_exitcode(ended[1]))
+
+    def _on_exit(self, child: Child, status: int) -> None:
+        if child.number is not None and not child.is_wanted:
+            child.start_at = 0.0
+            pool_at_fork.on_exit(child.number)
+            if child.on_exit is not None:
+                child.on_exit()
+            if status:
+                logger.warning("process %r exited with status %d", child.name, status)
+        elif not is_node_stopping():
+            # The process may have noticed that the node is behind, and not have passed it on.
+            pool_at_fork.is_node_ready = False
+            logger.warning("process %r exited with status %d; restarting it", child.name, status)
 
     def _running(self, *, is_web: bool) -> list[int]:
         return [child.pid for child in self._children if child.pid and child.is_web == is_web]

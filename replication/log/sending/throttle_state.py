@@ -2,11 +2,10 @@
 
 import contextlib
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
-import redis
 from django.conf import settings
 
 from replication.log.core.bandwidth_shares import (
@@ -23,7 +22,7 @@ KEEP_SECONDS = 3600
 SOCKET_TIMEOUT_SECONDS = 0.5
 CONFLICTS_MAX = 20
 SOCKET_SCHEME = "redis+socket://"
-ERRORS = (redis.RedisError, OSError, ValueError)
+ERRORS = (OSError, ValueError)
 Change = Callable[[LimitStates], tuple[LimitStates, Tickets]]
 
 
@@ -40,11 +39,13 @@ def store_for_broker(broker_url: str) -> Store | None:
     """Return the store that goes with a broker, None if it has none."""
     if broker_url == PIPES:
         return FileStore(settings.RS3GW_DATA_DIR / "run" / "limits.json")
+    if not broker_url.startswith("redis"):
+        return None
+    import redis
+
     if broker_url.startswith(SOCKET_SCHEME):
         path = broker_url.removeprefix(SOCKET_SCHEME).partition("?")[0]
         return RedisStore(redis.Redis(unix_socket_path=path, socket_timeout=SOCKET_TIMEOUT_SECONDS))
-    if not broker_url.startswith("redis"):
-        return None
     first = trusted_authorities.redis_url(broker_url.partition(";redis")[0])
     return RedisStore(
         redis.Redis.from_url(
@@ -55,15 +56,29 @@ def store_for_broker(broker_url: str) -> Store | None:
     )
 
 
+@contextlib.contextmanager
+def _redis_errors_as_os_errors() -> Iterator[None]:
+    # Imported on first use: it takes 6 MiB, and few nodes have a bandwidth limit.
+    import redis
+
+    try:
+        yield
+    except redis.RedisError as error:
+        raise OSError(str(error)) from error
+
+
 class RedisStore:
     def __init__(self, client: Any) -> None:
         self._client = client
 
     def read(self, names: Sequence[str]) -> LimitStates:
-        return self._read(self._client, names)
+        with _redis_errors_as_os_errors():
+            return self._read(self._client, names)
 
     def change(self, names: Sequence[str], change: Change) -> Tickets:
-        with self._client.pipeline() as pipe:
+        from redis import WatchError
+
+        with _redis_errors_as_os_errors(), self._client.pipeline() as pipe:
             for _ in range(CONFLICTS_MAX):
                 try:
                     pipe.watch(*map(self._key, names))
@@ -72,10 +87,10 @@ class RedisStore:
                     for name in names:
                         pipe.set(self._key(name), _encode(levels[name]), ex=KEEP_SECONDS)
                     pipe.execute()
-                except redis.WatchError:
+                except WatchError:
                     continue
                 return tickets
-        raise redis.RedisError("too many processes change the same limit at once")
+        raise OSError("too many processes change the same limit at once")
 
     def _read(self, client: Any, names: Sequence[str]) -> LimitStates:
         texts = client.mget([self._key(name) for name in names])

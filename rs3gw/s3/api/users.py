@@ -15,7 +15,7 @@ from rs3gw.s3.accounts import users
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.core.policies import review
 from rs3gw.s3.models import S3User
-from rs3gw.storage.quota_fields import QuotaSerializer, pop_quota
+from rs3gw.storage.quota_serializer import QuotaSerializer, pop_quota
 
 _POLICY_NAME = OpenApiParameter("name", str, OpenApiParameter.PATH, description="Its name.")
 

@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Callable
 from functools import partial
+from importlib import import_module
 from typing import Any
 
 from django.conf import settings
@@ -15,7 +16,14 @@ from django.db import connection, connections
 from cluster import certificates
 from rs3gw.common import data_location
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.server import first_buckets, first_start, supervisor, token_startup, web_process
+from rs3gw.server import (
+    code_snapshot,
+    first_buckets,
+    first_start,
+    supervisor,
+    token_startup,
+    web_process,
+)
 from rs3gw.server.http import HttpServer
 from rs3gw.server.supervisor import Child, Supervisor
 from rs3gw.server.tls import Certificate
@@ -54,11 +62,18 @@ class Command(BaseCommand):
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
         children = [
-            Child(f"web {number}", partial(web_process.run, number, server, certificate))
-            for number in range(settings.RS3GW_WEB_PROCESSES)
+            Child(
+                f"web {number}",
+                partial(web_process.run, number, server, certificate),
+                number,
+                on_exit=partial(web_process.clean_up_after, number, server),
+            )
+            for number in range(web_process.process_numbers())
         ]
         if has_worker:
-            children.append(Child("worker", partial(_run_worker, server), is_web=False))
+            _import_worker()
+            children.append(Child("worker", partial(_run_worker, server)))
+        code_snapshot.install()
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
         self._print(f"serving on {settings.RS3GW_BIND_ADDR}")
         main.run()
@@ -113,6 +128,12 @@ def _join() -> None:
     first_start.join_cluster()
     if not settings.RS3GW_CLUSTER_ENABLED:
         first_buckets.create_missing()
+
+
+def _import_worker() -> None:
+    """Import before the fork what the worker and the web processes would each import after it."""
+    if settings.CELERY_BROKER_URL.startswith("redis"):
+        import_module("kombu.transport.redis")
 
 
 def _run_worker(server: HttpServer) -> None:
