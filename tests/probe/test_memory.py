@@ -91,7 +91,9 @@ def _peaks(cluster):
 def pair(request, clusters):
     """Two nodes, and one copy of each body: the other node has to fetch it."""
     words = ["--replication-factor", "1", *(["--tls"] if request.param == "tls" else [])]
-    running = clusters.get(topology="us-east-1:2", words=words)
+    running = clusters.get(
+        topology="us-east-1:2", words=words, settings={"RS3GW_WEB_PROCESSES": "2"}
+    )
     for node in running.nodes:
         running.s3(node).list_buckets()
     running.s3(running.nodes[0]).create_bucket(Bucket="large")
