@@ -12,10 +12,6 @@ from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.remote.operations import ALSO_LOCAL, is_remote_command
 from rs3gw.server.devcluster import demo_node
 
-# Libraries import these if they can, for features that a node does not use. With the first one,
-# REST framework would load psycopg.
-UNUSED_MODULES = ("django.contrib.postgres.fields", "colorama", "docutils", "greenlet", "jinja2")
-
 
 def main() -> None:
     """Run a command for another node, or a management command of this one."""
@@ -42,8 +38,8 @@ def main() -> None:
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
     gc.disable()
-    for name in UNUSED_MODULES:
-        sys.modules.setdefault(name, None)  # type: ignore[arg-type]
+    # REST framework imports this if it can, and psycopg with it: 9 MiB for fields that we lack.
+    sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
     from django.core.management import execute_from_command_line
 
     from rs3gw.audit.command_recording import audit_command, system_user

@@ -54,7 +54,7 @@ class ControlHandler(WSGIHandler):
 
     def get_response(self, request: HttpRequest) -> HttpResponseBase:
         if _is_health_check(request.path_info):
-            request.urlconf = HEALTH_URLS  # type: ignore[attr-defined]
+            request.urlconf = HEALTH_URLS
         else:
             ClientRequests.count += 1
         return super().get_response(request)

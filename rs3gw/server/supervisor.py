@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from multiprocessing.connection import Connection, Pipe, wait
 
 from rs3gw.common import clock, shared_state
+from rs3gw.server import free_memory
 from rs3gw.server.process_pool import ProcessPool
 
 logger = logging.getLogger(__name__)
@@ -35,12 +36,6 @@ pool = shared_state.in_supervisor(__name__, pool_at_fork)
 def die_with_parent() -> None:
     """Make the kernel kill this process when its parent thread ends; also for `preexec_fn`."""
     _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-
-
-def _release_free_memory() -> None:
-    # Only the GNU C library has this function.
-    if hasattr(_libc, "malloc_trim"):
-        _libc.malloc_trim(0)
 
 
 def fork() -> int:
@@ -104,7 +99,7 @@ class Supervisor:
         """Keep the children running until SIGTERM or SIGINT."""
         # Otherwise the garbage collector of each child writes to the pages that they share.
         gc.freeze()
-        _release_free_memory()
+        free_memory.release()
         while not is_node_stopping():
             wanted = [child for child in self._children if child.is_wanted]
             for child in wanted:

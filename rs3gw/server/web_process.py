@@ -20,7 +20,7 @@ from rs3gw.common.environment.cpu_cores import PROCESSES_MAX
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.monitoring import process_metrics
-from rs3gw.server import app, first_buckets, supervisor
+from rs3gw.server import app, first_buckets, free_memory, supervisor
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.http_limits import ServerLimits
 from rs3gw.server.process_scaling import ProcessScaler
@@ -145,6 +145,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     scaler = ProcessScaler(number, server, signals)
     catch_up.start(is_serving=supervisor.pool_at_fork.is_node_ready)
     status_socket.serve()
+    free_memory.release_after_bursts()
     process_metrics.start_reporting(number)
     request_rates.set_process_number(number)
     if number == 0:

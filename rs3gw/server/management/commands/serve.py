@@ -5,7 +5,6 @@ import os
 import sys
 from collections.abc import Callable
 from functools import partial
-from importlib import import_module
 from typing import Any
 
 from django.conf import settings
@@ -20,6 +19,7 @@ from rs3gw.server import (
     code_snapshot,
     first_buckets,
     first_start,
+    preloading,
     supervisor,
     token_startup,
     web_process,
@@ -71,8 +71,9 @@ class Command(BaseCommand):
             for number in range(web_process.process_numbers())
         ]
         if has_worker:
-            _import_worker()
+            preloading.preload_for_worker()
             children.append(Child("worker", partial(_run_worker, server)))
+        preloading.preload_for_web_processes()
         code_snapshot.install()
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
         self._print(f"serving on {settings.RS3GW_BIND_ADDR}")
@@ -128,12 +129,6 @@ def _join() -> None:
     first_start.join_cluster()
     if not settings.RS3GW_CLUSTER_ENABLED:
         first_buckets.create_missing()
-
-
-def _import_worker() -> None:
-    """Import before the fork what the worker and the web processes would each import after it."""
-    if settings.CELERY_BROKER_URL.startswith("redis"):
-        import_module("kombu.transport.redis")
 
 
 def _run_worker(server: HttpServer) -> None:

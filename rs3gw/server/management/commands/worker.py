@@ -18,7 +18,7 @@ from rs3gw.common.background_tasks import message_threads, status_socket
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
-from rs3gw.server import background
+from rs3gw.server import background, free_memory
 from rs3gw.server.beat import Beat
 
 logger = logging.getLogger(__name__)
@@ -53,6 +53,7 @@ class Command(BaseCommand):
         beat = Beat(app, settings.RS3GW_WORKER_THREADS)
         beat.start()
         status_socket.serve(status_socket.Role.SCHEDULER)
+        free_memory.release_after_bursts()
         self.stdout.write("working")
         self.stdout.flush()
         signals.wait()

@@ -1,0 +1,47 @@
+"""Does once, before the fork, what each child process would otherwise do in its own memory."""
+
+import sys
+from importlib import import_module
+
+from django.apps import apps
+from django.conf import settings
+
+from rs3gw.celery import app
+
+# Celery imports them by name when a worker starts.
+WORKER_MODULES = (
+    "billiard.pool",
+    "celery.app.amqp",
+    "celery.app.control",
+    "celery.app.events",
+    "celery.app.log",
+    "celery.backends.base",
+    "celery.concurrency.thread",
+    "celery.events.dispatcher",
+    "celery.events.receiver",
+    "celery.loaders.app",
+    "celery.worker.components",
+    "celery.worker.consumer",
+    "celery.worker.strategy",
+    "rs3gw.server.management.commands.worker",
+)
+# Redis's client imports it if it can, for metrics that a node never turns on.
+UNUSED_BY_REDIS = "opentelemetry.sdk.metrics"
+
+
+def preload_for_web_processes() -> None:
+    import_module("encodings.idna")
+    for model in apps.get_models():
+        model._meta.get_fields()
+
+
+def preload_for_worker() -> None:
+    if settings.CELERY_BROKER_URL.startswith("redis") and UNUSED_BY_REDIS not in sys.modules:
+        sys.modules[UNUSED_BY_REDIS] = None  # type: ignore[assignment]
+        try:
+            import_module("kombu.transport.redis")
+        finally:
+            del sys.modules[UNUSED_BY_REDIS]
+    for name in WORKER_MODULES:
+        import_module(name)
+    app.finalize()
