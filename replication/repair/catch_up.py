@@ -100,6 +100,8 @@ class _CatchUpMonitor:
             now = clock.monotonic()
             # Another thread may have noticed it a moment ago.
             if now - self._due_at > SUSPENSION_SECONDS:
+                # A web process that starts now must catch up too.
+                self._is_node_current[0] = False
                 self._catch_up, self._due_at = _new_catch_up(now), now + CHECK_SECONDS
 
     def _run(self) -> None:

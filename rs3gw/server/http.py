@@ -211,6 +211,11 @@ class Listener(ListenerState):
     def is_crowded(self) -> bool:
         return len(self._busy) * 2 >= max(self._config.threads, 2 * THREADS_KEPT + 1)
 
+    @property
+    def has_unused_process(self) -> bool:
+        """Whether another process has no connection of this port yet."""
+        return not all(self._open_counts[n] for n in self.accepting() if n != self._process)
+
     def report_activity(self) -> None:
         """Call `on_activity`, but not again before `rearm_activity`."""
         if self.report_at_count != float("inf"):
@@ -230,7 +235,7 @@ class Listener(ListenerState):
 
     def rest(self) -> None:
         """Call it before `publish_activity` pauses."""
-        self._active_counts[self._process] = 0
+        self._active_counts[self._process] = len(self._busy)
         self.moves.clear()
 
     def spread_connections(self) -> None:
@@ -240,8 +245,6 @@ class Listener(ListenerState):
             return
         targets = plan_moves(self._process, counts)
         self.moves = deque(targets)
-        for target in targets:
-            self._active_counts[target] += 1
         if targets:
             seconds = SPREAD_TLS_SECONDS if self._config.certificate else SPREAD_SECONDS
             self._spread_at = clock.monotonic() + seconds

@@ -27,6 +27,8 @@ SAMPLE_SECONDS = 0.125
 SAMPLES_PER_WAKEUP = 3
 GROWTH_BYTES_MAX = 10 * 2**20
 RETRY_SECONDS = 0.5
+# No process ends while another one is overloaded.
+_overloaded_at_ms = shared_state.shared_integers()
 
 
 def _private_bytes() -> int:
@@ -91,17 +93,22 @@ class ProcessScaler:
             return None
         if self._is_ending:
             return RETRY_SECONDS
+        active_counts = {listener: listener.publish_activity() for listener in listeners}
+        busiest = max(listeners, key=active_counts.__getitem__)
         self._load.add(
             Sample(
                 at=now,
                 processor_seconds=time.process_time(),
-                active_connections=max(listener.publish_activity() for listener in listeners),
+                active_connections=active_counts[busiest],
                 is_crowded=any(listener.is_crowded for listener in listeners),
                 client_requests=app.ClientRequests.count,
             )
         )
         if self._load.is_overloaded:
-            if len(self._server.accepting()) < settings.RS3GW_WEB_PROCESSES:
+            _overloaded_at_ms[0] = int(now * 1000)
+            has_room = len(self._server.accepting()) < settings.RS3GW_WEB_PROCESSES
+            # Long requests cannot move, so one spare process is enough for them.
+            if has_room and not busiest.has_unused_process:
                 supervisor.pool.add_process(is_node_ready=not catch_up.not_ready_reason())
             for listener in listeners:
                 listener.spread_connections()
@@ -109,7 +116,8 @@ class ProcessScaler:
 
     def _end_if_quiet(self, now: float) -> float | None:
         quiet_seconds = settings.RS3GW_WEB_QUIET_SECONDS
-        if (left_seconds := self._load.worked_at + quiet_seconds - now) > 0:
+        needed_at = max(self._load.worked_at, _overloaded_at_ms[0] / 1000)
+        if (left_seconds := needed_at + quiet_seconds - now) > 0:
             return float(left_seconds)
         if first_buckets.is_creating():
             return float(quiet_seconds)

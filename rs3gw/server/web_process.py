@@ -29,6 +29,8 @@ from rs3gw.usage import request_rates
 
 logger = logging.getLogger(__name__)
 FINISH_SECONDS_MAX = 10.0
+# Threads finish what the last requests have left them, such as sending to a slower node.
+LINGER_SECONDS = 1.0
 # A signal to all processes of a node may reach this one before it reaches the supervisor.
 SIGNAL_SECONDS_MAX = 0.5
 
@@ -154,6 +156,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     supervisor.unblock_signals()
     if scaler.run():
         server.stop(FINISH_SECONDS_MAX, signals.forced)
+        signals.asked.wait(LINGER_SECONDS)
         process_metrics.send_report(number)
         return
     if not supervisor.is_node_stopping():
