@@ -2,8 +2,7 @@
 
 import time
 
-import psutil
-
+from tests.bench.processes import processor_seconds, taken_mib
 from tests.probe.cluster import wait_until
 from tests.servers import patience
 
@@ -11,20 +10,16 @@ READY_SECONDS_MAX = 25.0
 SETTLE_SECONDS = 30.0
 WINDOW_SECONDS = 10.0
 IDLE_CORE_SHARE_MAX = 0.25
-NODE_BYTES_MAX = 300 * 2**20
-FURTHER_WEB_PROCESS_BYTES_MAX = 40 * 2**20
+NODE_MIB_MAX = 250
+# After the API was used, the web process is replaced when it has been quiet for a while.
+SHRINK_SECONDS = 90.0
 # Other work on the machine that runs the tests is not the product's fault.
 GENEROSITY = 1.6
 
 
-def _processes(node, names=("web", "worker", "broker")):
-    found = [psutil.Process(node["pids"][name]) for name in names if name in node["pids"]]
-    return {*found, *(child for process in found for child in process.children())}
-
-
-def _core_share(processes):
+def _core_share(pids):
     def used_seconds():
-        return sum(sum(process.cpu_times()[:2]) for process in processes)
+        return processor_seconds(pids)
 
     before, started = used_seconds(), time.monotonic()
     time.sleep(WINDOW_SECONDS)
@@ -39,19 +34,17 @@ def test_demo_starts_within_time_limit(cluster, record_property):
 def test_idle_node_stays_within_memory_limit(cluster, record_property):
     for node in cluster.nodes:
         assert node["state"] == "running"
-        # Memory that several processes share counts for each with its part.
-        taken = sum(process.memory_full_info().pss for process in _processes(node))
-        record_property(f"taken_mib {node['node_id']}", taken >> 20)
-        further = len(psutil.Process(node["pids"]["web"]).children()) - 1
-        assert taken < NODE_BYTES_MAX + further * FURTHER_WEB_PROCESS_BYTES_MAX
+        pids = node["pids"].values()
+        wait_until(lambda pids=pids: taken_mib(pids) < NODE_MIB_MAX, SHRINK_SECONDS, "it shrinks")
+        record_property(f"taken_mib {node['node_id']}", round(taken_mib(pids)))
 
 
 def test_idle_demo_uses_little_cpu(cluster, record_property):
-    processes = [process for node in cluster.nodes for process in _processes(node)]
+    pids = [pid for node in cluster.nodes for pid in node["pids"].values()]
     shares = []
 
     def is_quiet():
-        shares.append(_core_share(processes))
+        shares.append(_core_share(pids))
         return shares[-1] < IDLE_CORE_SHARE_MAX * GENEROSITY
 
     wait_until(is_quiet, SETTLE_SECONDS, "the demo idles")
