@@ -9,7 +9,7 @@ from replication.regions import share_comparison
 from replication.regions.copying import mirror_digests
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission_queries
-from replication.regions.mirrors import progress, state_exchange
+from replication.regions.mirrors import missed_deletions, progress, region_catch_up, state_exchange
 from replication.regions.read_through import allowed_buckets, read_answers
 from replication.regions.sync_status import freshness, region_watch
 from replication.repair import peer_views as repair
@@ -27,6 +27,7 @@ urlpatterns = [
     *routes(regions.copies, regions.strategy, regions.space, regions.rules, regions.links),
     *routes(regions.canary, regions.trace, permission_queries.handle_permission_request),
     *routes(state_exchange.handle_state, progress.handle_report),
+    *routes(region_catch_up.handle_catch_up, missed_deletions.handle_deletions),
     *routes(region_watch.handle_probe),
     *routes(share_comparison.handle_summary_request, share_comparison.handle_resend_request),
     *routes(freshness.handle_region_request, freshness.handle_member_request),

@@ -53,7 +53,7 @@ from replication.regions.failover import drills, main_sites, report_exchange
 from replication.regions.gate import s3_rules, shared_login_checks, shared_settings
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
-from replication.regions.mirrors import mirror_states
+from replication.regions.mirrors import mirror_notices, mirror_states
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
@@ -226,6 +226,7 @@ def _define_registers() -> None:
     main_sites.define_registers()
     mirror_terms.define_registers()
     mirror_states.define_registers()
+    mirror_notices.define_registers()
     held_changes.define_registers()
     drills.define_registers()
     grant_rows.define_registers()

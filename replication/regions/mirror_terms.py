@@ -129,6 +129,16 @@ def handed_over_ms(mirror: Mirror) -> int:
     return _recorded_as_main_ms(mirror, mirror.region)
 
 
+def first_standby_ms(mirror: Mirror) -> int:
+    """Return when this region first became the standby: the origin at its first fail-over."""
+    revisions = RegisterRevision.objects.filter(
+        register__scope=DECISION_SCOPE, register__name=_register_name(mirror)
+    )
+    if mirror.origin == mirror.region:
+        return mirror.since_ms
+    return hlc.physical_ms(min(revisions.values_list("hlc", flat=True), default=0))
+
+
 def _recorded_as_main_ms(mirror: Mirror, region: str) -> int:
     name = _register_name(mirror)
     revisions = RegisterRevision.objects.filter(

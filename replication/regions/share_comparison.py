@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from replication.log import registers
@@ -33,8 +33,23 @@ def compare(region: str) -> Sequence[Difference]:
     return [share_differences.compare(scope, ours[scope], theirs.get(scope, {})) for scope in ours]
 
 
-def resend_differing_settings(region: str, *, author: str = "") -> int:
+def differing_settings(region: str) -> frozenset[tuple[str, str]]:
+    """Return scope and name of the shared settings that differ; raises `PeerError`."""
+    theirs, ours = _fetch_summaries(region), _register_summaries(region)
+    return frozenset(
+        (scope, name)
+        for scope in (ours.keys() & theirs.keys()) - {CLASS_SCOPE}
+        for name in share_differences.differing_names(ours[scope], theirs[scope])
+    )
+
+
+def resend_differing_settings(
+    region: str, *, author: str = "", only: Collection[tuple[str, str]] | None = None
+) -> int:
     """Let the region with the current value send each setting that differs; return how many.
+
+    Args:
+        only: Scope and name of the settings that may be sent; by default all.
 
     Raises:
         PeerError: The other region does not answer.
@@ -42,8 +57,13 @@ def resend_differing_settings(region: str, *, author: str = "") -> int:
     share_agreements.publish_newly_shared(pairing_keys.agreed_shares(region), author)
     theirs, ours = _fetch_summaries(region), _register_summaries(region)
     scopes = (ours.keys() & theirs.keys()) - {CLASS_SCOPE}
-    to_send = {s: share_differences.names_to_send(s, ours[s], theirs[s]) for s in scopes}
-    to_fetch = {s: share_differences.names_to_send(s, theirs[s], ours[s]) for s in scopes}
+
+    def names_to_send(scope: str, sender: ByScope, receiver: ByScope) -> list[str]:
+        names = share_differences.names_to_send(scope, sender[scope], receiver[scope])
+        return [name for name in names if only is None or (scope, name) in only]
+
+    to_send = {scope: names_to_send(scope, ours, theirs) for scope in scopes}
+    to_fetch = {scope: names_to_send(scope, theirs, ours) for scope in scopes}
     call_region(region, RESEND_SETTINGS, SettingNames(names=to_fetch))
     _rewrite_registers(region, to_send, author)
     return sum(len({*to_send[scope], *to_fetch[scope]}) for scope in scopes)

@@ -15,6 +15,7 @@ from replication.core.events import EventKind
 from replication.log.status import selectors as replication
 from replication.models import CopyJob, DestinationKind, ReplicationEventRecord, StorageClass
 from replication.models.jobs import OPEN_STATES
+from replication.regions.mirrors import region_catch_up
 from replication.repair import writer_ids
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.node_confirmation import CannotConfirm, Mark
@@ -100,6 +101,7 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
             "delete each other's copies."
         )
     renew_shared_writer_id()
+    region_catch_up.record_restore()
     node_confirmation.confirm(by=author)
     for tier in StorageClass.objects.all():
         classes.confirm_restore(tier)

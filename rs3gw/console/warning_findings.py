@@ -22,6 +22,7 @@ from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resu
 from rs3gw.console import nodes
 from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import Finding, abbreviated_list, format_change_count
+from rs3gw.console.mirror_findings import incomplete_mirror_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
 from rs3gw.storage import quota_usage
@@ -37,6 +38,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_pause_findings(links),
         *_failover_findings(),
         *_mirror_offer_findings(),
+        *incomplete_mirror_findings(),
         *_held_change_findings(),
         *_redundancy_findings(),
         *_disk_and_quota_findings(),

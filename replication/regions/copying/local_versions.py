@@ -6,12 +6,15 @@ from dataclasses import dataclass, field, replace
 
 from django.conf import settings
 
+from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.index_digest import Item
 from replication.core.rules import Rule, choose_rule, last_selection_change_hlc
 from replication.log import entry_conversion
+from replication.log.bucket_state import SHARD_MASK
 from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
+from replication.log.status.selectors import frontiers
 from replication.models import AppliedActor, Register
 from replication.regions.core.copy_comparison import ATTRIBUTE, encode_attribute_change
 from replication.regions.standby import outgoing_settings
@@ -23,7 +26,7 @@ from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
 from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.models import Bucket, ObjectVersion
 
 Dot = tuple[int, int]
 DOTS_PER_QUERY = 400
@@ -121,6 +124,26 @@ def encode_attribute(change: Attribute) -> str:
 def remote_writers() -> dict[int, str]:
     """Return the region of each known writer of another region."""
     return dict(AppliedActor.objects.filter(is_remote=True).values_list("actor", "region"))
+
+
+def own_frontiers() -> dict[int, int]:
+    """Return the last applied change of each writer of this region."""
+    remote = remote_writers()
+    return {actor: seq for actor, seq in frontiers().items() if actor not in remote}
+
+
+def retained_frontiers(written: Mapping[int, int]) -> dict[int, int]:
+    """Return frontiers without the former writers of which this node has no version at all.
+
+    After a restore from a backup without objects, their objects are lost and not deleted.
+    """
+    current = {node.actor for node in cluster_selectors.members()} | {identity.load().actor}
+    lost = {
+        writer
+        for writer in {actor & ~SHARD_MASK for actor in written} - current
+        if not ObjectVersion.objects.filter(actor__range=(writer, writer | SHARD_MASK)).exists()
+    }
+    return {actor: seq for actor, seq in written.items() if actor & ~SHARD_MASK not in lost}
 
 
 def region_writer_ids(region: str) -> frozenset[int]:

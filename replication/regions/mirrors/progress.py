@@ -20,7 +20,13 @@ from replication.regions import mirror_terms
 from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.mirror_terms import Mirror
-from replication.regions.mirrors import core, mirror_rules, mirror_states, preconditions
+from replication.regions.mirrors import (
+    core,
+    mirror_notices,
+    mirror_rules,
+    mirror_states,
+    preconditions,
+)
 from replication.regions.mirrors.core import State
 from replication.regions.mirrors.mirror_rules import RulesTo
 from replication.regions.sending import region_routes
@@ -220,6 +226,8 @@ def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets
     stuck = {*taken, *blocked}
     waiting = {*ours["waiting"], *theirs["waiting"]} - stuck
     copied = {*ours["copied"], *theirs["copied"]} - stuck - waiting
+    if catching_up := mirror_notices.catch_up_problem(mirror.region):
+        copied, waiting, problem = set(), waiting | copied, problem or catching_up
     buckets = MirrorBuckets(
         covered=_bucket_group(copied | waiting | stuck),
         copied=_bucket_group(copied),

@@ -14,8 +14,9 @@ from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions import share_agreements
 from replication.regions.core.shares import MIRROR_SHARES
-from replication.regions.mirrors import core, mirror_states, preconditions
+from replication.regions.mirrors import core, mirror_notices, mirror_states, preconditions
 from replication.regions.mirrors.core import State
+from replication.regions.mirrors.mirror_notices import Kind, Notice
 from replication.regions.sending import region_routes
 from rs3gw.audit import services as audit
 from rs3gw.common import clock
@@ -24,6 +25,8 @@ from rs3gw.common.logs import audit_trail
 
 logger = logging.getLogger(__name__)
 REFUSAL_CHARS_MAX = 500
+# Each node of the other region knows of a new mirror by then.
+KNOWN_AFTER_MS = 60_000
 
 
 class StateAnswer(TypedDict):
@@ -113,6 +116,8 @@ def synchronize(region: ReplicationRegion, *, author: str) -> None:
     theirs = send_state(region, before)[0]
     merge_state(region.name, theirs)
     mirror = mirror_states.read(region.name).mirror
+    if mirror and clock.now_ms() > mirror.since_ms + KNOWN_AFTER_MS:
+        mirror_notices.save(mirror, Kind.UNKNOWN_THERE, None if theirs.mirror else Notice())
     ours, their_shares = share_agreements.offered_shares(region.name)
     if mirror is None:
         if before.mirror or not before.open_offer:

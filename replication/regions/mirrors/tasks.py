@@ -1,10 +1,22 @@
 """Background tasks of mirrors."""
 
-from replication.log.status import member_progress
-from replication.regions.copying import job_scheduler
-from replication.regions.mirrors import mirror_rules, mirror_states, state_exchange
-from rs3gw.common.background_tasks.declarations import Every, background_task
+import logging
 
+from replication.log.status import member_progress
+from replication.regions import mirror_terms
+from replication.regions.copying import job_scheduler
+from replication.regions.mirrors import (
+    lasting_differences,
+    mirror_notices,
+    mirror_rules,
+    mirror_states,
+    region_catch_up,
+    state_exchange,
+)
+from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.errors import Rs3gwError
+
+logger = logging.getLogger(__name__)
 BATCH_EXPIRES_SECONDS = 30.0
 
 
@@ -34,3 +46,29 @@ def synchronize_mirrors(**_: object) -> bool:
     if _is_assigned_to_this_node():
         state_exchange.synchronize_all()
     return False
+
+
+@background_task(
+    "replication.tasks.repair_mirrors", Every(5.0, "repair-mirrors"), hangs_after_seconds=600
+)
+def repair_mirrors(**_: object) -> bool:
+    """Send a mirror's region again what it has lost or missed, as after a restore."""
+    has_work = False
+    for mirror in mirror_terms.active_mirrors():
+        try:
+            has_work |= _repair(mirror)
+        except Rs3gwError as error:
+            logger.debug("the mirror with %s was not repaired: %s", mirror.region, error.message)
+            has_work = True
+    return not has_work
+
+
+def _repair(mirror: mirror_terms.Mirror) -> bool:
+    if not member_progress.is_active_member():
+        return True
+    mirror_notices.publish_local()
+    has_work = region_catch_up.refill_deleted_objects(mirror)
+    if _is_assigned_to_this_node():
+        has_work |= region_catch_up.advance(mirror)
+        has_work |= lasting_differences.compare_if_due(mirror)
+    return has_work

@@ -76,6 +76,16 @@ def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
     return registers.last_write_hlc(scope, name) <= event.hlc
 
 
+def is_deletion_sent(mirror: Mirror, deleted: Bucket) -> bool:
+    """Return whether a bucket was deleted as an original, not removed as a copy."""
+    deleted_ms = hlc.physical_ms(deleted.delete_hlc or 0)
+    if not mirror_terms.includes_bucket(mirror, deleted):
+        return False
+    if deleted_ms < mirror_terms.counts_since_ms(mirror, deleted):
+        return mirror.origin == settings.RS3GW_REGION
+    return not _was_standby(mirror, deleted_ms)
+
+
 def _was_standby(mirror: Mirror, at_ms: int) -> bool:
     """Return whether this region had not yet taken the writes that it takes now."""
     revisions = [terms for terms in mirror.revisions if terms.since_ms <= at_ms]

@@ -1,0 +1,107 @@
+"""Stores what keeps a mirror from being complete, so that every node can show it."""
+
+from dataclasses import asdict, dataclass
+from enum import StrEnum
+
+from replication.log import registers
+from replication.log.writes.register_writes import put_register
+from replication.models import Register
+from replication.regions import mirror_terms
+from rs3gw.storage import commit
+
+SCOPE = "mirror-notice"
+AUTHOR = "mirror"
+
+
+class Kind(StrEnum):
+    # This region lacks changes, or the other one does.
+    BEHIND_HERE = "behind-here"
+    BEHIND_THERE = "behind-there"
+    # Accounts or people still differ after they were sent again.
+    DIFFERENT = "different"
+    # The other region has no record of the mirror.
+    UNKNOWN_THERE = "unknown-there"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Notice:
+    """A problem of the mirror with one region.
+
+    Attributes:
+        since_ms: When the region that is behind noticed it; this identifies the catch-up.
+        is_restored: Whether it is behind because it was restored from a backup.
+        is_sent: Whether it has been sent everything that can be sent.
+        count: Objects that it wrote itself and has lost, or settings that differ.
+    """
+
+    since_ms: int = 0
+    is_restored: bool = False
+    is_sent: bool = False
+    count: int = 0
+
+    @property
+    def is_open(self) -> bool:
+        return not self.is_sent or self.count > 0
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, lambda *_: None)
+
+
+def _register_name(mirror: mirror_terms.Mirror, kind: Kind) -> str:
+    return f"{mirror.region}/{mirror.mirror_id}/{kind}"
+
+
+def read(mirror: mirror_terms.Mirror, kind: Kind) -> Notice | None:
+    return _parse(registers.read(SCOPE, _register_name(mirror, kind)))
+
+
+def _parse(value: registers.Value) -> Notice | None:
+    if value is None:
+        return None
+    return Notice(
+        since_ms=int(str(value["since_ms"])),
+        is_restored=bool(value["is_restored"]),
+        is_sent=bool(value["is_sent"]),
+        count=int(str(value["count"])),
+    )
+
+
+def save(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice | None) -> None:
+    """Store or remove a notice if it has changed."""
+    if notice != read(mirror, kind):
+        value = asdict(notice) if notice else None
+        put_register(scope=SCOPE, name=_register_name(mirror, kind), value=value, author=AUTHOR)
+
+
+def save_locally(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice) -> None:
+    """Store a notice on a node that may take no writes yet; `publish_local` replicates it."""
+    name = _register_name(mirror, kind)
+    commit.run(lambda: registers.write_local(SCOPE, name, asdict(notice), AUTHOR))
+
+
+def publish_local() -> None:
+    for row in Register.objects.filter(scope=SCOPE, actor=0):
+        put_register(scope=SCOPE, name=row.name, value=row.value, author=AUTHOR)
+
+
+def open_notices() -> list[tuple[str, Kind, Notice]]:
+    """Return the notices of the active mirrors, each with the other region."""
+    mirrors = mirror_terms.active_mirrors()
+    values = registers.read_all([SCOPE]) if mirrors else {}
+    return [
+        (mirror.region, kind, notice)
+        for mirror in mirrors
+        for kind in Kind
+        if (notice := _parse(values.get(_register_name(mirror, kind)))) and notice.is_open
+    ]
+
+
+def catch_up_problem(region: str) -> str:
+    """Return why the copies of the mirror with a region may be incomplete; "" if they are not."""
+    for other, kind, notice in open_notices():
+        if other == region and kind in (Kind.BEHIND_HERE, Kind.BEHIND_THERE) and not notice.is_sent:
+            behind = region if kind is Kind.BEHIND_THERE else "This region"
+            cause = "was restored from a backup" if notice.is_restored else "had deleted objects"
+            return f"{behind} {cause}. What it lacks is being sent again."
+    return ""

@@ -1,0 +1,114 @@
+"""Reports deleted buckets to a mirror's other region, if the log has not brought it the notice."""
+
+from typing import TypedDict
+
+from django.conf import settings
+
+from cluster.errors import PeerRefused
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, call, json_of
+from replication.log.sending import event_transport
+from replication.models import ReplicationRegion
+from replication.regions import mirror_terms
+from replication.regions.copying import local_versions
+from replication.regions.mirror_terms import WRITES_BOTH, Mirror
+from replication.regions.sending import region_routes
+from replication.regions.standby import held_changes, outgoing_settings
+from rs3gw.common import clock, hlc
+from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket, BucketState
+
+
+class Deletions(TypedDict):
+    """When each bucket was deleted, by name."""
+
+    deleted_hlc: dict[str, int]
+
+
+class Copy(TypedDict):
+    """A bucket of the mirror, with the dot of its creation."""
+
+    owner: str
+    actor: int
+    seq: int
+
+
+class Copies(TypedDict):
+    """The buckets whose original is not known to be deleted, by name."""
+
+    copies: dict[str, Copy]
+
+
+DELETIONS = Endpoint(
+    "POST",
+    "/_cluster/mirror/deletions",
+    request=json_of(Deletions),
+    answer=json_of(Copies),
+    timeout_seconds=30.0,
+    scopes=("pair",),
+)
+
+
+def send(mirror: Mirror) -> None:
+    """Report the other region's copies whose original was deleted here; raises `PeerError`."""
+    if not _takes_writes(mirror, settings.RS3GW_REGION):
+        return
+    destination = region_routes.region_destination(
+        ReplicationRegion.objects.get(name=mirror.region)
+    )
+    client = event_transport.reachable_client(destination)
+    try:
+        copies = call(client, DELETIONS, Deletions(deleted_hlc={}))["copies"]
+        if deleted := _find_deleted(mirror, copies):
+            call(client, DELETIONS, Deletions(deleted_hlc=deleted))
+    except PeerRefused as error:
+        # An earlier release learns of deletions from the log only.
+        if error.status != 404:
+            raise
+
+
+def _takes_writes(mirror: Mirror, region: str) -> bool:
+    return mirror.writes == WRITES_BOTH or mirror_terms.main_region(mirror) == region
+
+
+def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> dict[str, int]:
+    # Read first: a bucket that is created meanwhile is neither older, nor counts as known.
+    now_hlc, written = hlc.pack(clock.now_ms()), local_versions.own_frontiers()
+    present = set(Bucket.objects.exclude(state=BucketState.DELETED).values_list("name", "owner"))
+    deleted = {}
+    for name, copy in copies.items():
+        if (name, copy["owner"]) in present or not mirror.covers(name):
+            continue
+        rows = Bucket.objects.filter(name=name, owner=copy["owner"], delete_hlc__isnull=False)
+        if last := rows.order_by("delete_hlc").last():
+            if outgoing_settings.is_deletion_sent(mirror, last):
+                deleted[name] = last.delete_hlc or 0
+        elif 0 < copy["seq"] <= written.get(copy["actor"], 0):
+            # It was created here, and its row has been cleaned up.
+            deleted[name] = now_hlc
+    return deleted
+
+
+@serve(DELETIONS)
+def handle_deletions(caller: Caller, request: Deletions) -> Copies:
+    """Hold the reported deletions for approval, and return the remaining copies."""
+    mirror = mirror_terms.active_mirror_with(caller.region)
+    if mirror is None or not _takes_writes(mirror, caller.region):
+        return Copies(copies={})
+    newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
+    details = {
+        "region": caller.region,
+        "author": "",
+        "description": held_changes.DELETION_DESCRIPTION,
+    }
+    copies = {}
+    for bucket in Bucket.objects.filter(state__in=selectors.SERVED_STATES):
+        if not mirror_terms.includes_bucket(mirror, bucket):
+            continue
+        if 0 < (deleted_hlc := request["deleted_hlc"].get(bucket.name, 0)) <= newest_hlc:
+            held_changes.store(bucket, held_changes.DELETION, deleted_hlc, details)
+        elif not held_changes.is_original_deleted(bucket):
+            copies[bucket.name] = Copy(
+                owner=bucket.owner, actor=bucket.create_actor, seq=bucket.create_seq
+            )
+    return Copies(copies=copies)

@@ -1,0 +1,188 @@
+"""Sends a mirror's region again what it had received and has lost, as after a restore.
+
+The region that is behind reports that until the other one has compared all buckets with it.
+"""
+
+from dataclasses import replace
+from typing import TypedDict
+
+from cluster.errors import PeerRefused
+from cluster.peer.serving import Caller, reject_parse_errors, serve
+from cluster.rpc import Endpoint, call, json_of
+from replication.core.job_state import JobSpec
+from replication.jobs import controls
+from replication.log.sending import event_transport
+from replication.models import CopyJob, CopyKind, JobState, Register, ReplicationRegion
+from replication.regions import mirror_terms, share_comparison
+from replication.regions.copying import local_versions
+from replication.regions.mirror_terms import Mirror
+from replication.regions.mirrors import mirror_notices, missed_deletions
+from replication.regions.mirrors.mirror_notices import Kind, Notice
+from replication.regions.sending import region_routes
+from replication.regions.standby import unmirrored_deletes
+from rs3gw.common import clock, hlc, process_state
+from rs3gw.storage.models import ObjectState, ObjectVersion
+
+LOST_COUNT_MAX = 10_000
+LOST_SHOWN_SECONDS = 7 * 86_400
+# An earlier release finds the missing objects only in its regular comparison.
+OLD_RELEASE_SECONDS = 2 * 3600
+# The catch-up for which the shared settings were sent, by region.
+_resent_for: dict[str, int] = process_state.resettable({})
+# The terms for which this node has forgotten the earlier deletes, by region.
+_refilled: dict[str, Mirror] = process_state.resettable({})
+
+
+class Behind(TypedDict):
+    """`written` has the last change of each of the caller's writers that it still has."""
+
+    since_ms: int
+    is_restored: bool
+    written: dict[str, int]
+
+
+class CatchUp(TypedDict):
+    is_sent: bool
+    lost_count: int
+
+
+CATCH_UP = Endpoint(
+    "POST",
+    "/_cluster/mirror/catch-up",
+    request=json_of(Behind),
+    answer=json_of(CatchUp),
+    timeout_seconds=10.0,
+    scopes=("pair",),
+)
+
+
+def record_restore() -> None:
+    """Note for each mirror that this region was restored, and so lacks later changes."""
+    for mirror in mirror_terms.active_mirrors():
+        notice = Notice(since_ms=clock.now_ms(), is_restored=True)
+        mirror_notices.save_locally(mirror, Kind.BEHIND_HERE, notice)
+
+
+def refill_deleted_objects(mirror: Mirror) -> bool:
+    """Ask again for objects that were deleted in uncovered copies; return whether more is to do."""
+    if _refilled.get(mirror.region) == mirror:
+        return False
+    removed, is_done = unmirrored_deletes.forget_some(mirror)
+    if removed:
+        _request_objects(mirror)
+    if is_done:
+        _refilled[mirror.region] = mirror
+    return not is_done
+
+
+def _request_objects(mirror: Mirror) -> None:
+    earlier = mirror_notices.read(mirror, Kind.BEHIND_HERE)
+    is_restored = earlier is not None and earlier.is_open and earlier.is_restored
+    notice = Notice(since_ms=clock.now_ms(), is_restored=is_restored)
+    mirror_notices.save(mirror, Kind.BEHIND_HERE, notice)
+
+
+def advance(mirror: Mirror) -> bool:
+    """Take the next step of a catch-up in either direction; return whether one is open.
+
+    Raises:
+        PeerError: The other region does not answer.
+    """
+    here, there = (mirror_notices.read(mirror, k) for k in (Kind.BEHIND_HERE, Kind.BEHIND_THERE))
+    if there and there.is_open:
+        _send_missing(mirror, there)
+    if here and here.is_open:
+        _report_behind(mirror, here)
+    return any(notice and notice.is_open for notice in (here, there))
+
+
+def _report_behind(mirror: Mirror, notice: Notice) -> None:
+    if notice.is_restored and _resent_for.get(mirror.region) != notice.since_ms:
+        # First, because keys that were deleted since the backup work here until then.
+        share_comparison.resend_differing_settings(mirror.region, author="mirror")
+        _resent_for[mirror.region] = notice.since_ms
+    retained = local_versions.retained_frontiers(local_versions.own_frontiers())
+    written = {str(actor): seq for actor, seq in retained.items()}
+    request = Behind(since_ms=notice.since_ms, is_restored=notice.is_restored, written=written)
+    destination = region_routes.region_destination(
+        ReplicationRegion.objects.get(name=mirror.region)
+    )
+    try:
+        answer = call(event_transport.reachable_client(destination), CATCH_UP, request)
+    except PeerRefused as error:
+        if error.status != 404:
+            raise
+        answer = CatchUp(is_sent=_age_seconds(notice) > OLD_RELEASE_SECONDS, lost_count=0)
+    if mirror_notices.read(mirror, Kind.BEHIND_HERE) == notice:
+        answered = replace(notice, is_sent=answer["is_sent"], count=answer["lost_count"])
+        mirror_notices.save(mirror, Kind.BEHIND_HERE, answered)
+
+
+def _age_seconds(notice: Notice) -> float:
+    return (clock.now_ms() - notice.since_ms) / 1000
+
+
+@serve(CATCH_UP)
+def handle_catch_up(caller: Caller, request: Behind) -> CatchUp:
+    """Start to send the caller what it lacks, or report how far that is."""
+    mirror = mirror_terms.active_mirror_with(caller.region)
+    if mirror is None:
+        return CatchUp(is_sent=False, lost_count=0)
+    with reject_parse_errors():
+        written = {int(actor): int(seq) for actor, seq in request["written"].items()}
+    notice = mirror_notices.read(mirror, Kind.BEHIND_THERE)
+    if notice is None or notice.since_ms != request["since_ms"]:
+        notice = Notice(since_ms=request["since_ms"], is_restored=request["is_restored"])
+        _start_resync(mirror)
+    is_counted = notice.is_restored and _age_seconds(notice) < LOST_SHOWN_SECONDS
+    count = _count_lost_objects(caller.region, written, notice) if is_counted else 0
+    mirror_notices.save(mirror, Kind.BEHIND_THERE, replace(notice, count=count))
+    return CatchUp(is_sent=notice.is_sent, lost_count=count)
+
+
+def send_settings_changed_as_standby(mirror: Mirror) -> None:
+    """After a fail-over to this region, send the bucket settings that had stayed here."""
+    main_ms, job = mirror_terms.taken_over_ms(mirror), _resync_of(mirror)
+    if not main_ms or (job and clock.to_ms(job.started_at) >= main_ms):
+        return
+    period = hlc.pack(mirror_terms.first_standby_ms(mirror)), hlc.pack(main_ms + 1)
+    changed = Register.objects.filter(scope__startswith="bucket:", hlc__range=period)
+    if changed.exclude(actor__in=list(local_versions.remote_writers())).exists():
+        _start_resync(mirror)
+
+
+def _resync_of(mirror: Mirror) -> CopyJob | None:
+    name = JobSpec(kind=CopyKind.RESYNC, region=mirror.region).name
+    return CopyJob.objects.filter(name=name).first()
+
+
+def _start_resync(mirror: Mirror) -> None:
+    job = _resync_of(mirror)
+    # A job that is under way may cover buckets outside the mirror too.
+    options = job.options if job and job.is_open else {"mirror": True}
+    order = JobSpec(kind=CopyKind.RESYNC, region=mirror.region, options=options)
+    controls.start(order, f"{mirror.region} lacks some changes of the mirror", restart=True)
+
+
+def _send_missing(mirror: Mirror, notice: Notice) -> None:
+    if notice.is_sent:
+        return
+    job = _resync_of(mirror)
+    if job is None or job.state == JobState.CANCELLED:
+        _start_resync(mirror)
+    elif job.state == JobState.DONE:
+        missed_deletions.send(mirror)
+        if mirror_notices.read(mirror, Kind.BEHIND_THERE) == notice:
+            mirror_notices.save(mirror, Kind.BEHIND_THERE, replace(notice, is_sent=True))
+
+
+def _count_lost_objects(region: str, written: dict[int, int], notice: Notice) -> int:
+    """Count the current objects that a region wrote and no longer has; no rule sends them back."""
+    current = ObjectVersion.objects.filter(
+        is_latest=True, state=ObjectState.LIVE, hlc__lt=hlc.pack(notice.since_ms)
+    )
+    count = 0
+    for actor in local_versions.region_writer_ids(region):
+        lost = current.filter(actor=actor, seq__gt=written.get(actor, 0))
+        count += lost[: LOST_COUNT_MAX - count].count()
+    return count

@@ -1,0 +1,47 @@
+"""Findings about mirrors that are incomplete although no change waits."""
+
+from collections.abc import Iterator
+
+from django.conf import settings
+
+from replication.regions.mirrors import mirror_notices
+from replication.regions.mirrors.mirror_notices import Kind, Notice
+from replication.regions.mirrors.region_catch_up import LOST_COUNT_MAX
+from rs3gw.common.web.buttons import Button
+from rs3gw.console.core.headline_and_findings import Finding
+
+OPEN_MIRRORS = Button("Open mirrors", "admin:mirrors")
+
+
+def incomplete_mirror_findings() -> Iterator[Finding]:
+    own = settings.RS3GW_REGION
+    for region, kind, notice in mirror_notices.open_notices():
+        match kind:
+            case Kind.BEHIND_HERE:
+                yield from _catch_up_findings(notice, behind=own, ahead=region)
+            case Kind.BEHIND_THERE:
+                yield from _catch_up_findings(notice, behind=region, ahead=own)
+            case Kind.DIFFERENT:
+                headline = f"Accounts, keys or people differ from those in {region}"
+                detail = f"Sending them again did not help. Run: rs3gw mirror compare {region}"
+                yield Finding("warn", headline, detail, [OPEN_MIRRORS])
+            case Kind.UNKNOWN_THERE:
+                headline = f"{region} does not know its mirror with this region"
+                detail = "It may have lost its data. End the mirror here, and set it up again."
+                yield Finding("bad", headline, detail, [OPEN_MIRRORS])
+
+
+def _catch_up_findings(notice: Notice, *, behind: str, ahead: str) -> Iterator[Finding]:
+    if notice.count:
+        number = f"{'at least ' * (notice.count >= LOST_COUNT_MAX)}{notice.count:,}"
+        objects = "object" if notice.count == 1 else "objects"
+        headline = f"{behind} has lost {number} {objects} that {ahead} still has"
+        detail = (
+            f"They are not in the backup from which {behind} was restored, and no rule sends "
+            f"them back. Copy them from {ahead} with an S3 client."
+        )
+        yield Finding("warn", headline, detail, [OPEN_MIRRORS])
+    if not notice.is_sent:
+        cause = "was restored from a backup" if notice.is_restored else "had deleted objects"
+        detail = f"{ahead} sends what it lacks. Until that is done, its copies may be incomplete."
+        yield Finding("warn", f"{behind} {cause}, and is catching up", detail, [OPEN_MIRRORS])

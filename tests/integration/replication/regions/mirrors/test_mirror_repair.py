@@ -1,0 +1,191 @@
+"""A mirror repairs itself after a restore, and after changes that the log has not delivered."""
+
+import io
+from unittest.mock import patch
+
+import pytest
+
+from replication.log.core.batch_encoding import ItemResult
+from replication.regions.gate.batches import Gate
+from tests.mirrors import fail_over
+from replication.regions.mirrors import lasting_differences, state_exchange, tasks
+from rs3gw.backup import services as backups
+from rs3gw.storage.models import Bucket
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    EU,
+    US,
+    mirror,
+    synchronize,
+    work,
+)
+from tests.property.regions.sites import BACKUP_KEY, Site, key_of
+
+
+@pytest.fixture
+def mirrored(regions, monkeypatch):
+    us, eu = regions
+    # Switching between the regions of a test resets the state of the process.
+    monkeypatch.setattr(lasting_differences, "_last", {})
+    monkeypatch.setattr(lasting_differences, "INTERVAL_SECONDS", 0)
+    assert us.put("photos") == us.put("logs") == us.put("photos/old", "old") == 200
+    mirror(us, eu)
+    return us, eu
+
+
+def restore(network, region, backup):
+    restored = Site.restored(region, backup, region.directory.with_name("restored"))
+    restored.__class__ = type(region)
+    network.sites[region.region] = restored
+    restored.api("POST", "confirmation", {"force": True})
+    return restored
+
+
+def repair(*regions, rounds=1):
+    for _ in range(rounds):
+        for region in regions:
+            with region.entered():
+                tasks.repair_mirrors()
+        work(*regions)
+
+
+def lose_log(region):
+    """Let a region's waiting changes count as delivered, without any effect."""
+
+    def drop(_, event):
+        return ItemResult(actor=event.actor, seq=event.seq, code="superseded")
+
+    with patch.object(Gate, "admit", drop):
+        work(region)
+
+
+def findings(region):
+    overview = region.api("GET", "overview")
+    return str([overview["headline"], overview["findings"]])
+
+
+def held(region):
+    return [(one["bucket"], one["kind"]) for one in region.api("GET", "held-changes/")["results"]]
+
+
+def test_restored_standby_catches_up_without_a_command(mirrored, network):
+    us, eu = mirrored
+    backup = eu.back_up()
+    assert (us.put("photos/new", "new"), us.put("fresh"), us.put("fresh/a", "a")) == (200,) * 3
+    assert us.delete("photos/old") == us.delete("logs") == 204
+    us.api("PUT", "buckets/fresh/history/", {"days": 9})
+    us.api("DELETE", f"access-keys/{key_of('bob')}/")
+    work(us, eu)
+
+    eu = restore(network, eu, backup)
+    assert "eu-west-1 was restored" in findings(eu)
+    with eu.entered():
+        tasks.repair_mirrors()
+    assert "eu-west-1 was restored" in findings(us)
+    assert "copied" not in {*us.buckets_of(EU), *eu.buckets_of(US)}
+
+    repair(us, eu, rounds=2)
+    assert [eu.get(path) for path in ("photos/old", "photos/new", "fresh/a")] == [404, "new", "a"]
+    assert eu.get("photos/new", "bob") == eu.get("absent/key", "bob") == 403
+    assert eu.api("GET", "buckets/fresh/history/")["days"] == 9
+    assert held(eu) == [("logs", "deletion")]
+    assert eu.buckets_of(US)["copied"] == ["fresh", "photos"]
+    assert "restored" not in findings(us) + findings(eu)
+
+
+@pytest.mark.parametrize(("has_bodies", "lost"), [(True, "2 objects"), (False, "3 objects")])
+def test_restored_main_region_deletes_nothing_at_the_standby(
+    mirrored, network, settings, has_bodies, lost
+):
+    us, eu = mirrored
+    with us.entered():
+        backups.create(backup := io.BytesIO(), BACKUP_KEY, has_bodies=has_bodies)
+    assert (us.put("photos/new", "new"), us.put("fresh"), us.put("fresh/a", "a")) == (200,) * 3
+    us.api("DELETE", f"access-keys/{key_of('bob')}/")
+    work(us, eu)
+
+    us = restore(network, us, backup.getvalue())
+    assert us.put("photos/after", "after") == 200
+    repair(us, eu, rounds=2)
+    settings.RS3GW_COMPARE_MARGIN_SECONDS = 0
+    us.api("POST", "jobs/", {"kind": "resync", "region": EU})
+    work(us, eu)
+    assert [eu.get(f"photos/{key}") for key in ("old", "new", "after")] == ["old", "new", "after"]
+    assert (us.get("absent/key", "bob"), held(eu)) == (403, [])
+    assert all(f"us-east-1 has lost {lost}" in findings(one) for one in (us, eu))
+
+
+def test_standby_restored_from_before_the_mirror_is_critical(regions, network, monkeypatch):
+    us, eu = regions
+    backup = eu.back_up()
+    mirror(us, eu)
+    restore(network, eu, backup)
+    monkeypatch.setattr(state_exchange, "KNOWN_AFTER_MS", 0)
+    synchronize(us)
+    assert "eu-west-1 does not know its mirror" in findings(us)
+
+
+def test_missed_key_deletion_is_sent_again_and_comparisons_then_stop(mirrored, network):
+    us, eu = mirrored
+    us.api("DELETE", f"access-keys/{key_of('bob')}/")
+    lose_log(us)
+    for _ in range(3):
+        with us.entered():
+            tasks.repair_mirrors()
+        work(us, eu)
+    assert eu.get("absent/key", "bob") == 403
+    requests = network.requests
+    with us.entered():
+        assert tasks.repair_mirrors() is True
+    assert network.requests == requests
+
+
+def test_difference_that_sending_does_not_repair_is_shown(mirrored):
+    us, eu = mirrored
+    us.api("DELETE", f"access-keys/{key_of('bob')}/")
+    for _ in range(3):
+        lose_log(us)
+        with us.entered():
+            tasks.repair_mirrors()
+    assert "differ from those in eu-west-1" in findings(us)
+    us.api("POST", f"mirrors/{EU}/send-again")
+    work(us, eu)
+    repair(us)
+    assert "differ" not in findings(us)
+
+
+@pytest.mark.parametrize("is_cleaned_up", [False, True])
+def test_bucket_deletion_is_held_even_if_the_log_has_lost_it(mirrored, is_cleaned_up):
+    us, eu = mirrored
+    assert us.delete("logs") == 204
+    lose_log(us)
+    if is_cleaned_up:
+        with us.entered():
+            Bucket.objects.filter(name="logs").delete()
+    repair(us, eu)
+    assert held(eu) == [("logs", "deletion")]
+    assert us.put("logs") == us.put("logs/again", "again") == 200
+    repair(us, eu)
+    assert held(eu) == held(us) == []
+
+
+def test_object_deleted_in_an_uncovered_copy_is_copied_again(mirrored):
+    us, eu = mirrored
+    us.api("PATCH", f"mirrors/{EU}", {"exclude": ["photos", "logs"]})
+    assert eu.delete("photos/old") == us.delete("logs") == 204
+    mirror(us, eu)
+    repair(eu, us, rounds=3)
+    assert (eu.get("photos/old"), us.get("photos/old")) == ("old", "old")
+    assert held(eu) == [("logs", "deletion")]
+    assert eu.buckets_of(US)["copied"] == ["photos"]
+
+
+def test_setting_changed_at_the_standby_is_sent_once_it_is_main(mirrored):
+    us, eu = mirrored
+    eu.api("PUT", "buckets/photos/history/", {"days": 5})
+    work(eu, us)
+    for region, other in ((us, EU), (eu, US)):
+        with region.entered():
+            fail_over(other, main=EU)
+    lose_log(eu)
+    repair(eu, us)
+    assert us.api("GET", "buckets/photos/history/")["days"] == 5
