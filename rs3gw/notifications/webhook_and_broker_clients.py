@@ -135,6 +135,26 @@ def _connect_webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
     return send
 
 
+class _ClosingLoop(asyncio.SelectorEventLoop):
+    """Remembers its connections: nats-py leaves one open if the server hangs up during TLS."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._opened: list[asyncio.Transport] = []
+
+    async def create_connection(self, *arguments: Any, **options: Any) -> Any:
+        transport, protocol = await super().create_connection(*arguments, **options)
+        self._opened.append(transport)
+        return transport, protocol
+
+    async def abort_connections(self) -> None:
+        for transport in self._opened:
+            if not transport.is_closing() or transport.get_write_buffer_size():
+                transport.abort()
+        # The sockets are closed in the next turn of the loop.
+        await asyncio.sleep(0)
+
+
 def _connect_nats(endpoint: _Endpoint, stack: ExitStack) -> Send:
     from nats.aio.client import Client
     from nats.js.errors import NoStreamResponseError
@@ -146,7 +166,9 @@ def _connect_nats(endpoint: _Endpoint, stack: ExitStack) -> Send:
         def ssl_context(self) -> ssl.SSLContext:
             return trusted_authorities.client_ssl_context()
 
-    runner, client = stack.enter_context(asyncio.Runner()), TrustingClient()
+    loop, client = _ClosingLoop(), TrustingClient()
+    runner = stack.enter_context(asyncio.Runner(loop_factory=lambda: loop))
+    stack.callback(lambda: runner.run(loop.abort_connections()))
 
     def run(step: Any) -> None:
         runner.run(asyncio.wait_for(step, TIMEOUT_SECONDS))

@@ -224,9 +224,10 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
     answer = replace(answer, others=others)
     known = {(entry.key, entry.version_id) for entry in page.entries}
     items = [original.item for original in expected]
+    retained = local_versions.retained_frontiers(written) if answer.others else written
     differences = [
         difference
-        for difference in find_differences(items, answer, known=known, written=written)
+        for difference in find_differences(items, answer, known=known, written=retained)
         if difference.cause != Cause.DELETED_HERE
         or any(copy_removal.replicates_delete(selection, item) for item in difference.only_there)
     ]

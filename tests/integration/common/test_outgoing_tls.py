@@ -171,9 +171,6 @@ CLIENTS = {
 }
 
 
-# nats-py leaves its socket to the garbage collector if the server hangs up while TLS is closing.
-@pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")
-@pytest.mark.filterwarnings("ignore:loop is closed:ResourceWarning")
 @pytest.mark.parametrize("name", CLIENTS)
 def test_private_ca_is_trusted_only_when_configured(name, files, monkeypatch, request):
     if name == "nats":

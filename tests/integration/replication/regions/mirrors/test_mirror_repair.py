@@ -7,7 +7,6 @@ import pytest
 
 from replication.log.core.batch_encoding import ItemResult
 from replication.regions.gate.batches import Gate
-from tests.mirrors import fail_over
 from replication.regions.mirrors import lasting_differences, state_exchange, tasks
 from rs3gw.backup import services as backups
 from rs3gw.storage.models import Bucket
@@ -18,6 +17,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     synchronize,
     work,
 )
+from tests.mirrors import fail_over
 from tests.property.regions.sites import BACKUP_KEY, Site, key_of
 
 
