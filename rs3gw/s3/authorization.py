@@ -1,6 +1,7 @@
 """Authorizes S3 requests against policies and access control lists."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
 
@@ -42,6 +43,7 @@ _WRITES = frozenset({"PutObject", "CopyObject", "CreateMultipartUpload"})
 _KEY_WRITE_OPERATIONS = frozenset({"PutObject", "DeleteObject", "UploadPart"})
 _BYPASS = "x-amz-bypass-governance-retention"
 DENIED = "Access Denied"
+_LOCK_ACTIONS = ("s3:PutBucketObjectLockConfiguration", "s3:PutBucketVersioning")
 _NO_CONTEXT: dict[str, tuple[str, ...]] = {}
 
 
@@ -268,7 +270,12 @@ def _authorize_without_bucket(request: S3Request, operation: str) -> None:
         limits=rights.limits,
         context=context,
     )
-    if not _is_allowed(request, question):
+    questions = [question]
+    has_lock = request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true"
+    if operation == "CreateBucket" and has_lock:
+        owner = rights.principal.account
+        questions += [replace(question, action=one, bucket_owner=owner) for one in _LOCK_ACTIONS]
+    if not all(_is_allowed(request, one) for one in questions):
         raise S3Error("AccessDenied", DENIED)
 
 

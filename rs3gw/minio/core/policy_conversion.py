@@ -32,8 +32,6 @@ GENERAL_DIFFERENCES = (
     "An upload with tags also needs s3:PutObjectTagging here, and a copy of an object with tags "
     "s3:GetObjectTagging.",
     "An upload with a legal hold also needs s3:PutObjectLegalHold here.",
-    "s3:CreateBucket is enough to create a bucket with Object Lock here. MinIO also asks for "
-    "s3:PutBucketObjectLockConfiguration and s3:PutBucketVersioning.",
     "A request that asks to bypass governance retention needs s3:BypassGovernanceRetention here, "
     "even if the object is not locked.",
     "ACLs: reading that of an object needs s3:GetBucketPolicy on the object here, not on its "

@@ -14,6 +14,7 @@ from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions import reserved_destinations
 from rs3gw.common import cache, clock, identity, node_confirmation
 from rs3gw.common.logs import audit_trail
+from rs3gw.people import current_login
 from rs3gw.s3.tiers import members, moved_versions
 from rs3gw.s3.tiers.core import endpoint_classes
 from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
@@ -60,6 +61,8 @@ def get(name: str) -> StorageClass:
 
 def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
     """Try the endpoint, and save a class whose `values` the model has validated."""
+    # Objects that are moved there can be deleted there, whatever protects them here.
+    current_login.require_own_person("create a storage class")
     tier = StorageClass(uid=secrets.token_hex(8), **values)
     if StorageClass.objects.filter(name=tier.name).exists():
         raise ControlError(f"There is a storage class {tier} already. Choose another name.")

@@ -293,3 +293,11 @@ def test_unknown_action_is_refused_in_bucket_and_session_policies(s3):
         deny(s3, "s3:DeleteObjects")
     with pytest.raises(ClientError, match=r"MalformedPolicyDocument.*mean s3:DeleteObject\?"):
         session({"Effect": "Deny", "Action": "s3:DeleteObjects", "Resource": "*"})
+
+
+def test_creating_a_bucket_with_object_lock_needs_two_more_actions(s3):
+    actions = ["s3:CreateBucket", "s3:PutBucketVersioning", "s3:PutBucketObjectLockConfiguration"]
+    for allowed, expected in ((actions[:2], DENIED), (actions[::2], DENIED), (actions, "allowed")):
+        client = session({"Effect": "Allow", "Action": allowed, "Resource": "arn:aws:s3:::new"})
+        asked = {"Bucket": "new", "ObjectLockEnabledForBucket": True}
+        assert outcome(client.create_bucket, **asked) == expected
