@@ -115,7 +115,7 @@ def accepted_mirror_history() -> Sequence[Mirror]:
     """Return the latest mirror that this region has accepted from each origin, even if it ended."""
     revisions = RegisterRevision.objects.filter(register__scope=SCOPE, is_deleted=False)
     values = revisions.order_by("hlc").values_list("register__name", "value")
-    latest = {region: value for region, value in values if value["origin"] == region}
+    latest = {region: value for region, value in values if value and value["origin"] == region}
     return [parse_mirror(region, value) for region, value in latest.items()]
 
 

@@ -53,7 +53,7 @@ def _replaced_values(event: ReplicationEvent, mirror: Mirror) -> list[list[objec
         is_deleted=False,
     )
     newest = revisions.order_by("-hlc").values_list("hlc", "value")[:REPLACED_VALUES_MAX]
-    return [[set_hlc, value["text"]] for set_hlc, value in newest]
+    return [[set_hlc, value["text"]] for set_hlc, value in newest if value]
 
 
 def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
