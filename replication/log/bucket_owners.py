@@ -8,7 +8,7 @@ from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log import registers
 from replication.log.core import owner_periods
-from replication.log.core.bucket_names import conflict_name
+from replication.log.core.bucket_names import conflict_name_range
 from replication.log.core.owner_periods import BucketStatus, OwnershipPeriod
 from replication.models import (
     BandwidthLimit,
@@ -34,7 +34,7 @@ _ROOT = "root"
 
 def owner_at(name: str, at_ms: int, account: str = "") -> str:
     """Return the owner of the bucket that had a name at a time, or was the next; "" for none."""
-    generations = _generation_rows(name) if account else _generations_with_name(name)
+    generations = _created_generations(name) if account else _generations_with_name(name)
     return owner_periods.owner_at(map(_ownership_period, generations), at_ms, account)
 
 
@@ -168,8 +168,16 @@ def is_name_referenced(name: str) -> bool:
     )
 
 
+def _created_generations(name: str) -> list[Bucket]:
+    """Return `_generation_rows` without the cost of the ORM."""
+    similar = selectors.buckets_in_name_range(*conflict_name_range(name))
+    renamed = [one for one in similar if one.state == BucketState.RENAMED]
+    found = (*selectors.buckets_in_name_range(name, name), *renamed)
+    return [one for one in found if one.create_seq]
+
+
 def _generation_rows(name: str) -> QuerySet[Bucket]:
-    named = Q(name=name) | Q(state=BucketState.RENAMED, name__startswith=conflict_name(name, ""))
+    named = Q(name=name) | Q(state=BucketState.RENAMED, name__range=conflict_name_range(name))
     return Bucket.objects.filter(named, create_seq__gt=0).order_by()
 
 

@@ -13,6 +13,7 @@ from functools import partial
 from uuid import UUID
 
 from django.conf import settings
+from django.db import connection
 from django.db.models import F, Q
 
 from cluster import selectors as cluster_selectors
@@ -24,12 +25,13 @@ from replication.log.core.bucket_names import (
     FamilyState,
     bucket_delete_context,
     conflict_name,
+    conflict_name_range,
     group_into_families,
 )
 from replication.log.status import selectors
 from replication.models import AppliedActor
 from rs3gw.common import clock, hlc
-from rs3gw.common.database import fetch_all, fetch_one
+from rs3gw.common.database import execute, fetch_all, fetch_one
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import bucket_rows, commit
 from rs3gw.storage import selectors as storage_selectors
@@ -46,6 +48,13 @@ _OTHER_INCARNATIONS = (
     "SELECT other.incarnation FROM storage_bucket b JOIN storage_bucket other "
     "ON other.name = b.name AND other.owner = b.owner AND other.id <> b.id WHERE b.incarnation = %s"
 )
+_IS_NAME_USED = (
+    "SELECT 1 FROM storage_bucket WHERE name = %s "
+    "UNION ALL SELECT 1 FROM storage_bucket WHERE name BETWEEN %s AND %s "
+    "UNION ALL SELECT 1 FROM replication_register WHERE scope = %s"
+)
+_LOCK_NAME = "SELECT pg_advisory_xact_lock(hashtext('bucket'), hashtext(%s))"
+_SET_HOLD = "UPDATE storage_bucket SET writes_held_for = %s WHERE id = %s"
 _UNKNOWN = Stamp(0, 0, 0)
 SHARD_MASK = 0xFF
 _SERVED = frozenset({FamilyState.LIVE, FamilyState.DELETE_CONFLICT})
@@ -78,7 +87,9 @@ class ResolvedBucket:
 
 def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:
     """Apply the creation of a bucket on any node; return its home row."""
-    row = Bucket.objects.filter(incarnation=incarnation).first()
+    row = _find_generation_or_lock_name(name, incarnation)
+    if row is None and stamp.seq and _is_unused_name(name, incarnation):
+        return _insert_first_generation(name, incarnation, owner, region, stamp)
     if row is None:
         _insert_generation(name, incarnation, owner, region, stamp)
     elif row.create_seq == 0 and stamp.seq:
@@ -87,9 +98,39 @@ def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp:
         row.create_hlc, row.created_at = stamp.hlc, clock.from_ms(hlc.physical_ms(stamp.hlc))
         row.save()
     else:
-        return _load_primary_row(incarnation)
+        return _load_primary_row(incarnation) if row.alias_of_id else row
     recompute_bucket_rows(_base_name(name, incarnation))
     return _load_primary_row(incarnation)
+
+
+def _find_generation_or_lock_name(name: str, incarnation: str) -> Bucket | None:
+    """Return an incarnation's row; if there is none, only this transaction may insert it.
+
+    Each batch with a change of a new bucket creates it, and PostgreSQL runs batches side by side.
+    """
+    row = storage_selectors.find_exact_incarnation(incarnation)
+    if row is None and connection.vendor == "postgresql":
+        fetch_one(_LOCK_NAME, (_base_name(name, incarnation),))
+        row = storage_selectors.find_exact_incarnation(incarnation)
+    return row
+
+
+def _is_unused_name(name: str, incarnation: str) -> bool:
+    """Return whether no generation and no setting is known, so that nothing has to be merged."""
+    values = (name, *conflict_name_range(name), f"bucket:{incarnation}")
+    return name == _base_name(name, incarnation) and fetch_one(_IS_NAME_USED, values) is None
+
+
+def _insert_first_generation(
+    name: str, incarnation: str, owner: str, region: str, stamp: Stamp
+) -> Bucket:
+    bucket = bucket_rows.insert_bucket(
+        name=name, incarnation=UUID(incarnation), owner=owner, region=region, stamp=stamp
+    )
+    if hold := write_holds.effective_hold_region(bucket, owner):
+        bucket.writes_held_for = hold
+        execute(_SET_HOLD, (hold, bucket.pk))
+    return bucket
 
 
 def create_from_record(incarnation: str, record: Mapping[str, object]) -> None:
@@ -124,7 +165,7 @@ def apply_delete(event: ReplicationEvent, incarnations: Sequence[str], seen: Vec
     """Apply another node's deletion of a bucket, whose causal context is `seen`."""
     names: set[str] = set()
     for incarnation in incarnations:
-        row = Bucket.objects.filter(incarnation=incarnation).first()
+        row = _find_generation_or_lock_name(event.bucket, incarnation)
         if row is None:
             # The delete arrived before the create. The row makes late events find a deleted bucket.
             row = _insert_generation(event.bucket, incarnation, "", event.origin_region, _UNKNOWN)
@@ -268,7 +309,7 @@ def served_since_hlc(bucket: Bucket) -> int:
 
 def recompute_bucket_rows(name: str) -> None:
     """Recompute the bucket rows of a name from all its known generations."""
-    similar = Bucket.objects.filter(Q(name=name) | Q(name__startswith=conflict_name(name, "")))
+    similar = Bucket.objects.filter(Q(name=name) | Q(name__range=conflict_name_range(name)))
     rows = {str(row.incarnation): row for row in similar if base_name(row) == name}
     known = [_generation_from_row(row, name) for row in rows.values()]
     with_objects = [

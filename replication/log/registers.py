@@ -5,6 +5,7 @@ and all writes are kept as revisions. Each scope has a function that applies the
 this node, in the transaction of the write.
 """
 
+import json
 from collections.abc import Callable, Iterable, Mapping
 
 from django.db.models import QuerySet
@@ -12,7 +13,7 @@ from django.db.models import QuerySet
 from replication.core.setting_table import SETTINGS, Scope
 from replication.log import notification_hooks
 from replication.models import Register, RegisterRevision
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.common.logs import audit_trail
 from rs3gw.storage.core.siblings import Stamp
 
@@ -22,6 +23,8 @@ Value = Mapping[str, object] | None
 Apply = Callable[[str, Value], None]
 # Given the current and the new value, returns whether the current one must stay.
 Keeps = Callable[[Value, Value], bool]
+_EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
+_VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
 _scopes: dict[str, tuple[Apply, Keeps | None]] = {}
 
 
@@ -53,8 +56,9 @@ def replicated_registers() -> QuerySet[Register]:
 
 def read(scope: str, name: str) -> Value:
     """Return the value of a register, None if it was never set or was deleted."""
-    register = Register.objects.filter(scope=scope, name=name, is_deleted=False).first()
-    return None if register is None else register.value
+    row = database.fetch_one(_VALUE, (scope, name))
+    value: Value = None if row is None or row[0] is None else json.loads(row[0])
+    return value
 
 
 def read_before(scope: str, name: str, hlc: int) -> Value:
@@ -111,7 +115,9 @@ def write_local(scope: str, name: str, value: Value, author: str) -> None:
 
 def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> bool:
     """Merge a value into a register, in the caller's transaction; return whether it wins."""
-    register = Register.objects.filter(scope=scope, name=name).first()
+    register = None
+    if database.fetch_one(_EXISTS, (scope, name)):
+        register = Register.objects.filter(scope=scope, name=name).first()
     former = None if register is None or register.is_deleted else register.value
     apply, keeps = _scopes[scope.partition(":")[0]]
     if register is None:

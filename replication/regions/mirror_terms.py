@@ -19,12 +19,16 @@ from replication.regions.core.mirror_agreement import (
     parse_mirror,
 )
 from rs3gw.common import cache, hlc
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import Bucket
 
 __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
 
 SCOPE = "mirror"
 DECISION_SCOPE = "main-site"
+_stored_mirrors = prepared(
+    Register.objects.filter(scope=SCOPE, is_deleted=False).values_list("name", "value")
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,8 +72,7 @@ def _cached_mirrors(_: str) -> Sequence[Mirror]:
 
 
 def _read_mirrors() -> Sequence[Mirror]:
-    values = registers.read_all([SCOPE])
-    return tuple(parse_mirror(region, values[region]) for region in sorted(values))
+    return tuple(parse_mirror(region, value) for region, value in sorted(_stored_mirrors()))
 
 
 def active_mirror_with(region: str) -> Mirror | None:

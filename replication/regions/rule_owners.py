@@ -16,9 +16,11 @@ from replication.log import bucket_owners, bucket_state, registers
 from replication.log.core.owner_periods import account_name
 from replication.models import BucketReplicationConfig, RegisterRevision
 from replication.regions.core.shares import Share, register_key
+from rs3gw.common import database
 from rs3gw.storage.models import Bucket
 
 Value = Mapping[str, Any]
+_HAS_RULES = "SELECT 1 FROM replication_bucketreplicationconfig WHERE bucket = %s"
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,9 +80,9 @@ def recompute_owners(rules: QuerySet[BucketReplicationConfig]) -> None:
 
 def on_bucket_saved(instance: Bucket, **_: object) -> None:
     """Recompute the owners of a bucket's rules after its creation or deletion."""
-    recompute_owners(
-        BucketReplicationConfig.objects.filter(bucket=bucket_state.base_name(instance))
-    )
+    name = bucket_state.base_name(instance)
+    if database.fetch_one(_HAS_RULES, (name,)):
+        recompute_owners(BucketReplicationConfig.objects.filter(bucket=name))
 
 
 def on_account_saved(account: str) -> None:

@@ -75,6 +75,7 @@ class Bucket(HasQuota, models.Model):
 
     class Meta:
         ordering = ["name"]
+        indexes = [models.Index(fields=["name"], name="storage_bucket_name")]
         constraints = [
             models.UniqueConstraint(
                 fields=["name"],

@@ -85,6 +85,12 @@ def find_exact_incarnation(incarnation: str, *, only: bool = False) -> Bucket | 
     return None if row is None else _bucket_from_row(row)
 
 
+def buckets_in_name_range(first: str, last: str) -> list[Bucket]:
+    """Return the incarnations whose names are in a range, also deleted ones."""
+    found = database.fetch_all(_BUCKETS + "name BETWEEN %s AND %s", (first, last))
+    return list(map(_bucket_from_row, found))
+
+
 def _bucket_from_row(row: database.Row) -> Bucket:
     """Return a new model instance for a row, without the cost of the ORM."""
     bucket = Bucket.__new__(Bucket)

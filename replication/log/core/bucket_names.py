@@ -191,6 +191,12 @@ def _deletion_order(generation: BucketGeneration) -> tuple[int, str]:
     return (generation.deleted_hlc, generation.incarnation)
 
 
+def conflict_name_range(name: str) -> tuple[str, str]:
+    """Return the bounds of all conflict names of a name; an index can search between them."""
+    start = conflict_name(name, "")
+    return start, f"{start}~"
+
+
 def conflict_name(name: str, incarnation: str) -> str:
     """Return the name of a bucket that lost its own to an earlier creation by another owner."""
     return f"{name}--conflict-{incarnation.replace('-', '')[-CONFLICT_SUFFIX_CHARS:]}"

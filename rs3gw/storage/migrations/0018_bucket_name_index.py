@@ -1,0 +1,15 @@
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+
+    dependencies = [
+        ('storage', '0017_usage_origins'),
+    ]
+
+    operations = [
+        migrations.AddIndex(
+            model_name='bucket',
+            index=models.Index(fields=['name'], name='storage_bucket_name'),
+        ),
+    ]
