@@ -9,7 +9,13 @@ from cluster import selectors as cluster
 from replication.core.pause import Pause
 from replication.models import BucketReplicationConfig
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.failover import drills, main_sites, mirror_reports, takeover_plan
+from replication.regions.failover import (
+    drills,
+    main_sites,
+    mirror_reports,
+    other_standbys,
+    takeover_plan,
+)
 from replication.regions.failover.core import Phase
 from replication.regions.mirrors import mirror_states
 from replication.regions.pauses import region_pauses
@@ -89,6 +95,8 @@ def _failover_findings() -> Iterator[Finding]:
             yield Finding("warn", headline, drill.problem, [button])
     for conflict in mirror_reports.split_brain_warnings():
         yield Finding("bad", "Two regions are the main region at once", conflict, [button])
+    for note in other_standbys.relay_notes():
+        yield Finding("warn" if note.is_problem else "info", note.headline, note.detail, [button])
     for region, by_bucket in main_sites.decisions_by_region().items():
         real = [one for name, one in sorted(by_bucket.items()) if not name.startswith(DRILL_PREFIX)]
         if unfinished := [one for one in real if one.is_under_way or one.phase is Phase.SWITCHED]:

@@ -4,7 +4,7 @@ The origin offered the mirror, and its partner accepted it. Both regions store t
 both reach the same result for a bucket and its copy.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from itertools import takewhile
@@ -46,6 +46,20 @@ class Terms:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class StandbyTerms(Terms):
+    """The terms of the origin's mirror with another standby, from `since_ms` on."""
+
+    region: str
+
+    @property
+    def is_end(self) -> bool:
+        return "*" in self.exclude
+
+    def to_json(self) -> dict[str, object]:
+        return {**self.terms_json(), "region": self.region}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Mirror(Terms):
     """An accepted mirror with the other region `region`; `since_ms` is when it began.
 
@@ -59,6 +73,9 @@ class Mirror(Terms):
             region that it has replaced. Those buckets count as the origin's.
         unrelated: Incarnations of such regions' buckets that only the accepting region had.
         offer_id: The offer that was accepted last.
+        standbys: All terms that the origin has had with other standbys, oldest first, as far as
+            the accepting region knows them. Buckets that are made under them count as the origin's.
+        announced_standbys: At the origin, also those that the accepting region has yet to confirm.
     """
 
     region: str
@@ -70,6 +87,19 @@ class Mirror(Terms):
     inherited: frozenset[str] = frozenset()
     unrelated: frozenset[str] = frozenset()
     offer_id: str = ""
+    standbys: tuple[StandbyTerms, ...] = ()
+    announced_standbys: tuple[StandbyTerms, ...] = ()
+
+    @property
+    def other_standbys(self) -> list[str]:
+        """The third regions to which the origin is mirrored now."""
+        latest = {terms.region: terms for terms in self.standbys}
+        return sorted(region for region, terms in latest.items() if not terms.is_end)
+
+    def may_have_buckets_of(self, region: str) -> bool:
+        """Return whether buckets that were made in a region can arrive through this mirror."""
+        others = (*self.inherited, *(terms.region for terms in self.standbys))
+        return region in (self.region, self.origin, *others)
 
     def has_bucket(
         self, name: str, *, own: str, made_in: str, made_at_ms: int, incarnation: str
@@ -78,13 +108,14 @@ class Mirror(Terms):
         if not self.covers(name):
             return False
         if made_in not in (own, self.region):
-            is_inherited = made_in in self.inherited and made_at_ms < self.since_ms
-            return is_inherited and incarnation not in self.unrelated
+            if made_at_ms < self.since_ms:
+                return made_in in self.inherited and incarnation not in self.unrelated
+            of_standby = [terms for terms in self.standbys if terms.region == made_in]
+            return _was_covered(name, made_at_ms, of_standby)
         if made_in == self.origin or incarnation in self.adopted:
             return True
         # The accepting region's buckets from before their name was covered stay its own.
-        earlier = [terms for terms in self.revisions or (self,) if terms.since_ms <= made_at_ms]
-        return bool(earlier) and earlier[-1].covers(name)
+        return _was_covered(name, made_at_ms, self.revisions or (self,))
 
     def covered_since_ms(self, name: str) -> int:
         """Return since when the terms have covered a bucket's name without a break."""
@@ -102,6 +133,8 @@ class Mirror(Terms):
             "inherited": sorted(self.inherited),
             "unrelated": sorted(self.unrelated),
             "offer_id": self.offer_id,
+            "standbys": [terms.to_json() for terms in self.standbys],
+            "announced_standbys": [terms.to_json() for terms in self.announced_standbys],
         }
 
 
@@ -130,7 +163,24 @@ def parse_mirror(region: str, value: Mapping[str, Any]) -> Mirror:
         inherited=frozenset(map(str, value.get("inherited", ()))),
         unrelated=frozenset(map(str, value.get("unrelated", ()))),
         offer_id=str(value.get("offer_id", "")),
+        standbys=tuple(map(_parse_standby_terms, value.get("standbys", ()))),
+        announced_standbys=tuple(map(_parse_standby_terms, value.get("announced_standbys", ()))),
     )
+
+
+def standby_terms(region: str, terms: Terms) -> StandbyTerms:
+    return StandbyTerms(
+        region=region, include=terms.include, exclude=terms.exclude, since_ms=terms.since_ms
+    )
+
+
+def _parse_standby_terms(value: Mapping[str, Any]) -> StandbyTerms:
+    return standby_terms(str(value["region"]), parse_terms(value))
+
+
+def _was_covered(name: str, at_ms: int, oldest_first: Sequence[Terms]) -> bool:
+    earlier = [terms for terms in oldest_first if terms.since_ms <= at_ms]
+    return bool(earlier) and earlier[-1].covers(name)
 
 
 def _matches_any_pattern(name: str, patterns: tuple[str, ...]) -> bool:

@@ -196,6 +196,8 @@ class RegionSummary:
         other_standbys: Third regions to which it mirrors the same buckets.
         rival_standbys: Those of its standbys that are the main region at the same time.
         taken_over_from: The origins of the mirrors whose main region it has become.
+        taken_over_by: The third region that has taken over from it, or "".
+        is_cut_off_from_main: Whether that region does not answer it.
         unreturned: The writes to its copies that no rule sends back, by bucket.
     """
 
@@ -208,6 +210,8 @@ class RegionSummary:
     other_standbys: tuple[str, ...] = ()
     rival_standbys: tuple[str, ...] = ()
     taken_over_from: tuple[str, ...] = ()
+    taken_over_by: str = ""
+    is_cut_off_from_main: bool = False
     unreturned: dict[str, int] = field(default_factory=dict)
 
 

@@ -118,7 +118,12 @@ def handle_exchange(region: str, message: Mapping[str, Any]) -> dict[str, object
 
 def _region_summary(region: str) -> RegionSummary:
     inventory = bucket_inventory.get_inventory(region)
+    mains = (mirror_terms.main_region(mirror) for mirror in inventory.overlapping)
+    main = next((one for one in mains if one != settings.RS3GW_REGION), "")
+    is_cut_off = bool(main) and SiteReport.objects.filter(region=main).exclude(error="").exists()
     return RegionSummary(
+        taken_over_by=main,
+        is_cut_off_from_main=is_cut_off,
         admin_url=f"{s3_url()}/admin/",
         bucket_count=inventory.count,
         absent_count=len(inventory.absent),

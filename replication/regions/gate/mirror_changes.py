@@ -46,7 +46,7 @@ def targets_mirror_bucket(mirror: Mirror, admitted: Admitted) -> bool:
         return False
     if admitted.bucket is None:
         source = admitted.source
-        return mirror.covers(source.name) and source.home_region in (mirror.region, mirror.origin)
+        return mirror.covers(source.name) and mirror.may_have_buckets_of(source.home_region)
     return mirror_terms.includes_bucket(mirror, admitted.bucket)
 
 

@@ -16,9 +16,11 @@ from replication.regions.core.mirror_agreement import (
     WRITES_BOTH,
     WRITES_MAIN,
     Mirror,
+    StandbyTerms,
     Terms,
     parse_mirror,
     parse_terms,
+    standby_terms,
 )
 from replication.regions.core.mirror_rule_checks import describe_copy_changes
 
@@ -26,6 +28,16 @@ PATTERNS_MAX = 200
 ENDED_IDS_MAX = 20
 _PATTERN = re.compile(r"[a-z0-9.*?-]{1,63}")
 _ID = re.compile(r"[0-9a-f]{1,32}")
+_FULL_COPY: Mapping[str, Any] = {
+    "is_mirror": True,
+    "is_enabled": True,
+    "filter": ReplicationFilter(),
+    "transforms": (),
+    "delete_markers": True,
+    "version_deletes": True,
+    "replica_changes": True,
+    "encryption": True,
+}
 
 
 def make_terms(
@@ -189,7 +201,9 @@ class State:
         """Parse a state; may raise `KeyError`, `TypeError`, `ValueError` or `AttributeError`."""
         mirror, offer = value.get("mirror"), value.get("offer")
         if mirror:
-            _checked_terms(mirror)
+            others = (*mirror.get("standbys", ()), *mirror.get("announced_standbys", ()))
+            for terms in (mirror, *others):
+                _checked_terms(terms)
         return cls(
             mirror=parse_mirror(region, mirror) if mirror else None,
             offer=Offer.from_json(offer) if offer else None,
@@ -231,7 +245,37 @@ def merge(ours: State, theirs: State, *, own: str, region: str, now_ms: int) -> 
     if offer and offer.origin == own and mirror and mirror.offer_id == offer.offer_id:
         at_ms = int((mirror.revisions or (mirror,))[-1].since_ms)
         ours = accept_offer(ours, region, at_ms, mirror)
-    return _merge_offers(_merge_terms(ours, theirs, now_ms), theirs, own, region)
+    ours = _merge_standbys(_merge_terms(ours, theirs, now_ms), theirs, own)
+    return _merge_offers(ours, theirs, own, region)
+
+
+def with_announced_standbys(mirror: Mirror, others: Sequence[Mirror], now_ms: int) -> Mirror:
+    """Return a mirror of the origin that announces the terms of the origin's other mirrors."""
+    terms = [standby_terms(one.region, t) for one in others for t in one.revisions or (one,)]
+    announced = _oldest_first([*mirror.announced_standbys, *terms])
+    ended = set(replace(mirror, standbys=announced).other_standbys) - {m.region for m in others}
+    ends = [StandbyTerms(region=one, exclude=("*",), since_ms=now_ms) for one in ended]
+    return replace(mirror, announced_standbys=_oldest_first([*announced, *ends]))
+
+
+def without_standbys(mirror: Mirror) -> Mirror:
+    return replace(mirror, standbys=(), announced_standbys=())
+
+
+def _merge_standbys(ours: State, theirs: State, own: str) -> State:
+    """Let the accepting region learn of other standbys first, so that it expects their buckets."""
+    mirror, other = ours.mirror, theirs.mirror
+    if mirror is None or other is None or mirror.mirror_id != other.mirror_id:
+        return ours
+    learned = set(other.announced_standbys)
+    if mirror.origin == own:
+        learned = set(other.standbys) & set(mirror.announced_standbys)
+    standbys = _oldest_first([*mirror.standbys, *learned])
+    return replace(ours, mirror=replace(mirror, standbys=standbys))
+
+
+def _oldest_first(terms: Iterable[StandbyTerms]) -> tuple[StandbyTerms, ...]:
+    return tuple(sorted(set(terms), key=lambda t: (t.since_ms, t.region, t.include, t.exclude)))
 
 
 def _merge_terms(ours: State, theirs: State, now_ms: int) -> State:
@@ -292,17 +336,12 @@ def rule_to_adopt(own_rules: Sequence[Rule]) -> Rule | None:
     return next((r for r in ranked if r.is_mirror or r.filter == ReplicationFilter()), None)
 
 
+def is_full_copy(rule: Rule, *, forwards: bool) -> bool:
+    """Return whether `widen_to_full_copy` would leave a rule as it is."""
+    has_values = all(getattr(rule, name) == value for name, value in _FULL_COPY.items())
+    return has_values and (rule.forwards or not forwards)
+
+
 def widen_to_full_copy(rule: Rule, *, forwards: bool) -> Rule:
     """Return a rule that sends everything; its limits, targets and pause stay."""
-    return replace(
-        rule,
-        is_mirror=True,
-        is_enabled=True,
-        filter=ReplicationFilter(),
-        transforms=(),
-        delete_markers=True,
-        version_deletes=True,
-        replica_changes=True,
-        encryption=True,
-        forwards=rule.forwards or forwards,
-    )
+    return replace(rule, **_FULL_COPY, forwards=rule.forwards or forwards)

@@ -10,7 +10,8 @@ from replication.log.writes.write_modes import wait_for_members
 from replication.regions import mirror_terms, share_agreements
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.shares import MIRROR_SHARES
-from replication.regions.mirrors.core import Offer, State
+from replication.regions.mirrors.core import Offer, State, with_announced_standbys
+from rs3gw.common import clock
 
 # The offer that a pairing token carries, by the ID of its invitation.
 TOKEN_SCOPE = "mirror-token"  # noqa: S105  (the name of a scope)
@@ -51,6 +52,19 @@ def save(region: str, former: State, state: State, *, author: str) -> None:
         offer_shares(region, author=author)
     for event in events:
         wait_for_members(event)
+
+
+def announce_standbys() -> None:
+    """Record in each mirror of this origin the terms of its other ones; see `Mirror.standbys`."""
+    own = [one for one in mirror_terms.active_mirrors() if one.origin == settings.RS3GW_REGION]
+    for known in own:
+        others = [one for one in own if one is not known]
+        if with_announced_standbys(known, others, clock.now_ms()) == known:
+            continue
+        state = read(known.region)
+        if state.mirror:
+            mirror = with_announced_standbys(state.mirror, others, clock.now_ms())
+            save(known.region, state, replace(state, mirror=mirror), author="mirror")
 
 
 def offer_shares(region: str, *, author: str) -> None:

@@ -88,6 +88,10 @@ def _describe_change(before: State, after: State) -> str:
     if before.mirror and not after.mirror:
         return "ended the mirror"
     if after.mirror and after.mirror != before.mirror:
+        if before.mirror and core.without_standbys(before.mirror) == core.without_standbys(
+            after.mirror
+        ):
+            return "updated the mirror's list of other standbys"
         is_accepted = before.mirror is None or before.mirror.offer_id != after.mirror.offer_id
         return "accepted the mirror" if is_accepted else "narrowed the mirror"
     return "offered a mirror" if after.open_offer else "the offer of a mirror has ended"

@@ -44,6 +44,7 @@ def synchronize_mirrors(**_: object) -> bool:
     if not mirror_states.read_all():
         return True
     if _is_assigned_to_this_node():
+        mirror_states.announce_standbys()
         state_exchange.synchronize_all()
     return False
 
