@@ -154,6 +154,9 @@ bench-regions: setup apt .venv-foreign/.installed ## compare replication between
 bench-overview: setup ## how long the overview of a large node takes; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.overview_bench --write-docs
 
+bench-mirror: setup ## measure a mirror of 5,000 buckets and its fail-overs (BUCKETS=500 for fewer); writes into docs/benchmarks.md
+	$(BIN)/python -m tests.bench.mirror_bench --write-docs $(if $(BUCKETS),--buckets $(BUCKETS))
+
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/reliability.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 

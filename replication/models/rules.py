@@ -13,12 +13,26 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import PRIORITY_MAX, OnExit, PriorityClass, Rule
 from replication.models.log import Lane
 from replication.models.regions import ReplicationRegion
+from rs3gw.common import database
 from rs3gw.storage.models import Bucket
+
+ADDED_RULE_VERSIONS = 2**31
+_NOTE_ADDED_RULE = (
+    "UPDATE replication_replicationregion "
+    "SET rules_version = rules_version - rules_version %% %s + %s"
+)
 
 
 def _invalidate_rule_index() -> None:
     """Make each process read the rules again; see `replication.log.status.rule_index`."""
     ReplicationRegion.objects.update(rules_version=secrets.randbits(63))
+
+
+def _extend_rule_index() -> None:
+    """Make each process read the rules that were added; the version keeps its upper bits."""
+    database.execute(
+        _NOTE_ADDED_RULE, (ADDED_RULE_VERSIONS, secrets.randbelow(ADDED_RULE_VERSIONS))
+    )
 
 
 class RuleQuerySet(models.QuerySet["BucketReplicationConfig"]):
@@ -180,8 +194,12 @@ class BucketReplicationConfig(models.Model):
         return self.name
 
     def save(self, *args: Any, **options: Any) -> None:
+        is_added = self.pk is None
         super().save(*args, **options)
-        _invalidate_rule_index()
+        if is_added:
+            _extend_rule_index()
+        else:
+            _invalidate_rule_index()
 
     def delete(self, *args: Any, **options: Any) -> tuple[int, dict[str, int]]:
         deleted = super().delete(*args, **options)

@@ -7,7 +7,13 @@ from replication.log.sending import throttling
 from replication.log.writes.bandwidth_limits import BANDWIDTH_SCOPE
 from replication.models import BandwidthLimit, RegionPairing
 from replication.regions import pairing_keys, region_rows, shared_rows
-from replication.regions.core.shares import REGION_SCOPE, RULE_SCOPE, SHARED_SCOPE, parse_shares
+from replication.regions.core.shares import (
+    REGION_SCOPE,
+    RULE_SCOPE,
+    SHARED_SCOPE,
+    Share,
+    parse_shares,
+)
 from replication.regions.delete_guard.hold_registers import (
     DECISION_SCOPE,
     HOLD_SCOPE,
@@ -66,7 +72,8 @@ def apply_rule(name: str, value: registers.Value) -> None:
     if value is not None:
         region_rows.write_rule(name, value)
         earlier_rules.on_rule_saved(name, value)
-    shared_rows.recompute_rows(rules={name})
+    if value is None or pairing_keys.partners(Share.RULES):
+        shared_rows.recompute_rows(rules={name})
 
 
 def apply_shared_definition(name: str, value: registers.Value) -> None:

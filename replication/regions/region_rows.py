@@ -20,11 +20,15 @@ from replication.models import (
     UnconfirmedKey,
 )
 from replication.regions import grant_rows, rule_owners
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, database, hlc
 from rs3gw.common.crypto import secretbox
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import clock_shards, rows
 
 CREDENTIALS = "s3-credentials"
+
+_HAS_RULE = "SELECT 1 FROM replication_bucketreplicationconfig WHERE name = %s"
+_all_regions = prepared(ReplicationRegion.objects.all())
 
 Value = Mapping[str, Any]
 
@@ -103,41 +107,49 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         since_ms: Since when that region shares the rule; it selects nothing here before.
     """
     # The region's register may still be on its way; the rule completes when it arrives.
-    region, _ = ReplicationRegion.objects.get_or_create(
-        name=str(value["region"]), defaults={"is_enabled": False}
-    )
-    stored = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
+    region = next((one for one in _all_regions() if one.name == value["region"]), None)
+    if region is None:
+        region, _ = ReplicationRegion.objects.get_or_create(
+            name=str(value["region"]), defaults={"is_enabled": False}
+        )
+    stored = None
+    if database.fetch_one(_HAS_RULE, (name,)):
+        stored = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
     former = None if stored is None else stored.to_rule()
     # An earlier version writes fewer options: the others are at their defaults.
     options = {option: value[option] for option in OPTION_NAMES if option in value}
     # Another region may have written this time, so limit it to the allowed clock skew.
     latest_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
     places_since_ms = min(int(value.get("places_since_ms", 0)), latest_ms)
-    rule, _ = BucketReplicationConfig.objects.update_or_create(
-        name=name,
-        defaults={
-            **options,
-            "bucket": str(value["bucket"]),
-            "owner": rule_owners.owner_from_register(name, home, value),
-            "region": region,
-            "home": home,
-            "saved_in": str(value.get("saved_in", "")),
-            "is_mirror": not home and value.get("is_mirror") is True,
-            "since_hlc": int(value.get("since_hlc", 0)),
-            "revision": int(value.get("revision", 1)),
-            "selects_since_ms": max(since_ms, int(value.get("selects_since_ms", 0))),
-            "places_since_ms": places_since_ms,
-        },
-    )
+    columns = {
+        **options,
+        "bucket": str(value["bucket"]),
+        "owner": rule_owners.owner_from_register(name, home, value),
+        "region": region,
+        "home": home,
+        "saved_in": str(value.get("saved_in", "")),
+        "is_mirror": not home and value.get("is_mirror") is True,
+        "since_hlc": int(value.get("since_hlc", 0)),
+        "revision": int(value.get("revision", 1)),
+        "selects_since_ms": max(since_ms, int(value.get("selects_since_ms", 0))),
+        "places_since_ms": places_since_ms,
+    }
+    rules = BucketReplicationConfig.objects
+    if stored is None and not home:
+        # Its register is locked, so no other transaction inserts this row.
+        rule = rules.create(name=name, **columns)
+    else:
+        rule, _ = rules.update_or_create(name=name, defaults=columns)
     for shard in range(clock_shards.shard_count()):
         # Later local writes are ordered after the edit, regardless of clock skew.
         rows.observe_clock(shard, hlc.pack(places_since_ms))
-    paused_rules.apply_pause_state(rule)
+    if stored is not None or rule.is_paused:
+        paused_rules.apply_pause_state(rule)
     saved = rule.to_rule()
     if may_widen_selection(former, saved):
         # A connection to S3 knows the rules, and a filter on tags halves the size of batches.
         if former is None and region.kind != RegionKind.S3 and not saved.filter.depends_on_tags():
-            new_rules.send_logged_changes(region.name, rule.bucket)
+            new_rules.send_logged_changes(saved, is_copied=value.get("is_bucket_copied") is True)
         else:
             lanes.restart_region_lanes(region.name, rule.bucket)
     if rule.is_enabled:

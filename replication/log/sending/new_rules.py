@@ -6,6 +6,8 @@ changes are queued as retries instead. A worker selects each batch by the curren
 
 from django.conf import settings
 
+from replication.core.events import EventKind
+from replication.core.rules import Rule
 from replication.log import event_log
 from replication.log.sending import lanes
 from replication.models import (
@@ -13,25 +15,37 @@ from replication.models import (
     DeliveryState,
     DestinationKind,
     Lane,
-    ReplicationEventRecord,
 )
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 
 QUEUED_EVENTS_MAX = 200
 # A lane without a worker goes back if that makes it read at most this many events.
 REREAD_EVENTS_MAX = 200
+_RETRY_LANES = (
+    "UPDATE replication_lane SET attempts = 0, next_attempt_at = NULL "
+    "WHERE destination_kind = 'region' AND destination = %s"
+)
+_LOGGED = (
+    "SELECT shard, position, id, body_size_bytes FROM replication_replicationeventrecord "
+    "WHERE bucket = %s AND origin_region <> %s AND kind <> %s LIMIT %s"
+)
 
 
-def send_logged_changes(region: str, bucket: str) -> None:
-    """Make the lanes to a region of rs3gw nodes send a bucket's changes that are in the log."""
-    to_region = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
+def send_logged_changes(rule: Rule, *, is_copied: bool = False) -> None:
+    """Make the lanes to a region of rs3gw nodes send the logged changes of a new rule's bucket.
+
+    Args:
+        is_copied: Whether the region has the bucket already, so that its creation is not sent.
+    """
+    region, bucket = rule.region, rule.bucket
     # This also locks the rows, so that no worker takes a lane until the rule is committed.
-    to_region.update(attempts=0, next_attempt_at=None)
-    logged = ReplicationEventRecord.objects.filter(bucket=bucket)
-    columns = logged.values_list("shard", "position", "pk", "body_size_bytes")
-    events = sorted(columns[: QUEUED_EVENTS_MAX + 1])
+    database.execute(_RETRY_LANES, (region,))
+    # After a fail-over, most of the log has come from that region, and never goes back.
+    unwanted = region if rule.is_mirror else "", str(EventKind.CREATE_BUCKET) if is_copied else ""
+    events = sorted(database.fetch_all(_LOGGED, (bucket, *unwanted, QUEUED_EVENTS_MAX + 1)))
     if not events:
         return
+    to_region = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     if (
         len(events) > QUEUED_EVENTS_MAX
         or any(size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES for *_, size_bytes in events)

@@ -1,6 +1,7 @@
 """Keeps the enabled rules in memory, so that frequent work does not read thousands of rows.
 
 Each change of a rule gives the regions a new `rules_version`. Until then, a lookup is one query.
+Adding a rule changes only the lower bits of the version, and then only the new rows are read.
 """
 
 import threading
@@ -11,13 +12,18 @@ from django.conf import settings
 
 from replication.core.rules import Rule, sort_by_priority
 from replication.models import BucketReplicationConfig
+from replication.models.rules import ADDED_RULE_VERSIONS
 from rs3gw.common import database, process_state
 
 SINGLE_READS_MAX = 500
 _VERSIONS = "SELECT id, name, rules_version FROM replication_replicationregion ORDER BY id"
 _ROWS = (
-    "SELECT c.id, r.name, c.* FROM replication_bucketreplicationconfig c "
-    "JOIN replication_replicationregion r ON r.id = c.region_id WHERE c.is_enabled"
+    "SELECT c.id, c.name, c.selects_since_ms, r.name, c.* "
+    "FROM replication_bucketreplicationconfig c "
+    "JOIN replication_replicationregion r ON r.id = c.region_id WHERE c.is_enabled AND c.id >= %s"
+)
+_IDENTITIES = (
+    "SELECT id, name, selects_since_ms FROM replication_bucketreplicationconfig WHERE is_enabled"
 )
 
 
@@ -46,6 +52,7 @@ class _ParsedRow:
     columns: database.Row
     rule: Rule
     saved_in: str
+    has_prefix: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +78,10 @@ def enabled_rules() -> Mapping[str, RegionRules]:
         with _lock:
             known = _loaded.get("")
             if known is None or known.versions != versions:
-                rows = _read_rows(known.rows if known else {})
+                is_extended = known and _without_additions(known.versions) == _without_additions(
+                    versions
+                )
+                rows = _read_rows(known.rows if known else {}, is_extended=bool(is_extended))
                 known = _loaded[""] = _Loaded(versions, rows, _index_by_region(rows.values()))
     return known.by_region
 
@@ -87,17 +97,40 @@ def effective_rules(region: str) -> list[Rule]:
     return [rule for rule in rules_to_region(region).ranked if rule.name in names]
 
 
-def _read_rows(known: Mapping[int, _ParsedRow]) -> dict[int, _ParsedRow]:
-    """Read the enabled rules. Parsing is the slow part, so unchanged rows are reused."""
-    stored = {row[0]: row for row in database.fetch_all(_ROWS, ())}
-    rows = {pk: known[pk] for pk, row in stored.items() if pk in known and known[pk].columns == row}
+def _without_additions(versions: Sequence[database.Row]) -> list[database.Row]:
+    return [(*region, version // ADDED_RULE_VERSIONS) for *region, version in versions]
+
+
+def _read_rows(known: Mapping[int, _ParsedRow], *, is_extended: bool) -> dict[int, _ParsedRow]:
+    """Read the enabled rules. Parsing is the slow part, so unchanged rows are reused.
+
+    Args:
+        is_extended: Whether rules were only added since `known` was read.
+    """
+    rows: dict[int, _ParsedRow] = {}
+    first_pk = 0
+    if is_extended:
+        # A known rule may have been rolled back, and another one may have its id.
+        present = database.fetch_all(_IDENTITIES, ())
+        rows = {
+            one[0]: known[one[0]]
+            for one in present
+            if one[0] in known and known[one[0]].columns[:3] == one
+        }
+        first_pk = min((pk for pk, *_ in present if pk not in rows), default=2**62)
+    stored = {row[0]: row for row in database.fetch_all(_ROWS, (first_pk,))}
+    rows |= {
+        pk: known[pk] for pk, row in stored.items() if pk in known and known[pk].columns == row
+    }
     changed = stored.keys() - rows.keys()
     models = BucketReplicationConfig.objects.filter(is_enabled=True).order_by()
-    if len(changed) <= SINGLE_READS_MAX:
-        models = models.filter(pk__in=changed)
+    is_few = len(changed) <= SINGLE_READS_MAX
+    models = models.filter(pk__in=changed) if is_few else models.filter(pk__gte=first_pk)
     for model in models.select_related("region"):
         if model.pk in changed:
-            rows[model.pk] = _ParsedRow(stored[model.pk], model.to_rule(), model.saved_in)
+            rule = model.to_rule()
+            has_prefix = bool(rule.filter.fixed_prefix())
+            rows[model.pk] = _ParsedRow(stored[model.pk], rule, model.saved_in, has_prefix)
     return rows
 
 
@@ -118,7 +151,7 @@ def _build_index(rows: Sequence[_ParsedRow]) -> RegionRules:
         ranked=ranked,
         by_bucket=by_bucket,
         by_name={rule.name: rule for rule in ranked},
-        buckets_with_prefix=frozenset(r.bucket for r in ranked if r.filter.fixed_prefix()),
+        buckets_with_prefix=frozenset(row.rule.bucket for row in rows if row.has_prefix),
         saved_elsewhere=[r.rule.name for r in rows if r.saved_in not in local],
         changed_at_ms=max((rule.selects_since_ms for rule in ranked), default=0),
     )

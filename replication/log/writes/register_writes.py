@@ -25,10 +25,17 @@ def put_register(
     *, scope: str, name: str, value: registers.Value, author: str = ""
 ) -> ReplicationEvent:
     """Set a register here at once, and return the event that sets it on the other nodes."""
-    write_modes.require_writable()
-    kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
+    return put_registers(scope=scope, values={name: value}, author=author)[0]
 
-    def change() -> ReplicationEvent:
+
+def put_registers(
+    *, scope: str, values: Mapping[str, registers.Value], author: str = ""
+) -> list[ReplicationEvent]:
+    """Set a few registers of a scope in one transaction; `values` has them by name."""
+    write_modes.require_writable()
+
+    def write(name: str, value: registers.Value) -> ReplicationEvent:
+        kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
         stamp, position = rows.allocate_stamp(CONTROL_SHARD, clock.now_ms())
         registers.write(scope, name, value, stamp=stamp, author=author)
         payload = {"scope": scope, "name": name, "value": value, "author": author}
@@ -36,10 +43,10 @@ def put_register(
         event_log.append(event, shard=CONTROL_SHARD, position=position)
         return event
 
-    event = commit.run(change)
+    events = commit.run(lambda: [write(name, value) for name, value in values.items()])
     # Settings never wait for a quorum: an operator must be able to act while nodes are down.
     notifier.notify(CONTROL_SHARD)
-    return event
+    return events
 
 
 def local_event(kind: EventKind, stamp: Stamp, payload: Mapping[str, object]) -> ReplicationEvent:

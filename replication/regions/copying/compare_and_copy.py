@@ -98,10 +98,7 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
         return
     if not job.total_objects:
         _count_totals(job, selections)
-    is_for_mirror = job.options.get("mirror")
-    for selection in (
-        mirror_digests.buckets_to_compare(turn, selections) if is_for_mirror else selections
-    ):
+    for selection in mirror_digests.buckets_to_compare(turn, selections):
         if job.cursor_bucket != selection.bucket.name:
             job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
         if not job.cursor_key and not job.is_dry_run:

@@ -1,6 +1,6 @@
 """Sends the events of a copy job with the same senders and bandwidth limits as lanes."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from django.conf import settings
@@ -48,7 +48,7 @@ def send_events(
         if attempt > 1 and waiting:
             clock.sleep(RETRY_SECONDS)
         again: list[OutgoingEvent] = []
-        for batch in _batches(waiting):
+        for batch in batches(waiting):
             for parcel, (code, reason) in zip(batch, _send_batch(turn, sender, batch), strict=True):
                 key = parcel.event.key
                 if code in DELIVERED_CODES and code not in REFUSED_CODES:
@@ -86,7 +86,7 @@ def _is_bucket_refused(
     return bool(reason)
 
 
-def _batches(parcels: Sequence[OutgoingEvent]) -> Iterator[Sequence[OutgoingEvent]]:
+def batches(parcels: Sequence[OutgoingEvent]) -> Iterator[Sequence[OutgoingEvent]]:
     start = 0
     while start < len(parcels):
         candidates = parcels[start : start + BATCH_EVENTS_MAX]
@@ -102,7 +102,7 @@ def _batches(parcels: Sequence[OutgoingEvent]) -> Iterator[Sequence[OutgoingEven
 def _send_batch(
     turn: Turn[CopyJob], sender: Sender, batch: Sequence[OutgoingEvent]
 ) -> list[tuple[str, str]]:
-    sent_bytes, results = _send_throttled(turn, sender, batch)
+    sent_bytes, results = send_throttled(turn.job.region, sender, batch, turn.is_over)
     by_dot = {(result.actor, result.seq): result for result in results}
     answers = [by_dot.get((parcel.event.actor, parcel.event.seq)) for parcel in batch]
     turn.job.sent_bytes += sent_bytes
@@ -116,15 +116,16 @@ def _send_batch(
     ]
 
 
-def _send_throttled(
-    turn: Turn[CopyJob], sender: Sender, batch: Sequence[OutgoingEvent]
+def send_throttled(
+    region: str, sender: Sender, batch: Sequence[OutgoingEvent], is_over: Callable[[], bool]
 ) -> tuple[int, Sequence[ItemResult]]:
+    """Send one batch within the bandwidth limits; return the bytes sent and the results."""
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
-    lane = lanes.filter(destination=turn.job.region).order_by("pk").first()
+    lane = lanes.filter(destination=region).order_by("pk").first()
     if lane is None:
         # No rule has ever targeted the region, so it has no bandwidth limit.
         return sender.send(batch)
-    flow = _JobFlow(lane, _limiting_rule(batch), turn.is_over)
+    flow = _JobFlow(lane, _limiting_rule(batch), is_over)
     flow.wait_for_budget()
     return flow.send(lambda: sender.send(batch))
 

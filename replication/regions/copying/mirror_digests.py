@@ -36,34 +36,41 @@ _ATTRIBUTES = (
 
 
 def buckets_to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> Iterator[Selection]:
-    """Yield the buckets of a mirror that may differ, except those that the region refuses.
+    """Yield the buckets of a job, except those of a mirror that are equal in both regions.
+
+    The job of a mirror's fail-over also skips the buckets outside it, and the refused ones.
 
     Raises:
         PeerError: The region stopped answering.
     """
-    job = turn.job
+    job, is_for_mirror = turn.job, turn.job.options.get("mirror")
     mirror = mirror_terms.active_mirror_with(job.region)
+    if not is_for_mirror and (mirror is None or job.bucket):
+        yield from selections
+        return
     refused = set(RefusedBucket.objects.filter(region=job.region).values_list("bucket", flat=True))
-    wanted = [
-        one
-        for one in selections
-        if mirror
-        and mirror_terms.includes_bucket(mirror, one.bucket)
-        and one.bucket.name not in refused
-    ]
-    for start in range(0, len(wanted), BUCKETS_MAX):
-        page = wanted[start : start + BUCKETS_MAX]
-        digests, counts = _bucket_digests([one.bucket for one in page])
-        equal = _fetch_equal_buckets(job.region, digests) if digests else set()
+    for start in range(0, len(selections), BUCKETS_MAX):
+        page = selections[start : start + BUCKETS_MAX]
+        mirrored = {
+            one.bucket.name: one.bucket
+            for one in page
+            if mirror and mirror_terms.includes_bucket(mirror, one.bucket)
+            if one.bucket.name not in refused
+        }
+        digests, counts = bucket_digests(list(mirrored.values()))
+        equal = fetch_equal_buckets(job.region, digests)
         for one in page:
             if one.bucket.name in equal:
                 job.done_objects += counts[one.bucket.name]
-            else:
+            elif one.bucket.name in mirrored or not is_for_mirror:
                 yield one
         turn.save()
 
 
-def _fetch_equal_buckets(region: str, digests: dict[str, str]) -> set[str]:
+def fetch_equal_buckets(region: str, digests: dict[str, str]) -> set[str]:
+    """Return the buckets that have these digests in a region; raises `PeerError`."""
+    if not digests:
+        return set()
     destination = region_routes.region_destination(ReplicationRegion.objects.get(name=region))
     client = event_transport.reachable_client(destination)
     answer = call(client, BUCKET_DIGESTS, BucketDigests(digests=digests))
@@ -77,13 +84,13 @@ def handle_digests(caller: Caller, request: BucketDigests) -> EqualBuckets:
         if len(theirs) > BUCKETS_MAX:
             raise ValueError(f"more than {BUCKETS_MAX} buckets")
         named = list(Bucket.objects.filter(name__in=list(theirs), state__in=SERVED_STATES))
-    ours, _ = _bucket_digests(
+    ours, _ = bucket_digests(
         [one for one in named if mirror and mirror_terms.includes_bucket(mirror, one)]
     )
     return {"equal": [name for name, digest in ours.items() if digest == theirs[name]]}
 
 
-def _bucket_digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str, int]]:
+def bucket_digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str, int]]:
     """Return the digest and the number of versions of each small bucket, by name."""
     facts = _version_lines(sorted(bucket.pk for bucket in buckets))
     small = [bucket for bucket in buckets if bucket.pk in facts]

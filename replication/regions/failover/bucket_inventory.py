@@ -21,15 +21,13 @@ from replication.models import BucketReplicationConfig as RuleRow
 from replication.regions import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.mirror_terms import Mirror
-from replication.regions.mirrors.mirror_rules import RulesTo
+from replication.regions.mirrors.mirror_rules import RulesTo, served_buckets
 from replication.regions.sync_status import remote_copies
 from rs3gw.common import cache, clock, process_state
 from rs3gw.storage.models import Bucket
-from rs3gw.storage.selectors import SERVED_STATES
 
 # On PostgreSQL, a change may commit after one with a higher number.
 KEEP_SECONDS = 600.0
-_COLUMNS = ("name", "owner", "region", "created_at", "incarnation", "writes_held_for")
 _RULE_COLUMNS = (
     "name",
     "bucket",
@@ -78,13 +76,13 @@ def get_inventory(region: str, *, is_fresh: bool = False) -> Inventory:
     version = cache.version(), RegisterRevision.objects.aggregate(last=Max("pk"))["last"]
     now, known = clock.monotonic(), _known.get(region)
     if is_fresh or known is None or known[0] != version or now - known[1] > KEEP_SECONDS:
-        known = _known[region] = version, now, _read_inventory(region)
+        inventory = _read_inventory(region, served_buckets(is_fresh=is_fresh))
+        known = _known[region] = version, now, inventory
     return known[2]
 
 
-def _read_inventory(region: str) -> Inventory:
+def _read_inventory(region: str, served: Sequence[Bucket]) -> Inventory:
     mirror = mirror_terms.active_mirror_with(region)
-    served = Bucket.objects.filter(state__in=SERVED_STATES).only(*_COLUMNS)
     buckets = {one.name: one for one in served if not one.name.startswith(DRILL_PREFIX)}
     mirrored = {
         n: one for n, one in buckets.items() if mirror and mirror_terms.includes_bucket(mirror, one)

@@ -17,13 +17,14 @@ from replication.log.status import rule_index
 from replication.log.writes.register_writes import delete_register
 from replication.models import BucketReplicationConfig, ReplicationEventRecord, ReplicationRegion
 from replication.regions import mirror_terms
+from replication.regions.copying import small_buckets
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror, new_rule_name
 from replication.regions.core.shares import RULE_SCOPE
 from replication.regions.mirror_terms import Mirror
 from replication.regions.mirrors import core
 from replication.regions.rules import rule_writes
 from replication.regions.rules.rule_writes import MirrorMark
-from rs3gw.common import cache, clock, hlc, process_state
+from rs3gw.common import cache, clock, database, hlc, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
@@ -33,9 +34,20 @@ AUTHOR = "mirror"
 BATCH_SECONDS = 2.0
 BATCH_SECONDS_MAX = 10.0
 WORK_PER_PLANNING = 8
+GROUP_BUCKETS = 50
+RULES_PER_TRANSACTION = 10
+RECENT_EVENTS_MAX = 20_000
 RETRY_SECONDS = 30.0
 CLEANUP_INTERVAL_SECONDS = 3600.0
+# In case a process dies between its commit and the change of the cache's version.
+KEEP_BUCKETS_SECONDS = 60.0
+_BUCKET_COLUMNS = ("name", "owner", "region", "created_at", "incarnation", "writes_held_for")
 _ROWS = BucketReplicationConfig.objects.select_related("region")
+_RECENT_WRITES = (
+    "SELECT DISTINCT bucket FROM replication_replicationeventrecord "
+    "WHERE id > (SELECT MAX(id) FROM replication_replicationeventrecord) - %s "
+    "AND origin_region = %s"
+)
 Step = Callable[[], None]
 
 
@@ -48,6 +60,7 @@ class _LastPass:
 
 
 _last_pass: dict[str, _LastPass] = process_state.resettable({})
+_served: dict[str, tuple[bytes, float, list[Bucket]]] = process_state.resettable({})
 
 
 class RulesTo:
@@ -68,6 +81,10 @@ class RulesTo:
     def of(self, bucket: Bucket) -> list[Rule]:
         return [r for r in self._by_bucket.get(bucket.name, ()) if r.owner in ("", bucket.owner)]
 
+    def has_any(self, bucket_name: str) -> bool:
+        """Return whether a name has rules, also those of earlier buckets."""
+        return bucket_name in self._by_bucket
+
     def to_take_in(self, bucket: Bucket) -> Rule | None:
         return core.rule_to_adopt([r for r in self.of(bucket) if r.name not in self._shared])
 
@@ -83,9 +100,13 @@ class RulesTo:
         return bool(rules) and not any(rule.is_mirror for rule in rules)
 
 
-def served_buckets() -> list[Bucket]:
-    rows = Bucket.objects.filter(state__in=SERVED_STATES)
-    return list(rows.only("name", "owner", "region", "created_at", "incarnation"))
+def served_buckets(*, is_fresh: bool = False) -> Sequence[Bucket]:
+    """Return all buckets with a few columns. Threads share them until any bucket changes."""
+    version, now, known = cache.version(), clock.monotonic(), _served.get("")
+    if is_fresh or known is None or known[0] != version or now - known[1] > KEEP_BUCKETS_SECONDS:
+        rows = Bucket.objects.filter(state__in=SERVED_STATES).only(*_BUCKET_COLUMNS)
+        known = _served[""] = version, now, list(rows)
+    return known[2]
 
 
 def is_pass_due() -> bool:
@@ -136,14 +157,17 @@ def _plan_rule_changes() -> tuple[list[Step], bool]:
     steps: list[Step] = [partial(_delete_or_detach_rule, row.to_rule()) for row in unneeded]
     if not mirrors:
         return steps, False
-    # The newest first: a new bucket does not wait for thousands of existing ones.
-    newest_first = sorted(served_buckets(), key=lambda bucket: bucket.created_at, reverse=True)
-    buckets = {bucket.name: bucket for bucket in newest_first}
+    # New and busy buckets first, so that they do not wait for thousands of others.
+    written = _recently_written_buckets()
+    ordered = sorted(
+        served_buckets(), key=lambda one: (one.name in written, one.created_at), reverse=True
+    )
+    buckets = {bucket.name: bucket for bucket in ordered}
     names = set(BucketReplicationConfig.objects.values_list("name", flat=True))
     has_lost_rules = False
     for mirror in mirrors.values():
         rules = RulesTo(mirror.region)
-        steps += _steps_for_buckets(mirror, newest_first, rules, names)
+        steps += _steps_for_buckets(mirror, ordered, rules, names)
         for rule in rules.marked():
             if _is_rule_obsolete(mirror, rule, buckets, rules):
                 steps.append(partial(_delete_or_detach_rule, rule))
@@ -152,10 +176,18 @@ def _plan_rule_changes() -> tuple[list[Step], bool]:
     return steps, has_lost_rules
 
 
+def _recently_written_buckets() -> set[str]:
+    """Return the buckets of the newest changes that clients made in this region."""
+    rows = database.fetch_all(_RECENT_WRITES, (RECENT_EVENTS_MAX, settings.RS3GW_REGION))
+    return {name for (name,) in rows}
+
+
 def _steps_for_buckets(
     mirror: Mirror, buckets: Sequence[Bucket], rules: RulesTo, names: set[str]
 ) -> Iterator[Step]:
     own, sends_all = settings.RS3GW_REGION, _sends_all_buckets(mirror)
+    # The origin passes the writes of one standby on to the others.
+    forwards, group = mirror.origin == own, list[Bucket]()
     for bucket in buckets:
         if not (sends_all or bucket.region == own) or not mirror_terms.includes_bucket(
             mirror, bucket
@@ -165,18 +197,57 @@ def _steps_for_buckets(
             continue
         if rules.blocking_reason(bucket) or rules.copies_to_other_account(mirror, bucket):
             continue
-        existing, since_hlc = rules.to_take_in(bucket), _oldest_write_hlc(mirror, bucket)
-        rule = existing or Rule(
-            name=new_rule_name(bucket.name, mirror.region, names),
-            bucket=bucket.name,
-            region=mirror.region,
-            since_hlc=since_hlc,
-        )
-        # The origin passes the writes of one standby on to the others.
-        wanted = core.widen_to_full_copy(rule, forwards=mirror.origin == own)
-        wanted = replace(wanted, since_hlc=min(rule.since_hlc, since_hlc))
-        if wanted != existing:
-            yield partial(_save_rule, wanted)
+        if rule := rules.to_take_in(bucket):
+            since_hlc = rule.since_hlc and min(rule.since_hlc, _oldest_write_hlc(mirror, bucket))
+            if since_hlc != rule.since_hlc or not core.is_full_copy(rule, forwards=forwards):
+                wanted = core.widen_to_full_copy(rule, forwards=forwards)
+                yield partial(_save_rule, replace(wanted, since_hlc=since_hlc))
+        elif rules.has_any(bucket.name):
+            yield partial(_save_rule, _new_rule(mirror, bucket, names))
+        else:
+            group.append(bucket)
+        if len(group) == GROUP_BUCKETS:
+            yield partial(_add_first_rules, mirror, group, names)
+            group = []
+    if group:
+        yield partial(_add_first_rules, mirror, group, names)
+
+
+def _new_rule(mirror: Mirror, bucket: Bucket, names: set[str]) -> Rule:
+    rule = Rule(
+        name=new_rule_name(bucket.name, mirror.region, names),
+        bucket=bucket.name,
+        owner=bucket.owner,
+        region=mirror.region,
+        since_hlc=_oldest_write_hlc(mirror, bucket),
+    )
+    return core.widen_to_full_copy(rule, forwards=mirror.origin == settings.RS3GW_REGION)
+
+
+def _add_first_rules(mirror: Mirror, planned: Sequence[Bucket], names: set[str]) -> None:
+    """Give their rules to buckets that have none; the small ones are copied here, without jobs."""
+    if mirror_terms.active_mirror_with(mirror.region) != mirror:
+        # Its new terms make another pass due.
+        return
+    served = Bucket.objects.filter(pk__in=[one.pk for one in planned], state__in=SERVED_STATES)
+    current = served.in_bulk()
+    buckets = [current[one.pk] for one in planned if one.pk in current]
+    rules = {bucket.name: _new_rule(mirror, bucket, names) for bucket in buckets}
+    pairs = [(bucket, rules[bucket.name]) for bucket in buckets]
+    digests = small_buckets.copy_before_rules(mirror.region, pairs)
+    copied = [rule for name, rule in rules.items() if name in digests]
+    region, added = ReplicationRegion.objects.get(name=mirror.region), set[str]()
+    try:
+        for start in range(0, len(copied), RULES_PER_TRANSACTION):
+            some = copied[start : start + RULES_PER_TRANSACTION]
+            saved = rule_writes.add_rules_of_copied_buckets(some, region, author=AUTHOR)
+            added.update(rule.bucket for rule in saved)
+    finally:
+        for name in small_buckets.changed_since([b for b in buckets if b.name in added], digests):
+            rule_writes.start_backfill(None, rules[name], AUTHOR)
+    for name, rule in rules.items():
+        if name not in digests:
+            _save_rule(rule)
 
 
 def _oldest_write_hlc(mirror: Mirror, bucket: Bucket) -> int:
@@ -195,7 +266,7 @@ def _is_rule_obsolete(
         return True
     if bucket is None or rule not in rules.of(bucket):
         return _has_sent_last_changes(rule)
-    return not mirror_terms.includes_bucket(mirror, bucket) or rule != rules.to_take_in(bucket)
+    return not mirror_terms.includes_bucket(mirror, bucket) or rule is not rules.to_take_in(bucket)
 
 
 def _has_sent_last_changes(rule: Rule) -> bool:

@@ -1,6 +1,6 @@
 """Saves, pauses and deletes rules, for all nodes of this region."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Unpack
 
@@ -14,7 +14,7 @@ from replication.jobs import controls
 from replication.log import bucket_owners, registers
 from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError, ObjectsLeave
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, put_register, put_registers
 from replication.models import (
     BucketReplicationConfig,
     CopyKind,
@@ -23,7 +23,7 @@ from replication.models import (
 )
 from replication.regions import reserved_destinations, rule_owners, shared_rows
 from replication.regions.copying.copy_removal import serialize_rule
-from replication.regions.core.shares import Share, register_key
+from replication.regions.core.shares import RULE_SCOPE, Share, register_key
 from replication.regions.read_through import allowed_buckets
 from replication.regions.rules import mirror_guard, rule_preview
 from replication.regions.sending import region_routes
@@ -167,17 +167,9 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     scope, register = register_key(Share.RULES, name, home)
     previous = (registers.read(scope, register) if stored else None) or {}
     value = {
-        **wanted.to_json(),
+        **_register_value(wanted, region, selects_since_ms, places_since_ms),
         **rule_owners.binding_to_save(stored, bucket, places_since_ms).to_json(),
-        "saved_in": settings.RS3GW_REGION,
-        "region_home": shared_rows.endpoint_home_region(region),
-        "bucket": bucket,
-        "region": region.name,
-        "since_hlc": wanted.since_hlc,
-        **({"is_mirror": True} if wanted.is_mirror else {}),
         "revision": 1 if former is None else former.revision + 1,
-        "selects_since_ms": selects_since_ms,
-        "places_since_ms": places_since_ms,
         "left": str(left or ""),
         "created_ms": previous.get("created_ms", clock.now_ms()),
     }
@@ -185,13 +177,64 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     if removal is not None:
         controls.start(removal, "the rule selects fewer objects", author=author, restart=True)
     if is_in_effect:
-        _start_backfill(former, wanted, author)
+        start_backfill(former, wanted, author)
         if region.kind == RegionKind.RS3GW and may_widen_selection(former, wanted):
             _resend_overlapping_policies(wanted, author)
     return BucketReplicationConfig.objects.select_related("region").get(name=name)
 
 
-def _start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
+def add_rules_of_copied_buckets(
+    rules: Sequence[Rule], region: ReplicationRegion, *, author: str
+) -> list[Rule]:
+    """Create a few rules of a mirror in one transaction, without jobs; return the created ones.
+
+    Each has its `owner`, and a bucket that the region has already. A rule is left out if another
+    one has its name or its bucket by now.
+    """
+    names, buckets = [rule.name for rule in rules], [rule.bucket for rule in rules]
+    related = Q(name__in=names) | Q(bucket__in=buckets) | Q(destination_bucket__in=buckets)
+    taken: set[str] = set()
+    rows = BucketReplicationConfig.objects.filter(related).order_by()
+    for name, region_id, *places in rows.values_list(
+        "name", "region", "bucket", "destination_bucket"
+    ):
+        taken |= {name, *(places if region_id == region.pk else ())}
+    added = [rule for rule in rules if taken.isdisjoint((rule.name, rule.bucket))]
+    if not added:
+        return []
+    selects_ms, places_ms = _change_times_ms(None, added[0])
+    values = {
+        rule.name: {
+            **_register_value(rule, region, selects_ms + number, places_ms + number),
+            **rule_owners.OwnerBinding(rule.owner, places_ms + number).to_json(),
+            "revision": 1,
+            "left": str(OnDeselect.KEEP),
+            "created_ms": clock.now_ms(),
+            "is_bucket_copied": True,
+        }
+        for number, rule in enumerate(added)
+    }
+    put_registers(scope=RULE_SCOPE, values=values, author=author)
+    return added
+
+
+def _register_value(
+    rule: Rule, region: ReplicationRegion, selects_since_ms: int, places_since_ms: int
+) -> dict[str, object]:
+    return {
+        **rule.to_json(),
+        "saved_in": settings.RS3GW_REGION,
+        "region_home": shared_rows.endpoint_home_region(region),
+        "bucket": rule.bucket,
+        "region": region.name,
+        "since_hlc": rule.since_hlc,
+        **({"is_mirror": True} if rule.is_mirror else {}),
+        "selects_since_ms": selects_since_ms,
+        "places_since_ms": places_since_ms,
+    }
+
+
+def start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
     """Start a job that copies the objects which a saved rule newly selects, if there may be any."""
     is_resumed = former is not None and former.is_paused and not wanted.is_paused
     if may_widen_selection(former, wanted) or (is_resumed and wanted.is_enabled):

@@ -119,9 +119,10 @@ def test_pausing_lane_interrupts_its_transfers_but_not_copy_jobs(lane, monkeypat
     def send(_):
         return sum(map(len, throttling.throttle_chunks([bytes(KIB)]))), []
 
-    job = SimpleNamespace(region="eu")
-    turn = SimpleNamespace(job=job, is_over=lambda: False)
-    assert job_sender._send_throttled(turn, SimpleNamespace(send=send), []) == (KIB, [])
+    assert job_sender.send_throttled("eu", SimpleNamespace(send=send), [], lambda: False) == (
+        KIB,
+        [],
+    )
 
 
 def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_path):

@@ -4,7 +4,7 @@ import contextlib
 import itertools
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 from django.db.models.signals import post_init
 
 from replication.core.filters import ReplicationFilter
@@ -155,3 +155,13 @@ def test_region_outage_limits_failed_job_attempts_per_scheduler_round(regions, w
     assert ReplicationEventRecord.objects.count() - before == job_scheduler.FAILED_TURNS_MAX
     titles = [job.title for job in running_work.unfinished_jobs()]
     assert titles[running_work.RULE_JOBS_MAX :] == ["Copy the objects of 3 more rules"]
+
+
+def test_rule_index_forgets_an_added_rule_that_was_rolled_back(west):
+    add_rule(west, "first")
+    with transaction.atomic():
+        BucketReplicationConfig.objects.create(name="undone", bucket="undone", region=west)
+        assert "undone" in rule_index.rules_to_region(WEST).by_name
+        transaction.set_rollback(True)
+    BucketReplicationConfig.objects.create(name="kept", bucket="kept", region=west)
+    assert set(rule_index.rules_to_region(WEST).by_name) == {"first", "kept"}
