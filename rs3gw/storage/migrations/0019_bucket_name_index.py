@@ -4,7 +4,7 @@ from django.db import migrations, models
 class Migration(migrations.Migration):
 
     dependencies = [
-        ('storage', '0017_usage_origins'),
+        ('storage', '0018_version_indexes'),
     ]
 
     operations = [
