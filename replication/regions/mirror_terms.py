@@ -72,7 +72,9 @@ def _cached_mirrors(_: str) -> Sequence[Mirror]:
 
 
 def _read_mirrors() -> Sequence[Mirror]:
-    return tuple(parse_mirror(region, value) for region, value in sorted(_stored_mirrors()))
+    return tuple(
+        parse_mirror(region, value) for region, value in sorted(_stored_mirrors()) if value
+    )
 
 
 def active_mirror_with(region: str) -> Mirror | None:

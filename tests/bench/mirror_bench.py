@@ -53,9 +53,11 @@ class MirrorBench:
     def wait(self, condition, pause_seconds):
         """Poll slowly, because the answers cost processor time too."""
         deadline = time.monotonic() + STEP_SECONDS_MAX
-        while not condition():
-            assert time.monotonic() < deadline, f"timeout after: {self.rows}"
-            time.sleep(pause_seconds)
+        while (asked_at := time.monotonic()) < deadline:
+            if condition():
+                return
+            time.sleep(min(30, max(pause_seconds, 10 * (time.monotonic() - asked_at))))
+        raise TimeoutError(f"The step after these did not end: {self.rows}")
 
     def create_bucket(self, number):
         s3, name = self.clients[EAST], bucket_name(number)
@@ -101,7 +103,7 @@ class MirrorBench:
             assert s3.get_bucket_versioning(Bucket=name)["Status"] == "Enabled"
 
     def run(self):
-        pause_seconds = max(2, self.count / 500)
+        pause_seconds = 2
         with self.step("create the buckets"), ThreadPoolExecutor(4) as pool:
             list(pool.map(self.create_bucket, range(self.count)))
         with self.step("first copy"):

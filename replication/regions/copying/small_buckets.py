@@ -26,7 +26,9 @@ from rs3gw.storage.models import Bucket
 logger = logging.getLogger(__name__)
 VERSIONS_MAX = 50
 BUCKET_BYTES_MAX = 2**20
-SEND_SECONDS_MAX = 10.0
+# The other region applies a request in one transaction, and creating a bucket is slow.
+SETUP_EVENTS_MAX = 25
+SEND_SECONDS_MAX = 20.0
 NEWEST_HLC = 2**62
 _HAS_MORE_VERSIONS = "SELECT 1 FROM storage_objectversion WHERE bucket_id = %s LIMIT 1 OFFSET %s"
 
@@ -121,6 +123,8 @@ def _send(region: str, sender: Sender, unsent: Mapping[str, _Contents]) -> set[s
             events = (parcel.event for parcel in batch)
             accepted.difference_update(e.bucket for e in events if (e.actor, e.seq) not in taken)
 
-    send([parcel for contents in unsent.values() for parcel in contents.setup])
+    setup = [parcel for contents in unsent.values() for parcel in contents.setup]
+    for start in range(0, len(setup), SETUP_EVENTS_MAX):
+        send(setup[start : start + SETUP_EVENTS_MAX])
     send([parcel for name in sorted(accepted) for parcel in unsent[name].objects])
     return accepted

@@ -1,7 +1,8 @@
 """Sorts this region's buckets by their relation to another region, in a fixed number of queries.
 
 The result is kept until a bucket or a register changes, so the reports of an idle node cost the
-same with any number of buckets.
+same with any number of buckets. That of a large mirror may be some seconds old, because each new
+rule is such a change. A region that hands its writes over asks for a fresh one.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -28,6 +29,9 @@ from rs3gw.storage.models import Bucket
 
 # On PostgreSQL, a change may commit after one with a higher number.
 KEEP_SECONDS = 600.0
+MANY_BUCKETS = 500
+REUSE_PER_READING = 20
+REUSE_SECONDS_MAX = 20.0
 _RULE_COLUMNS = (
     "name",
     "bucket",
@@ -68,17 +72,37 @@ class Inventory:
     has_outdated_holds: bool
 
 
-_known: dict[str, tuple[object, float, Inventory]] = process_state.resettable({})
+@dataclass(frozen=True, slots=True)
+class _Known:
+    """An inventory, and what it was read from; until `reused_until`, only the mirrors count."""
+
+    inventory: Inventory
+    version: object
+    mirrors: object
+    read_at: float
+    reused_until: float
+
+
+_known: dict[str, _Known] = process_state.resettable({})
 
 
 def get_inventory(region: str, *, is_fresh: bool = False) -> Inventory:
     """Return the inventory; with `is_fresh`, one that is read from the database now."""
     version = cache.version(), RegisterRevision.objects.aggregate(last=Max("pk"))["last"]
+    mirrors = [
+        (one, mirror_terms.main_region(one), mirror_terms.sends_all_buckets(one))
+        for one in mirror_terms.active_mirrors()
+    ]
     now, known = clock.monotonic(), _known.get(region)
-    if is_fresh or known is None or known[0] != version or now - known[1] > KEEP_SECONDS:
-        inventory = _read_inventory(region, served_buckets(is_fresh=is_fresh))
-        known = _known[region] = version, now, inventory
-    return known[2]
+    if known is not None and not is_fresh:
+        is_unchanged = known.version == version and now - known.read_at <= KEEP_SECONDS
+        if is_unchanged or (known.mirrors == mirrors and now < known.reused_until):
+            return known.inventory
+    inventory = _read_inventory(region, served_buckets(is_fresh=is_fresh))
+    seconds = clock.monotonic() - now if len(inventory.mirrored) >= MANY_BUCKETS else 0.0
+    reused_until = now + min(REUSE_SECONDS_MAX, REUSE_PER_READING * seconds)
+    _known[region] = _Known(inventory, version, mirrors, now, reused_until)
+    return inventory
 
 
 def _read_inventory(region: str, served: Sequence[Bucket]) -> Inventory:
