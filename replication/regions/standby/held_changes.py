@@ -17,6 +17,7 @@ from replication.log.writes.register_writes import put_register
 from replication.models import Register
 from replication.regions import mirror_terms
 from rs3gw.common import cache, clock, hlc
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
@@ -68,6 +69,9 @@ class Stored:
         value = {**self.value, "state": state, "decided_by": author}
         put_register(scope=SCOPE, name=self.name, value=value, author=author)
         return Stored(self.name, value, self.bucket).change
+
+
+_any_held_change = prepared(Register.objects.filter(scope=SCOPE).values_list("pk")[:1])
 
 
 def define_registers() -> None:
@@ -204,6 +208,9 @@ def write_hold_lookup() -> write_holds.HoldOf:
 
     @functools.cache
     def removals() -> dict[str, Any]:
+        # Each new copy asks, and most regions hold no change.
+        if not _any_held_change():
+            return {}
         rows = Register.objects.filter(scope=SCOPE, value__kind=DELETION, value__state=APPROVED)
         return dict(rows.values_list("name", "value"))
 
