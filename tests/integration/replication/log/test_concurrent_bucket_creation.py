@@ -14,8 +14,6 @@ from rs3gw.storage.models import Bucket
 
 
 def test_concurrent_transactions_create_one_bucket_row(transactional_db):
-    if connection.vendor != "postgresql":
-        pytest.skip("SQLite runs one transaction at a time.")
     incarnation, stamp = str(uuid.uuid4()), Stamp(256, 1, hlc.pack(clock.now_ms()))
     has_started = threading.Event()
 
@@ -26,8 +24,8 @@ def test_concurrent_transactions_create_one_bucket_row(transactional_db):
 
     def create_in_thread():
         try:
+            has_started.set()
             with transaction.atomic():
-                has_started.set()
                 return create()
         finally:
             connection.close()

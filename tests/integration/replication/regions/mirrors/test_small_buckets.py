@@ -36,9 +36,10 @@ def add_rules(region):
         return set(CopyJob.objects.filter(kind="backfill").values_list("bucket", flat=True))
 
 
-def test_small_buckets_are_copied_and_compared_with_few_requests(mirrored, network, settings):
+def test_small_buckets_are_copied_and_compared_with_few_requests(mirrored, network):
     us, eu = mirrored
-    us.put(f"{NAMES[1]}/a", "x" * (settings.RS3GW_INLINE_BODY_MAX_BYTES + 1))
+    us.put(f"{NAMES[1]}/deleted")
+    us.delete(f"{NAMES[1]}/deleted")
     before = network.requests
 
     assert add_rules(us) == {NAMES[1]}
