@@ -4,7 +4,7 @@ from django.db import migrations, models
 class Migration(migrations.Migration):
 
     dependencies = [
-        ('storage', '0018_version_indexes'),
+        ('storage', '0019_body_locations'),
     ]
 
     operations = [
