@@ -1,14 +1,16 @@
-"""Computes the slowest hash of a large body in a second thread, while the first one receives it."""
+"""Computes MD5 and SHA-256 of a large body in threads of their own, while it is being received."""
 
+import contextlib
 import queue
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator
 
 from rs3gw.storage.core.checksums import Digests
 
-# Starting a thread does not pay for less.
-THREAD_AFTER_BYTES = 2**20
+# Starting threads does not pay for less.
+THREADS_AFTER_BYTES = 2**20
 QUEUED_CHUNKS_MAX = 4
+Update = Callable[[bytes], None]
 
 
 def hashed(chunks: Iterable[bytes], digests: Digests) -> Generator[bytes, None, None]:
@@ -20,26 +22,34 @@ def hashed(chunks: Iterable[bytes], digests: Digests) -> Generator[bytes, None, 
     for chunk in iterator:
         digests.update(chunk)
         yield chunk
-        if digests.size_bytes >= THREAD_AFTER_BYTES:
-            yield from _hashed_in_two_threads(iterator, digests)
+        if digests.size_bytes >= THREADS_AFTER_BYTES:
+            yield from _hashed_in_threads(iterator, digests)
             return
 
 
-def _hashed_in_two_threads(chunks: Iterator[bytes], digests: Digests) -> Iterator[bytes]:
-    waiting: queue.Queue[bytes | None] = queue.Queue(QUEUED_CHUNKS_MAX)
-    arguments = (waiting, digests.split_off_slowest())
-    thread = threading.Thread(target=_update_all, args=arguments, name="hash", daemon=True)
-    thread.start()
-    try:
+def _hashed_in_threads(chunks: Iterator[bytes], digests: Digests) -> Iterator[bytes]:
+    with contextlib.ExitStack() as threads:
+        updates = [threads.enter_context(_in_thread(one)) for one in digests.split_off_slow()]
         for chunk in chunks:
-            waiting.put(chunk)
+            for update in updates:
+                update(chunk)
             digests.update(chunk)
             yield chunk
+
+
+@contextlib.contextmanager
+def _in_thread(update: Update) -> Iterator[Update]:
+    """Yield a function that queues chunks for `update`; leaving waits until all are done."""
+    waiting: queue.Queue[bytes | None] = queue.Queue(QUEUED_CHUNKS_MAX)
+
+    def work() -> None:
+        for chunk in iter(waiting.get, None):
+            update(chunk)
+
+    thread = threading.Thread(target=work, name="hash", daemon=True)
+    thread.start()
+    try:
+        yield waiting.put
     finally:
         waiting.put(None)
         thread.join()
-
-
-def _update_all(waiting: queue.Queue[bytes | None], update: Callable[[bytes], None]) -> None:
-    for chunk in iter(waiting.get, None):
-        update(chunk)

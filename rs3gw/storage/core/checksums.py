@@ -67,12 +67,11 @@ class Digests:
                 self._hashes[name] = getattr(hashlib, name)(usedforsecurity=False)
         self._updated = self._hashes
 
-    def split_off_slowest(self) -> Callable[[bytes], None]:
-        """Return the function that updates MD5, or else SHA-256; `update` no longer calls it."""
-        slowest = self._hashes.get("md5") or self._hashes["sha256"]
-        self._updated = {name: one for name, one in self._hashes.items() if one is not slowest}
-        update: Callable[[bytes], None] = slowest.update
-        return update
+    def split_off_slow(self) -> list[Callable[[bytes], None]]:
+        """Return the functions that update MD5 and SHA-256; `update` no longer calls them."""
+        self._updated = dict(self._hashes)
+        slow = [name for name in ("md5", "sha256") if name in self._hashes]
+        return [self._updated.pop(name).update for name in slow]
 
     def update(self, data: bytes) -> None:
         self.size_bytes += len(data)

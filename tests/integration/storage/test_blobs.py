@@ -9,6 +9,7 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.storage import blobs, file_sums, rows, unused_bodies
 from rs3gw.storage.core import encrypted_bodies
+from rs3gw.storage.core.checksums import ALGORITHMS, checksum_of
 from rs3gw.storage.errors import EntityTooLarge
 from rs3gw.storage.models import InlineBody, ObjectVersion
 
@@ -138,3 +139,16 @@ def test_size_limit_for_peer_bodies_allows_encryption_overhead(settings):
     with pytest.raises(EntityTooLarge):
         blobs.stage_raw(chunks(stored + b"x"))
     assert incoming_files() == []
+
+
+@pytest.mark.parametrize("algorithm", ALGORITHMS)
+def test_digests_of_a_large_body_equal_those_of_one_pass(algorithm):
+    pieces = [os.urandom(300_001) for _ in range(8)]
+    whole = b"".join(pieces)
+
+    body = blobs.stage(pieces, algorithms=[algorithm])
+    body.discard()
+
+    assert body.md5_hex == hashlib.md5(whole, usedforsecurity=False).hexdigest()
+    assert body.sha256_hex == hashlib.sha256(whole).hexdigest()
+    assert body.checksums == {algorithm: checksum_of(algorithm, whole)}
