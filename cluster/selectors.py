@@ -3,6 +3,7 @@
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import cached_property
 
 from django.conf import settings
@@ -27,7 +28,15 @@ from cluster.core.node import (
 from cluster.core.removed_nodes import Removal, Removals
 from cluster.core.voting_sets import Electorate
 from cluster.models import Node, NodeTransition, PeerView, RemovedNode, SeedContact
-from rs3gw.common import clock, database, identity, node_confirmation, process_state, shared_state
+from rs3gw.common import (
+    clock,
+    commit_detection,
+    identity,
+    node_confirmation,
+    process_state,
+    shared_state,
+)
+from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
 
 SNAPSHOT_SECONDS = 0.5
@@ -44,6 +53,8 @@ REPORTED_FIELDS = (
 )
 _nodes = prepared(Node.objects.annotate(has_secrets=signing_keys.HAS_SECRETS))
 _removed = prepared(RemovedNode.objects.all())
+LAST_SEEN = LiveColumns(Node, "last_seen", subject=["node_id"])
+ROUND_TRIPS = LiveColumns(PeerView, "told_at", "rtt_ms", subject=["observer", "node_id"])
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -149,7 +160,7 @@ class _Cache:
     def _read(self, now: float) -> Snapshot:
         """Read the table, unless nothing was committed since it was last read."""
         identity.refresh()
-        mark, is_apart = database.commit_marker(), _is_isolated()
+        mark, is_apart = commit_detection.marker(), _is_isolated()
         version = None if mark is None else (mark, identity.load(), is_apart)
         if version is not None and self._last_read is not None and self._last_read[0] == version:
             # A replaced secret expires on time, even if nothing was committed.
@@ -190,6 +201,18 @@ def members() -> list[NodeInfo]:
 
 def member(node_id: str) -> NodeInfo | None:
     return next((node for node in snapshot().members if node.node_id == node_id), None)
+
+
+def last_seen(node: NodeInfo) -> datetime:
+    """Return when this node last had contact with a member; it may ask the other processes."""
+    if node.is_self:
+        return clock.utcnow()
+    row = snapshot().rows.get(node.node_id)
+    return node.last_seen if row is None else LAST_SEEN.current(row).last_seen
+
+
+def with_last_seen(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
+    return [replace(node, last_seen=last_seen(node)) for node in nodes]
 
 
 def self_info() -> NodeInfo:
@@ -262,7 +285,7 @@ def node_counts() -> dict[str, int]:
 
 
 def peer_views() -> list[PeerView]:
-    return list(PeerView.objects.filter(observer=identity.load().node_id))
+    return ROUND_TRIPS.all_current(PeerView.objects.filter(observer=identity.load().node_id))
 
 
 def nodes_without(feature: str) -> list[str]:
@@ -427,6 +450,10 @@ def seed_nodes(rows: Iterable[Node]) -> dict[str, str]:
     node_ids = {seed: by_address.get(seed, "") for seed in seeds}
     missing = [seed for seed, node_id in node_ids.items() if not node_id]
     if missing:
-        met = SeedContact.objects.filter(address__in=missing)
-        node_ids.update(met.values_list("address", "node_id"))
+        node_ids.update(_seed_contacts(*missing))
     return node_ids
+
+
+@commit_detection.cached_while_quiet
+def _seed_contacts(*addresses: str) -> dict[str, str]:
+    return dict(SeedContact.objects.filter(address__in=addresses).values_list("address", "node_id"))

@@ -9,6 +9,7 @@ from cluster import conf
 from cluster.core.signing_secrets import ClusterSecret, secret_usage, signing_secret
 from cluster.models import ClusterSecret as Row
 from rs3gw.common import clock
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 
@@ -17,6 +18,7 @@ HAS_SECRETS = Exists(Row.objects.all())
 FIELDS = ("name", "sealed", "made_by", "made_at_ms", "signs_from_ms", "ends_at_ms")
 
 
+@cached_while_quiet
 def stored_secrets() -> dict[ClusterSecret, str]:
     """Return the known secrets and their texts, oldest first.
 

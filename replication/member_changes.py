@@ -9,6 +9,7 @@ from replication.regions.sync_status import version_status
 from replication.repair import eviction, read_repair, writer_ids
 from replication.repair.healing.healing_jobs import request_round
 from rs3gw.common import identity
+from rs3gw.common.commit_detection import cached_while_quiet
 
 
 def renew_writer_id() -> None:
@@ -29,6 +30,7 @@ def on_state_changed(node_id: str, new: str) -> None:
         link_breakers.on_member_failed(node_id)
 
 
+@cached_while_quiet
 def frontiers_for_gossip() -> dict[str, int]:
     return {str(actor): seq for actor, seq in selectors.frontiers().items()}
 
@@ -45,7 +47,13 @@ def save_frontiers_from_gossip(node_id: str, section: object) -> None:
     if not isinstance(section, dict) or node is None or str(node.actor) not in section:
         return
     frontiers = {int(actor): int(seq) for actor, seq in section.items()}
+    read_repair.record_frontiers(node_id, frontiers)
+    _apply_frontiers(node_id, tuple(frontiers.items()))
+
+
+@cached_while_quiet
+def _apply_frontiers(node_id: str, items: tuple[tuple[int, int], ...]) -> None:
+    frontiers = dict(items)
     if writer_ids.has_lost_own_changes(frontiers):
         joining.rejoin_as_new()
-    read_repair.record_frontiers(node_id, frontiers)
     lanes.confirm_frontiers(node_id, frontiers)

@@ -13,6 +13,7 @@ from replication.regions.mirrors import missed_deletions, progress, region_catch
 from replication.regions.read_through import allowed_buckets, read_answers
 from replication.regions.sync_status import freshness, region_watch
 from replication.repair import peer_views as repair
+from replication.repair.anti_entropy import index_fingerprint
 
 urlpatterns = [
     path("events", log.events),
@@ -28,7 +29,7 @@ urlpatterns = [
     *routes(regions.canary, regions.trace, permission_queries.handle_permission_request),
     *routes(state_exchange.handle_state, progress.handle_report),
     *routes(region_catch_up.handle_catch_up, missed_deletions.handle_deletions),
-    *routes(region_watch.handle_probe),
+    *routes(region_watch.handle_probe, index_fingerprint.handle_request),
     *routes(share_comparison.handle_summary_request, share_comparison.handle_resend_request),
     *routes(freshness.handle_region_request, freshness.handle_member_request),
     *routes(

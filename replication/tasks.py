@@ -9,13 +9,16 @@ from cluster import selectors as cluster_selectors
 from replication.log import bucket_state, notification_hooks
 from replication.log.sending import clock_skew_retries, drain, lanes, large_transfers, link_breakers
 from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL
+from replication.log.status import member_progress
 from replication.log.writes import multipart_uploads
 from replication.repair import eviction, log_and_tombstone_cleanup
 from replication.repair.anti_entropy import comparison_jobs, index_sums, missing_events
-from replication.repair.healing import disk_jobs
+from replication.repair.healing import disk_jobs, healing_jobs
 from replication.repair.healing.healing_jobs import heal_round, scrub_round
 from rs3gw.common import clock
+from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.storage.disks import disk_list
 
@@ -74,39 +77,45 @@ def _start_lanes() -> bool:
 
 
 @background_task("replication.tasks.trim_log", Every(TRIM_SECONDS, "trim-log"))
-def trim_log(**_: object) -> None:
+def trim_log(**_: object) -> Idle | None:
     """Give up destinations that are too far behind, and delete delivered changes from the log."""
     before = clock.utcnow() - timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
     run_steps(
         log_and_tombstone_cleanup.enforce_limits,
         lambda: log_and_tombstone_cleanup.trim_log(before=before),
     )
+    if log_and_tombstone_cleanup.has_backlog():
+        return None
+    return idle.until_cleanup(settings.RS3GW_EVENT_RETENTION_SECONDS)
 
 
 @background_task("replication.tasks.rejoin", Every(TRIM_SECONDS, "rejoin"))
-def rejoin(**_: object) -> None:
+def rejoin(**_: object) -> bool:
     """Join the region again if this node was evicted."""
     eviction.rejoin()
+    return not member_progress.is_rejoining()
 
 
 @background_task("replication.tasks.finish_uploads", Every(TRIM_SECONDS, "finish-uploads"))
-def finish_uploads(**_: object) -> None:
+def finish_uploads(**_: object) -> Idle:
     """Replicate completed multipart uploads, and delete those that ended on another node."""
     run_steps(multipart_uploads.replicate_completed_uploads, multipart_uploads.delete_stale_uploads)
+    return multipart_uploads.next_work()
 
 
 @background_task(
     "replication.tasks.close_gaps", Every(settings.RS3GW_GAP_CHECK_SECONDS, "close-gaps")
 )
-def close_gaps(**_: object) -> None:
+def close_gaps(**_: object) -> bool:
     """Fetch changes that a failed node sent to other nodes but not to this one."""
     missing_events.close_gaps()
+    return not missing_events.may_have_gaps()
 
 
 @background_task(
     "replication.tasks.compare",
     Every(5.0, "carry-out-comparisons"),
-    Every(settings.RS3GW_COMPARE_INTERVAL_SECONDS, "compare", {"by_schedule": True}),
+    Every(settings.RS3GW_COMPARE_INTERVAL_SECONDS, "compare", {"by_schedule": True}, is_check=True),
     hangs_after_seconds=6 * 3600,
 )
 def compare(*, by_schedule: bool = False, **_: object) -> bool:
@@ -129,26 +138,34 @@ def sum_index(**_: object) -> bool:
 
 
 @background_task("replication.tasks.forget", Every(TRIM_SECONDS, "forget"))
-def delete_old_tombstones(**_: object) -> None:
+def delete_old_tombstones(**_: object) -> Idle | None:
     """Give hidden buckets their names back, and remove old records of deletes."""
     run_steps(bucket_state.restore_bucket_names, log_and_tombstone_cleanup.purge_tombstones)
+    if log_and_tombstone_cleanup.is_tombstone_scan_open():
+        return None
+    return idle.until_cleanup(settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS)
 
 
 @background_task("replication.tasks.tidy", Every(10 * TRIM_SECONDS, "tidy"))
-def delete_obsolete_rows(**_: object) -> None:
+def delete_obsolete_rows(**_: object) -> Idle:
     """Remove obsolete rows of deleted buckets, former nodes and old deliveries."""
     log_and_tombstone_cleanup.purge_obsolete_rows()
+    return idle.until_cleanup(
+        settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS, settings.RS3GW_EVENT_RETENTION_SECONDS
+    )
 
 
 @background_task(
     TASK_HEAL, Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "heal"), hangs_after_seconds=3600
 )
-def heal(**_: object) -> None:
+def heal(**_: object) -> Idle | None:
     """Fetch missing copies of objects, and move misplaced ones."""
     if heal_round():
         heal.apply_async(
             countdown=HEAL_PAUSE_SECONDS, expires=settings.RS3GW_HEAL_INTERVAL_SECONDS + 30
         )
+        return None
+    return healing_jobs.next_healing()
 
 
 @background_task(
@@ -167,6 +184,7 @@ def run_disk_jobs(**_: object) -> bool:
     Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "scrub"),
     hangs_after_seconds=3600,
 )
-def scrub(**_: object) -> None:
+def scrub(**_: object) -> Idle:
     """Check stored data for damage, and continue to move objects between storage classes."""
     scrub_round()
+    return healing_jobs.next_scrub()

@@ -11,7 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote
 
-from rs3gw.common import trusted_authorities
+from rs3gw.common import check_hours, trusted_authorities
 from rs3gw.common.environment import env_file, generated_key, urls
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.common.environment.broker_url import broker_url
@@ -308,6 +308,7 @@ RS3GW_AUDIT_INTERVAL_SECONDS = envduration(
 RS3GW_SCRUB_INTERVAL_SECONDS = envduration(
     "RS3GW_SCRUB_INTERVAL_SECONDS", 7 * 86_400, minimum=1, maximum=365 * 86_400
 )
+RS3GW_CHECK_PERIODS = check_hours.parse("RS3GW_CHECK_HOURS", envlist("RS3GW_CHECK_HOURS"))
 RS3GW_SCRUB_TRANQUILITY = envint("RS3GW_SCRUB_TRANQUILITY", 4, minimum=0, maximum=100)
 
 if RS3GW_HEARTBEAT_TIMEOUT_SECONDS < 2 * RS3GW_HEARTBEAT_INTERVAL_SECONDS:

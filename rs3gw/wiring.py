@@ -123,10 +123,12 @@ def _connect_membership() -> None:
 
 def _connect_gossip() -> None:
     sections: dict[str, tuple[hooks.Produce, hooks.Consume]] = {
-        removal.SECTION: (removal.gossip_section, removal.merge_gossip_section),
+        removal.SECTION: hooks.stored_section(removal.gossip_section, removal.merge_gossip_section),
         reachability.SECTION: (reachability.gossip_section, reachability.merge_gossip_section),
         disk_space.SECTION: (disk_space.gossip_section, disk_space.merge_gossip_section),
-        join_tokens.SECTION: (join_tokens.gossip_section, join_tokens.merge_gossip_section),
+        join_tokens.SECTION: hooks.stored_section(
+            join_tokens.gossip_section, join_tokens.merge_gossip_section
+        ),
         secret_rotation.SECTION: (
             secret_rotation.gossip_section,
             secret_rotation.merge_gossip_section,
@@ -135,10 +137,12 @@ def _connect_gossip() -> None:
             member_changes.frontiers_for_gossip,
             member_changes.save_frontiers_from_gossip,
         ),
-        "regions": (version_status.gossip_section, version_status.save_from_gossip),
+        "regions": hooks.stored_section(
+            version_status.gossip_section, version_status.save_from_gossip
+        ),
         "links": (link_reports.gossip_report, link_reports.save_from_gossip),
-        "stability": (eviction.gossip_section, eviction.merge_gossip_section),
-        last_use.SECTION: (last_use.gossip_section, last_use.save_from_gossip),
+        "stability": hooks.stored_section(eviction.gossip_section, eviction.merge_gossip_section),
+        last_use.SECTION: hooks.stored_section(last_use.gossip_section, last_use.save_from_gossip),
     }
     hooks.gossip_sections.update(sections)
 

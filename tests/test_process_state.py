@@ -22,7 +22,7 @@ NOT_RESET = {
         known_fields._operations typed_values.zone_names
     """,
     "threads, locks, buffers and connections": """
-        catch_up._monitor socket_io.buffers database._observer database._own
+        catch_up._monitor socket_io.buffers commit_detection._wal_indexes database._own
         feature_detection._detection_locks file_sums._buffer peer_threads.threads
         postgresql_session._configured process_metrics._wakeup_fds quorum_writes.pusher
         spans.exporter

@@ -1,6 +1,7 @@
 """Admin pages of nodes, their history, their connections and their departure."""
 
 from collections.abc import Iterator
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from django.contrib import admin, messages
@@ -86,7 +87,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
         "region",
         "address",
         "release",
-        "last_seen",
+        "shown_last_seen",
         "is_self",
     ]
     list_filter = ["state", "liveness", "region"]
@@ -106,7 +107,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
         "release",
         "protocol",
         "metadata",
-        "last_seen",
+        "shown_last_seen",
         "held_until",
         "state_changed_at",
         "incarnation",
@@ -117,6 +118,10 @@ class NodeAdmin(ReadOnlyModelAdmin):
     def shown_state(self, row: Node) -> SafeString:
         node = selectors.node_info_from_row(row)
         return state_badge_of(node.state_label if node.is_stopping else state_for_history(row))
+
+    @admin.display(description="last seen")
+    def shown_last_seen(self, row: Node) -> datetime:
+        return selectors.last_seen(selectors.node_info_from_row(row))
 
     @admin.display(description="version", ordering="version")
     def release(self, row: Node) -> str:

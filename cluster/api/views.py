@@ -32,7 +32,7 @@ class NodesView(APIView):
     @operation("cluster_nodes_list", answer=NodesSerializer)
     def get(self, request: Request) -> object:
         """Return the nodes that have not left, as the answering node knows them."""
-        return {"nodes": selectors.members()}
+        return {"nodes": selectors.with_last_seen(selectors.members())}
 
 
 class MatrixView(APIView):
@@ -51,7 +51,7 @@ class NodeView(APIView):
     @operation("cluster_nodes_retrieve", answer=NodeDetailSerializer)
     def get(self, request: Request, node_id: str) -> Response:
         """Return a node and the latest changes of its state."""
-        node = NodeSerializer(_find(node_id))
+        node = NodeSerializer(selectors.with_last_seen([_find(node_id)])[0])
         transitions = TransitionSerializer(selectors.transitions(node_id), many=True)
         return Response({**node.data, "transitions": transitions.data})
 

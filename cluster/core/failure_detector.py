@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from cluster.core.node import Liveness
 
+OVERDUE_AFTER_INTERVALS = 1.1
 SUSPECT_AFTER_INTERVALS = 2
 INDIRECT_ACK_INTERVALS = 1.5
 
@@ -36,6 +37,11 @@ class FailureDetector:
     def record_indirect_ack(self, node_id: str, now: float) -> None:
         """Record that another member reached a peer."""
         self._vouched_at[node_id] = now
+
+    def is_overdue(self, node_id: str, now: float) -> bool:
+        """Return whether a peer has missed a heartbeat."""
+        silence = now - self._last_contact.get(node_id, now)
+        return silence >= OVERDUE_AFTER_INTERVALS * self.heartbeat_interval_seconds
 
     def is_silent(self, node_id: str, now: float) -> bool:
         """Return whether a peer is silent long enough to probe it indirectly."""

@@ -87,7 +87,8 @@ class NodeInfo:
     """A node as this node knows it now.
 
     Attributes:
-        last_seen: When this node last had contact with it.
+        last_seen: The last contact that was stored. For a node that is up and working,
+            `selectors.last_seen` returns a later one.
         metadata: Labels; `zone` is its failure domain.
         actor: Writer id of its data directory; another one means another disk.
         incarnation: Counter that it raises with every change of its own record.

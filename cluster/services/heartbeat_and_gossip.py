@@ -1,7 +1,7 @@
 """The worker's two ticks: heartbeats to all peers, and gossip with a few.
 
-A tick reads the table once. It writes only changes and, with each heartbeat, when peers were last
-seen. `now` is in monotonic seconds.
+A tick reads the table only after a commit, and writes only changes. While nothing changes, a peer
+gets gossip only every `SECTION_RESEND_SECONDS`. `now` is in monotonic seconds.
 """
 
 import json
@@ -21,6 +21,7 @@ from cluster.rpc import call_many, start_calls
 from cluster.rpc.membership_endpoints import GOSSIP, HEARTBEAT, Heartbeat, HeartbeatAnswer
 from cluster.selectors import Snapshot
 from cluster.services import (
+    disk_space,
     foreign_seeds,
     hooks,
     last_seen,
@@ -34,7 +35,7 @@ from cluster.services import (
 from cluster.services.joining import advance_startup, join, other_seeds, start
 from cluster.services.worker_memory import WorkerMemory, worker_memory
 from cluster.transport import PeerClient
-from rs3gw.common import node_confirmation
+from rs3gw.common import commit_detection, node_confirmation
 
 logger = logging.getLogger(__name__)
 HEARTBEAT_WAIT_SECONDS_MAX = 2.0
@@ -65,8 +66,6 @@ def heartbeat_tick(now: float) -> None:
         for p in seen
         if not _handle_heartbeat_response(memory, p, answers[p.address], before, now)
     ]
-    if seen:
-        last_seen.update_last_seen([before.own.node_id, *(peer.node_id for peer in seen)])
     if behind:
         _gossip_with(memory, behind, now)
     _finish_membership_change(before, answers, seen)
@@ -157,11 +156,33 @@ def gossip_tick(now: float, rng: random.Random) -> None:
         advance_startup()
         before = selectors.read_fresh_snapshot()
     if before.peers and before.own.lifecycle != Lifecycle.STARTING:
-        _gossip_with(memory, choose_peers(before.peers, other_seeds(before), rng), now)
+        _gossip_if_needed(memory, before, choose_peers(before.peers, other_seeds(before), rng), now)
     memory.store_liveness(selectors.snapshot().rows, now)
 
 
-def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> None:
+def _gossip_if_needed(
+    memory: WorkerMemory, snapshot: Snapshot, addresses: Sequence[str], now: float
+) -> None:
+    """Gossip with the peers that may lack news, or that have missed a heartbeat."""
+    disk_space.gossip_section()
+    mark = commit_detection.quiet_marker()
+    overdue = {peer.address for peer in snapshot.peers if memory.is_overdue(peer.node_id, now)}
+
+    def is_up_to_date(address: str) -> bool:
+        agreed_mark, agreed_at = memory.agreed.get(address, (None, now))
+        is_recent = now - agreed_at < SECTION_RESEND_SECONDS
+        return mark is not None and mark == agreed_mark and is_recent and address not in overdue
+
+    if due := [address for address in addresses if not is_up_to_date(address)]:
+        replies = _gossip_with(memory, due, now)
+        for address in due:
+            is_same = address in replies and replies[address].digest == snapshot.table.digest()
+            memory.agreed[address] = (mark if is_same else None, now)
+
+
+def _gossip_with(
+    memory: WorkerMemory, addresses: Iterable[str], now: float
+) -> Mapping[str, GossipReply]:
     snapshot = selectors.snapshot()
     sections = {name: produce() for name, (produce, _) in hooks.gossip_sections.items()}
     texts = {name: json.dumps(value, sort_keys=True) for name, value in sections.items()}
@@ -179,6 +200,7 @@ def _gossip_with(memory: WorkerMemory, addresses: Iterable[str], now: float) -> 
             memory.sections_sent[address, name] = (texts[name], now)
         _merge_reply(memory, address, reply, now)
     _send_missing_records(replies.answers)
+    return replies.answers
 
 
 def _due_sections(

@@ -1,10 +1,12 @@
 """Calls from the cluster to the packages that hold data. `rs3gw.wiring` connects them."""
 
+import json
 from collections.abc import Callable, Sequence
 
 from cluster.core.node import NodeInfo
 from cluster.core.voting_sets import Electorate
 from cluster.services.leave_progress import LeaveProgress
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.slots import Slot
 
 Produce = Callable[[], object]
@@ -41,3 +43,11 @@ on_leaving: list[Callable[[LeaveProgress], object]] = []
 
 # name -> (returns JSON values to send to peers, takes the values that a peer has sent).
 gossip_sections: dict[str, tuple[Produce, Consume]] = {}
+
+
+def stored_section(produce: Produce, consume: Consume) -> tuple[Produce, Consume]:
+    """Return a section that only reads and writes the database, so an idle node can skip that."""
+    consume_text = cached_while_quiet(lambda sender, text: consume(sender, json.loads(text)))
+    return cached_while_quiet(produce), lambda sender, value: consume_text(
+        sender, json.dumps(value)
+    )

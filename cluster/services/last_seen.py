@@ -1,18 +1,16 @@
-"""Marks a peer as up on contact, unless it is flapping."""
+"""Records each contact with a peer, and marks it as up unless it is flapping."""
 
-from collections.abc import Collection
-
-from cluster import conf
+from cluster import conf, selectors
 from cluster.core.node import Lifecycle, Liveness
 from cluster.models import Node
 from cluster.services import member_table
 from rs3gw.common import clock
 
-LAST_SEEN_STALE_INTERVALS = 1.5
+STORED_AGE_INTERVALS_MAX = 0.5
 
 
 def record_contact(node_id: str, incarnation: int, row: Node | None) -> None:
-    """Store that a peer has sent or answered a message.
+    """Record that a peer has sent or answered a message.
 
     A peer with an older incarnation than the known one has lost its disk or was restored from a
     copy. Gossip corrects it, and it counts as up when it has caught up.
@@ -23,10 +21,12 @@ def record_contact(node_id: str, incarnation: int, row: Node | None) -> None:
         _mark_as_up(node_id)
         return
     now, interval = clock.utcnow(), conf.cluster_config().heartbeat_interval
-    # Usually the worker's own heartbeats keep this fresh and nothing is written here.
-    if abs(now - row.last_seen) > LAST_SEEN_STALE_INTERVALS * interval:
-        update_last_seen([node_id])
-        row.last_seen = now
+    # The downtime of a member that does not work counts from the stored time.
+    is_working = row.is_member and selectors.node_info_from_row(row).is_routable
+    if is_working or abs(now - row.last_seen) <= STORED_AGE_INTERVALS_MAX * interval:
+        selectors.LAST_SEEN.remember(row, last_seen=now)
+    else:
+        _store_last_seen(node_id)
 
 
 def _mark_as_up(node_id: str) -> None:
@@ -38,12 +38,13 @@ def _mark_as_up(node_id: str) -> None:
             liveness = Liveness.SUSPECT
             reason = f"answers again, but is unstable: not used until {row.held_until:%H:%M:%S}"
         if row.liveness == liveness:
-            update_last_seen([node_id])
+            _store_last_seen(node_id)
             return
         fields = {"liveness": liveness.value, "last_seen": clock.utcnow()}
         if member_table.update_row(row, fields, reason=reason):
             return
 
 
-def update_last_seen(node_ids: Collection[str]) -> None:
-    Node.objects.filter(node_id__in=node_ids).update(last_seen=clock.utcnow())
+def _store_last_seen(node_id: str) -> None:
+    Node.objects.filter(node_id=node_id).update(last_seen=clock.utcnow())
+    selectors.invalidate_cache()

@@ -16,6 +16,7 @@ from cluster.services import broadcast, hooks, leave_progress, member_table, rem
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.leave_progress import LeaveCancelled, LeaveInterrupted, LeaveProgress
 from cluster.services.worker_memory import WorkerMemory
+from rs3gw.common.commit_detection import cached_while_quiet
 
 logger = logging.getLogger(__name__)
 LAST_STEP = "informing the other nodes"
@@ -115,11 +116,14 @@ def _send_own_record(peers: list[NodeInfo]) -> list[str]:
     return list(broadcast.call_nodes(peers, LEAVE, member_table.own_record()))
 
 
+_unfinished_run = cached_while_quiet(leave_progress.unfinished_run, is_lasting=lambda run: not run)
+
+
 def resume(memory: WorkerMemory) -> None:
     """Continue a leave that waits, in a thread: the ticks must go on."""
     if not conf.is_enabled() or (memory.leaving is not None and memory.leaving.is_alive()):
         return
-    run = leave_progress.unfinished_run()
+    run = _unfinished_run()
     progress = leave_progress.claim_run(run) if run is not None else None
     if progress is not None:
         memory.leaving = threading.Thread(

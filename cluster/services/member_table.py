@@ -139,6 +139,7 @@ def update_row(
     """
     before, visible_before, actor_before = state_for_history(row), visible_state(row), row.actor
     now = clock.utcnow()
+    fields = {**_unstored_last_seen(row), **fields}
     with transaction.atomic():
         unchanged = Node.objects.filter(
             pk=row.pk, incarnation=row.incarnation, state=row.state, liveness=row.liveness
@@ -160,6 +161,16 @@ def update_row(
         _report_state_change(row.node_id, visible_state(row))
     selectors.invalidate_cache()
     return True
+
+
+def _unstored_last_seen(row: Node) -> dict[str, Any]:
+    """Return the time of the last contact as a field, if the row has an older one."""
+    latest = {} if row.is_self else selectors.LAST_SEEN.latest(row)
+    if latest or row.is_self or row.liveness != Liveness.ALIVE:
+        return latest
+    # The time was lost in a crash. The peer was up until then, so its downtime begins now.
+    earliest = clock.utcnow() - conf.cluster_config().heartbeat_timeout
+    return {"last_seen": earliest} if row.last_seen < earliest else {}
 
 
 def _write_history(row: Node, old: str, new: str, reason: str, now: datetime) -> None:
@@ -200,7 +211,7 @@ def visible_state(row: Node) -> str:
 
 def was_seen_recently(row: Node) -> bool:
     """Return whether this node had direct contact with another within two heartbeats."""
-    silence = (clock.utcnow() - row.last_seen).total_seconds()
+    silence = (clock.utcnow() - selectors.LAST_SEEN.current(row).last_seen).total_seconds()
     interval = conf.cluster_config().heartbeat_interval.total_seconds()
     is_recent = 0 <= silence < SUSPECT_AFTER_INTERVALS * interval
     return is_recent and row.liveness == Liveness.ALIVE

@@ -1,12 +1,11 @@
 """Connections between nodes: each node's view of its peers.
 
-A view is stored when it changes, or else once a minute, and sent by gossip. In a large region only
-problems are sent.
+A view is stored when it changes, and sent by gossip. In a large region only problems are sent.
+Round trips stay in memory.
 """
 
 import logging
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
 
 from django.db import transaction
 
@@ -15,18 +14,17 @@ from cluster.core.membership import TEXT_CHARS_MAX
 from cluster.core.node import Liveness, NodeInfo
 from cluster.models import Node, PeerView
 from rs3gw.common import clock, identity
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 SECTION = "views"
-REFRESH = timedelta(minutes=1)
-# A round trip that differs by more than RTT_JITTER_MS is stored sooner.
-RTT_REFRESH = timedelta(seconds=10)
-RTT_JITTER_MS = 5.0
 VIEWS_SENT_MAX = 50
 RTT_MS_MAX = 1e6
-_own_view = prepared(
-    PeerView.objects.filter(observer__in=Node.objects.filter(is_self=True).values("node_id"))
+_own_view = cached_while_quiet(
+    prepared(
+        PeerView.objects.filter(observer__in=Node.objects.filter(is_self=True).values("node_id"))
+    )
 )
 
 
@@ -54,22 +52,24 @@ def store_local_reachability(
             new.pk = old.pk
             if (old.liveness, old.reaches) == (new.liveness, new.reaches):
                 new.since = old.since
-        if old is None or _is_outdated(old, new):
+        if old is None or _has_changed(old, new):
             new.save()
+        else:
+            _remember_round_trip(old, new)
     if stored:
         delete_departed_views()
 
 
-def _is_outdated(old: PeerView, new: PeerView) -> bool:
-    """Return whether a new view is worth a write: each commit empties caches in all processes."""
-    if (old.liveness, old.reaches, old.since) != (new.liveness, new.reaches, new.since):
-        return True
-    refresh = RTT_REFRESH if abs(new.rtt_ms - old.rtt_ms) > RTT_JITTER_MS else REFRESH
-    return abs(new.told_at - old.told_at) >= refresh
+def _has_changed(old: PeerView, new: PeerView) -> bool:
+    return (old.liveness, old.reaches, old.since) != (new.liveness, new.reaches, new.since)
+
+
+def _remember_round_trip(old: PeerView, new: PeerView) -> None:
+    selectors.ROUND_TRIPS.remember(old, told_at=new.told_at, rtt_ms=new.rtt_ms)
 
 
 def gossip_section() -> dict[str, list[object]]:
-    rows = _own_view()
+    rows = [selectors.ROUND_TRIPS.current(row, asks_others=False) for row in _own_view()]
     if len(rows) > VIEWS_SENT_MAX:
         rows = [row for row in rows if not row.reaches or row.liveness != Liveness.ALIVE]
     return {
@@ -86,14 +86,20 @@ def merge_gossip_section(observer: str, section: object) -> None:
     except (ValueError, TypeError, LookupError, OverflowError):
         logger.warning("%s sent a malformed view of the other nodes", observer)
         return
-    rows = PeerView.objects.filter(observer=observer)
-    stored = {row.node_id: row for row in rows}
+    stored = _stored_views(observer)
     has_same_nodes = stored.keys() == {view.node_id for view in views}
-    if has_same_nodes and not any(_is_outdated(stored[view.node_id], view) for view in views):
+    if has_same_nodes and not any(_has_changed(stored[view.node_id], view) for view in views):
+        for view in views:
+            _remember_round_trip(stored[view.node_id], view)
         return
     with transaction.atomic():
-        rows.delete()
+        PeerView.objects.filter(observer=observer).delete()
         PeerView.objects.bulk_create(views)
+
+
+@cached_while_quiet
+def _stored_views(observer: str) -> dict[str, PeerView]:
+    return {row.node_id: row for row in PeerView.objects.filter(observer=observer)}
 
 
 def _parse_views(observer: str, section: object) -> list[PeerView]:
@@ -131,7 +137,7 @@ def one_way_links(rows: Sequence[PeerView]) -> list[tuple[str, str]]:
 def reachability_matrix() -> tuple[list[str], list[PeerView]]:
     names = [node.node_id for node in selectors.members()]
     rows = PeerView.objects.filter(observer__in=names, node_id__in=names)
-    return names, list(rows)
+    return names, selectors.ROUND_TRIPS.all_current(rows)
 
 
 def delete_departed_views() -> None:

@@ -7,7 +7,7 @@ from datetime import datetime
 from django.core.signals import setting_changed
 from django.dispatch import receiver
 
-from cluster import conf
+from cluster import conf, selectors
 from cluster.core.failure_detector import FailureDetector
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import Node
@@ -24,6 +24,8 @@ class WorkerMemory:
         config = conf.cluster_config()
         # The JSON of each gossip section and when it was sent, by address and name.
         self.sections_sent: dict[tuple[str, str], tuple[str, float]] = {}
+        # By address: the commit marker when the peer last had all that this node knows, and when.
+        self.agreed: dict[str, tuple[object, float]] = {}
         self.advancing = threading.RLock()
         self.copying: threading.Thread | None = None
         self.leaving: threading.Thread | None = None
@@ -46,14 +48,29 @@ class WorkerMemory:
         with self._lock:
             self._detector.tick(now)
             self._detector.forget(rows)
-            for node_id, row in rows.items():
-                seen = (row.last_seen, row.incarnation, row.liveness)
-                known = self._known.get(node_id)
-                if known is None:
-                    self._detector.expect(node_id, now)
-                elif known[:2] != seen[:2] or (known != seen and row.liveness == Liveness.ALIVE):
-                    self._detector.observe(node_id, now)
-                self._known[node_id] = seen
+        for node_id, row in rows.items():
+            if not row.is_self:
+                self._pick_up_contact(node_id, row, now)
+
+    def _pick_up_contact(self, node_id: str, row: Node, now: float) -> None:
+        # A contact with a peer that has failed is stored, so there is no need to ask.
+        asks_others = row.liveness != Liveness.FAILED and self.is_overdue(node_id, now)
+        latest = selectors.LAST_SEEN.latest(row, asks_others=asks_others)
+        seen_at = latest.get("last_seen", row.last_seen)
+        age_seconds = (clock.utcnow() - seen_at).total_seconds()
+        with self._lock:
+            seen, known = (seen_at, row.incarnation, row.liveness), self._known.get(node_id)
+            if known is None:
+                self._detector.expect(node_id, now)
+            elif known[1] != seen[1] or (known[2] != seen[2] and row.liveness == Liveness.ALIVE):
+                self._detector.observe(node_id, now)
+            elif known[0] != seen_at and (latest or row.liveness == known[2]):
+                self._detector.observe(node_id, now - max(0.0, age_seconds))
+            self._known[node_id] = seen
+
+    def is_overdue(self, node_id: str, now: float) -> bool:
+        with self._lock:
+            return self._detector.is_overdue(node_id, now)
 
     def observe(self, node_id: str, now: float) -> None:
         with self._lock:

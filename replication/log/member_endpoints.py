@@ -73,6 +73,8 @@ HELD_BODIES = Endpoint(
     answer=json_of(HeldBodies),
     timeout_seconds=10.0,
 )
+# A canary of this size asks only whether it could be written. Earlier releases write it.
+CANARY_PROBE_BYTES = 17
 CANARY = Endpoint(
     "POST",
     "/_cluster/canary",

@@ -179,6 +179,8 @@ class Comparison(DifferingKeys, Job):
     keys_in_flight = models.BigIntegerField(default=0)
     keys_repaired = models.BigIntegerField(default=0)
     keys_left = models.BigIntegerField(default=0)
+    # When it was last found that neither side has changed since.
+    confirmed_at = models.DateTimeField(null=True, blank=True, db_default=None, editable=False)
 
     class Meta:
         ordering = ["-id"]
@@ -263,6 +265,8 @@ class CopyJob(DifferingKeys, Job):
     started_at = models.DateTimeField()
     compared_at = models.DateTimeField(null=True, blank=True)
     is_equal = models.BooleanField("was equal", default=False)
+    # When it was last found that neither side has changed since.
+    confirmed_at = models.DateTimeField(null=True, blank=True, db_default=None, editable=False)
 
     class Meta:
         verbose_name = "job between regions"

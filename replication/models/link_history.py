@@ -52,10 +52,14 @@ class NodeSample(Sample):
 
     `late` lists the rules whose changes had waited longer than their target: name, target in
     seconds, and since when they waited, in milliseconds.
+
+    Minutes in which no link had traffic or a backlog get no rows. `quiet_until` is the last of
+    those that followed this minute.
     """
 
     conflicts = models.BigIntegerField(default=0)
     late = models.JSONField(default=list, blank=True)
+    quiet_until = models.DateTimeField(null=True, blank=True, db_default=None)
 
     class Meta:
         constraints = [

@@ -18,6 +18,7 @@ from replication.regions.core import shares
 from replication.regions.core.pairing_tokens import PairingKeys
 from replication.regions.core.shares import Share
 from rs3gw.common import clock, database, hlc
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
 
@@ -34,6 +35,7 @@ _paired = prepared(ReplicationRegion.objects.exclude(sealed_pairing_key="").valu
 _SHARES = "SELECT shares, their_shares FROM replication_regionpairing WHERE region = %s"
 
 
+@cached_while_quiet
 def load_keys(region_name: str) -> PairingKeys:
     # Raw SQL, because each batch that arrives needs the keys.
     row = database.fetch_one(_KEYS, (region_name,))

@@ -9,7 +9,7 @@ from django.conf import settings
 
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from replication.log.errors import ControlError
-from replication.log.member_endpoints import CANARY
+from replication.log.member_endpoints import CANARY, CANARY_PROBE_BYTES
 from replication.log.peer_views import UnknownBucket
 from replication.regions import share_agreements
 from replication.regions.connections import pairing
@@ -37,8 +37,9 @@ from replication.regions.region_endpoints import (
 from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace
+from rs3gw.common import disk_check
 from rs3gw.common.errors import SealError
-from rs3gw.storage import blobs, commit, rows, selectors
+from rs3gw.storage import blobs, commit, disk_reserve, rows, selectors
 from rs3gw.storage.blobs import open_local
 
 CANARY_BYTES_MAX = 512 * 1024
@@ -110,10 +111,15 @@ def space(_: Caller, __: None) -> int | None:
 def canary(_: Caller, data: bytes) -> str:
     """Write bytes to disk and into the database, and return the hash of the bytes read back.
 
-    No entry refers to them, so garbage collection removes them.
+    No entry refers to them, so garbage collection removes them. For `CANARY_PROBE_BYTES` it only
+    checks that they could be written, so that an idle disk sleeps on.
     """
     if len(data) > CANARY_BYTES_MAX:
         raise CanaryTooLarge
+    if len(data) == CANARY_PROBE_BYTES:
+        disk_check.require_writable(settings.RS3GW_DATA_DIR)
+        if disk_reserve.has_free_space():
+            return hashlib.sha256(data).hexdigest()
     staged = blobs.stage([data])
     staged.install()
     small = data[: settings.RS3GW_INLINE_BODY_MAX_BYTES]

@@ -34,6 +34,7 @@ from replication.regions.core.shares import HOMED, SHARED_SCOPE, OfferDecision, 
 from replication.regions.region_endpoints import SHARES
 from replication.regions.sending import region_routes
 from rs3gw.common import clock, hlc
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.slots import Slot
 from rs3gw.storage import commit, rows
@@ -126,6 +127,7 @@ def put_pairing(region: str, keys: PairingKeys, ours: Shares, author: str) -> No
     put_register(scope=pairing_keys.PAIRING_SCOPE, name=region, value=value, author=author)
 
 
+@cached_while_quiet
 def offered_shares(region: str) -> tuple[Shares, Shares]:
     """Return this region's offer and the other region's."""
     row = RegionPairing.objects.filter(region=region).first() or RegionPairing()

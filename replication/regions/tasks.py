@@ -5,11 +5,13 @@ from django.conf import settings
 from replication.log.status import link_samples
 from replication.models import UnconfirmedKey
 from replication.regions import grant_rows
-from replication.regions.copying import job_scheduler, resending
+from replication.regions.copying import job_scheduler, resending, unchanged_copies
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
 from replication.regions.sync_status import canaries, region_watch, topology
+from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.common.background_tasks.steps import run_steps
 
 JOB_EXPIRES_SECONDS = 30.0
@@ -18,13 +20,23 @@ JOB_EXPIRES_SECONDS = 30.0
 @background_task(
     "replication.tasks.work_on_jobs", Every(5.0, "work-on-jobs"), hangs_after_seconds=3600
 )
-def work_on_jobs(**_: object) -> bool:
+def work_on_jobs(**_: object) -> Idle | None:
     """Continue jobs such as copies and imports, and apply decisions about held deletes."""
     if not job_scheduler.has_work():
-        return True
+        return Idle()
     if job_scheduler.run_job_round():
         work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
-    return False
+        return None
+    return job_scheduler.next_work()
+
+
+@background_task(
+    "replication.tasks.confirm_comparisons",
+    Every(settings.RS3GW_COMPARE_INTERVAL_SECONDS / 3, "confirm-comparisons", is_check=True),
+)
+def confirm_comparisons(**_: object) -> None:
+    """Check whether this region or a paired one has changed since they were compared."""
+    unchanged_copies.confirm_comparisons()
 
 
 @background_task("replication.tasks.retry_refused_buckets", Every(5.0, "retry-refused-buckets"))
@@ -38,7 +50,7 @@ def retry_refused_buckets(**_: object) -> bool:
 )
 def send_canaries(**_: object) -> None:
     """Send test changes that measure the delay to other regions."""
-    canaries.send_canaries()
+    canaries.send_canaries(is_scheduled=True)
 
 
 @background_task(
@@ -70,26 +82,32 @@ def sample_links(**_: object) -> None:
 
 
 @background_task("replication.tasks.look_again", Every(15.0, "look-again"))
-def recheck_unconfirmed_keys(**_: object) -> None:
+def recheck_unconfirmed_keys(**_: object) -> bool:
     """Update keys at S3 regions that were sent while too few nodes answered."""
-    if UnconfirmedKey.objects.exists():
+    if has_keys := UnconfirmedKey.objects.exists():
         # Imported here because the S3 client library is large.
         from replication.regions.s3_endpoints import key_rechecks
 
         key_rechecks.recheck_due_keys()
+    return not has_keys
 
 
 @background_task(
     "rs3gw.console.tasks.end_pauses", Every(10.0, "end-pauses"), hangs_after_seconds=60
 )
-def end_pauses(**_: object) -> None:
+def end_pauses(**_: object) -> Idle:
     """Resume replication when a timed pause has ended."""
     region_pauses.end_expired()
+    ends = [pause.until for pause in region_pauses.current_pauses().values() if pause.until]
+    return idle.until(min(ends, default=None))
 
 
 @background_task(
     "replication.tasks.share_grants", Every(10.0, "share-grants"), hangs_after_seconds=60
 )
-def share_grants(**_: object) -> None:
+def share_grants(**_: object) -> bool:
     """Withdraw duplicate claims of buckets, and send changed grants to the other nodes."""
-    run_steps(late_claims.withdraw_late_claims, grant_rows.publish_unsent)
+    _withdrawn, are_all_sent = run_steps(
+        late_claims.withdraw_late_claims, grant_rows.publish_unsent
+    )
+    return bool(are_all_sent)

@@ -112,6 +112,11 @@ def purge_tombstones() -> int:
     return removed
 
 
+def is_tombstone_scan_open() -> bool:
+    """Return whether `purge_tombstones` has stopped before the last tombstone."""
+    return _cursor[0] != (-1, 0)
+
+
 def _purge_stable_tombstones(common: CommonProgress, before: int) -> int:
     removed = checked = 0
     # An import must not bring back keys that were deleted here, however long ago.
@@ -194,9 +199,10 @@ def _close_remote_gaps(region: RegionProgress) -> None:
     for actor in remote:
         through = max(one.settled.get(actor, 0) for one in reported) if reported else 0
         row, _ = AppliedActor.objects.get_or_create(actor=actor)
-        AppliedActor.objects.filter(actor=actor).update(
-            is_remote=True, settled=max(row.settled, through)
-        )
+        if not row.is_remote or row.settled < through:
+            AppliedActor.objects.filter(actor=actor).update(
+                is_remote=True, settled=max(row.settled, through)
+            )
         closed = region.common.settled.get(actor, 0)
         if not region.common.silent and row.frontier < closed:
             commit.run(partial(eviction.close_gap, actor, 1, closed))
@@ -354,6 +360,13 @@ def _purge_skipped_events() -> None:
         closed = all(reported.get(name, {}).get(str(row.actor), 0) >= row.high for name in wanted)
         if (closed and wanted) or row.created_at < clock.utcnow() - SKIPS_KEPT:
             row.delete()
+
+
+def has_backlog() -> bool:
+    """Return whether changes wait, which may exceed a limit by their age alone."""
+    if lanes.has_pending_events() or paused_rules.retention_floors():
+        return True
+    return any(status.pending for status in selectors.lanes_overview(counts_all=True))
 
 
 def enforce_limits() -> None:

@@ -26,6 +26,7 @@ from replication.log.writes import bucket_consistency, quorum_reads
 from replication.repair import catch_up
 from replication.repair.core.missing_changes import LagTracker
 from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
@@ -41,6 +42,7 @@ _remote_lookups = Counter(
 # The changes that this node lacks; threads of both ports use it.
 _lag_tracker = shared_state.in_supervisor(__name__, LagTracker(clock.monotonic()))
 _lock = threading.Lock()
+_own_frontiers = cached_while_quiet(frontiers)
 
 
 @process_state.on_reset
@@ -51,7 +53,7 @@ def _reset_lag_tracker() -> None:
 
 def record_frontiers(node_id: str, theirs: Mapping[int, int]) -> None:
     """Record a member's frontiers."""
-    own = frontiers()
+    own = _own_frontiers()
     with _lock:
         _lag_tracker.record(node_id, theirs, own, clock.monotonic())
 

@@ -17,14 +17,15 @@ from rs3gw.alerts.errors import PartlyDelivered
 from rs3gw.alerts.models import AlertChannel, AlertMessage, ChannelKind, MessageState
 from rs3gw.alerts.selectors import SHOWN_SECONDS
 from rs3gw.common import clock, identity
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 PENDING_MAX = 200
 BATCH_SIZE_MAX = 20
-_any_pending = prepared(
-    AlertMessage.objects.filter(state=MessageState.WAITING).values_list("id")[:1]
+_any_pending = cached_while_quiet(
+    prepared(AlertMessage.objects.filter(state=MessageState.WAITING).values_list("id")[:1])
 )
 
 

@@ -5,16 +5,25 @@ from collections.abc import Mapping
 
 from cluster import selectors as cluster
 from rs3gw.alerts import alert_delivery, alert_registers, mail, measuring, selectors
-from rs3gw.alerts.core.decisions import EvaluationInput, Key, evaluate_rules
+from rs3gw.alerts.core.alert_rules import Rule
+from rs3gw.alerts.core.decisions import AlertState, EvaluationInput, Key, evaluate_rules
 from rs3gw.alerts.core.firing_periods import CLEAR_DELAY_SECONDS, GAP_SECONDS
+from rs3gw.alerts.models import AlertChannel
 from rs3gw.common import clock, identity
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
 WATCH_HANGS_AFTER_SECONDS = 60.0
+_share_mail_server = cached_while_quiet(mail.share_local_smtp_server)
+
+
+@cached_while_quiet
+def _rules_channels_and_alerts() -> tuple[list[Rule], list[AlertChannel], list[AlertState]]:
+    return selectors.rules(), selectors.channels(), selectors.firing_states()
 
 
 @background_task(
@@ -24,7 +33,7 @@ WATCH_HANGS_AFTER_SECONDS = 60.0
 )
 def watch(**_: object) -> None:
     """Evaluate the alert rules, and share this node's mail server with the other nodes."""
-    run_steps(_measure_and_evaluate, mail.share_local_smtp_server)
+    run_steps(_measure_and_evaluate, _share_mail_server)
 
 
 def _measure_and_evaluate() -> None:
@@ -46,7 +55,7 @@ def _evaluate_last_values() -> None:
 
 def _evaluate(values: Mapping[Key, float]) -> None:
     now = clock.now()
-    measuring.store_readings(values, now)
+    measuring.store_readings(values, now, _rules_channels_and_alerts()[0])
     facts = _evaluation_input(values, now)
     rules = {rule.name: rule for rule in facts.rules}
     for step in evaluate_rules(facts, now):
@@ -76,7 +85,7 @@ def _evaluate_if_measuring_hangs() -> None:
 
 def _evaluation_input(values: Mapping[Key, float], now: float) -> EvaluationInput:
     """Return the input of `evaluate_rules`. History is read only for rules that may fire or end."""
-    rules, channels, firing = selectors.rules(), selectors.channels(), selectors.firing_states()
+    rules, channels, firing = _rules_channels_and_alerts()
     own_id = identity.load().node_id
     names = {state.rule for state in firing}
     for (measure, _), value in values.items():

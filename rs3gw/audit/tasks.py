@@ -12,7 +12,7 @@ from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
 
 
-@background_task("rs3gw.audit.tasks.trim", Every(3600.0, "trim-audit-log"))
+@background_task("rs3gw.audit.tasks.trim", Every(3600.0, "trim-audit-log", is_check=True))
 def trim() -> int:
     """Delete entries of the audit log that are older than RS3GW_AUDIT_RETENTION.
 
@@ -22,6 +22,8 @@ def trim() -> int:
     if not settings.RS3GW_AUDIT_RETENTION_SECONDS:
         return 0
     before = clock.utcnow() - timedelta(seconds=settings.RS3GW_AUDIT_RETENTION_SECONDS)
+    if not AuditEntry.objects.filter(at__lt=before).exists():
+        return 0
     with transaction.atomic():
         AuditChain.objects.filter(pk=1).update(count=F("count"))
         last = AuditEntry.objects.filter(at__lt=before).first()

@@ -18,8 +18,6 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 Row = tuple[Any, ...]
 # The SQLite driver's error for invalid UTF-8.
 _INVALID_UTF8 = "Could not decode to UTF-8"
-# PostgreSQL's snapshot changes with every commit.
-_SNAPSHOT = "SELECT CAST(txid_current_snapshot() AS text)"
 
 
 class _ThreadState(threading.local):
@@ -227,42 +225,3 @@ def _run(
 def _to_sqlite_placeholders(statement: str) -> str:
     """Return a statement as SQLite's driver wants it, with `?` for each parameter."""
     return statement.replace("%s", "?").replace("%%", "%")
-
-
-class _CommitObserver:
-    """A SQLite connection that never writes, so its `data_version` reflects every commit."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._path = ""
-        self._connection: sqlite3.Connection | None = None
-
-    def data_version(self, path: str) -> object:
-        """Return a number that changes with each commit of others."""
-        with self._lock:
-            if self._connection is None or self._path != path:
-                if self._connection is not None:
-                    self._connection.close()
-                self._connection = sqlite3.connect(path, check_same_thread=False)
-                self._path = path
-            [version] = self._connection.execute("PRAGMA data_version").fetchone()
-            return path, id(self._connection), version
-
-
-_observer = _CommitObserver()
-
-
-def commit_marker() -> object | None:
-    """Return a value that changes with every commit; None inside a transaction.
-
-    Read it before the queries whose results you want to cache.
-    """
-    connection: Any = thread_connection()
-    if connection.in_atomic_block:
-        return None
-    if connection.vendor != "sqlite":
-        with connection.cursor() as cursor:
-            cursor.execute(_SNAPSHOT)
-            return str(cursor.fetchone()[0])
-    name = str(connection.settings_dict["NAME"])
-    return None if connection.is_in_memory_db() else _observer.data_version(name)

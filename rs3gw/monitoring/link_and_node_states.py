@@ -4,6 +4,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from itertools import groupby
 
+from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness, NodeInfo, NodeState
 from replication.core.pause import Pause
 from replication.log.core.link_report_format import LinkStatus, ReportedLink
@@ -126,7 +127,7 @@ def _facts_from_node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
         is_up=node.state != NodeState.FAILED,
         is_evicted=is_evicted,
         counts=node.is_member,
-        last_seen_at=node.last_seen,
+        last_seen_at=cluster_selectors.last_seen(node),
         address=node.address,
         version=format_release(node.version, node.commit),
         admin_url=node.admin_url,

@@ -9,6 +9,7 @@ from rs3gw.notifications import targets
     Every(10.0, "remove-deleted-accounts"),
     hangs_after_seconds=60,
 )
-def remove_deleted_accounts(**_: object) -> None:
+def remove_deleted_accounts(**_: object) -> bool:
     """Remove accounts that another region has deleted from notification targets."""
     targets.revoke_deleted_accounts()
+    return True

@@ -3,17 +3,21 @@
 from django.conf import settings
 
 from replication.jobs import turns
+from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.notifications import capture
 from rs3gw.s3 import traffic
 from rs3gw.s3.lifecycle import expiry_run
+from rs3gw.s3.lifecycle.core.expiry_decisions import DAY_SECONDS
 from rs3gw.s3.tiers import transition_job
+from rs3gw.usage import spool
 
 
 @background_task(
     "rs3gw.s3.tasks.expire_objects",
-    Every(settings.RS3GW_LIFECYCLE_INTERVAL_SECONDS, "expire-objects"),
+    Every(settings.RS3GW_LIFECYCLE_INTERVAL_SECONDS, "expire-objects", is_check=True),
     hangs_after_seconds=3600,
 )
 def expire_objects(**_: object) -> None:
@@ -22,8 +26,19 @@ def expire_objects(**_: object) -> None:
 
 
 def _delete_expired() -> None:
+    if settings.RS3GW_LIFECYCLE_DAY_SECONDS == DAY_SECONDS:
+        # Objects expire at midnight UTC, so unchanged buckets need one scan a day.
+        _scan_unless_done(clock.utcnow().date())
+    else:
+        _scan()
+
+
+def _scan() -> bool:
     with capture.caused_by(lambda: capture.LIFECYCLE):
-        expiry_run.run()
+        return expiry_run.run()
+
+
+_scan_unless_done = cached_while_quiet(lambda _day: _scan(), is_lasting=bool)
 
 
 def _start_transitions() -> None:
@@ -34,4 +49,5 @@ def _start_transitions() -> None:
 @background_task("rs3gw.s3.tasks.deliver_access_logs", Every(60.0, "deliver-access-logs"))
 def deliver_access_logs(**_: object) -> None:
     """Write the access logs of buckets into their target buckets."""
-    traffic.deliver_logs()
+    if spool.has_batches(spool.ACCESS_LOGS):
+        traffic.deliver_logs()

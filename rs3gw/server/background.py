@@ -6,7 +6,7 @@ from typing import Any
 from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
-from rs3gw.common import identity, shared_state, stopping
+from rs3gw.common import identity, live_columns, shared_state, stopping
 from rs3gw.common.background_tasks import status_socket
 from rs3gw.common.environment.broker_url import redis_program
 from rs3gw.server import migrating, token_startup, unconfirmed_start
@@ -26,6 +26,7 @@ def prepare() -> EmbeddedBroker | None:
     if not shared_state.has_supervisor():
         migrating.wait_for_tables()
     identity.load()
+    live_columns.copy_from_other_processes()
     if not shared_state.has_supervisor():
         unconfirmed_start.detect_restore_or_copy()
     program = redis_program()

@@ -4,11 +4,12 @@ Celery beat would send each task as a message. This scheduler runs them in its o
 monotonic clock. So heartbeats continue while the broker is down, and an idle node uses half the
 processor time. `rs3gw worker` and `celery -A rs3gw beat` both use it.
 
-A task returns True if it has no work until the database changes. It is then skipped until the next
-commit, for at most `IDLE_SECONDS_MAX`.
+A task that has reported to be idle (`background_tasks.idle`) is not started until the next commit,
+or until the time that it has named.
 """
 
 import logging
+import math
 import threading
 from collections import defaultdict, deque
 from collections.abc import Mapping, Sequence
@@ -20,14 +21,16 @@ from celery import Celery
 from celery.beat import Scheduler
 from django.conf import settings
 
-from rs3gw.common import clock, database, stopping
-from rs3gw.common.background_tasks import status_socket
+from rs3gw.common import check_hours, clock, commit_detection, database, live_columns, stopping
+from rs3gw.common.background_tasks import declarations, run_records, status_socket
 from rs3gw.common.background_tasks.declarations import Queue
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.common.logs import request_ids
 from rs3gw.server import background
 
 logger = logging.getLogger(__name__)
-IDLE_SECONDS_MAX = 30.0
+# An idle task still runs this often during the check hours, in case the clock was set.
+IDLE_SECONDS_MAX = 3600.0
 # A longer run no longer counts towards the limit of its queue.
 SLOW_SECONDS = 2.0
 
@@ -35,15 +38,34 @@ SLOW_SECONDS = 2.0
 class _ScheduledTask:
     """An entry of the schedule: its task, and when it is due."""
 
-    def __init__(self, application: Celery, entry: Mapping[str, Any]) -> None:
+    def __init__(
+        self, application: Celery, name: str, entry: Mapping[str, Any], started_at: float
+    ) -> None:
         self._task = application.tasks[entry["task"]]
         self._arguments: Mapping[str, Any] = entry.get("kwargs", {})
         self._interval_seconds: float = entry["schedule"]
         self._idle_mark: object | None = None
-        self._idle_since = 0.0
-        self.due_at: float = clock.monotonic() + self._interval_seconds
+        self._idle_until = 0.0
+        declared = declarations.find(self._task.name)
+        self._is_check = declared is not None and any(
+            one.is_check for one in declared.schedule if one.entry_name == name
+        )
+        self.due_at = started_at + self._interval_seconds
 
-    def reschedule(self, now: float) -> None:
+    def begin_interval(self, now: float, mark: object | None) -> bool:
+        """Set the next due time; return whether the task is to run now."""
+        self._reschedule(now)
+        if self._is_check and (wait_seconds := check_hours.wait_seconds()):
+            self.due_at = min(self.due_at, now + wait_seconds)
+        elif not self._is_idle(now, mark):
+            return True
+        run_records.record_skipped_run(self._task.name)
+        return False
+
+    def _is_idle(self, now: float, mark: object | None) -> bool:
+        return mark is not None and mark == self._idle_mark and now < self._idle_until
+
+    def _reschedule(self, now: float) -> None:
         self.due_at += self._interval_seconds
         if self.due_at <= now:
             # The process was suspended; skip the missed runs.
@@ -65,13 +87,16 @@ class _ScheduledTask:
         mark = None
         # If the database is down, the task runs and records that error itself.
         with suppress(Exception):
-            mark = database.commit_marker()
-        is_unchanged = mark is not None and mark == self._idle_mark
-        if is_unchanged and now - self._idle_since < IDLE_SECONDS_MAX:
+            mark = commit_detection.quiet_marker()
+        if self._is_idle(now, mark):
+            run_records.record_skipped_run(self._task.name)
             return
         self._idle_mark = None
-        if self._task(**self._arguments) is True:
-            self._idle_mark, self._idle_since = mark, now
+        result = self._task(**self._arguments)
+        if result is True or isinstance(result, Idle):
+            seconds = math.inf if result is True else result.seconds
+            self._idle_until = now + min(seconds, check_hours.wait_seconds(IDLE_SECONDS_MAX))
+            self._idle_mark = mark
 
 
 class _TaskPool:
@@ -89,12 +114,12 @@ class _TaskPool:
         self._waiting: deque[_ScheduledTask] = deque()
         self._started_at: dict[_ScheduledTask, float] = {}
 
-    def start_due(self, now: float) -> float:
+    def start_due(self, now: float, mark: object | None) -> float:
         """Start the due tasks; return when to call again."""
         with self._lock:
             for task in (one for one in self._tasks if one.due_at <= now):
-                task.reschedule(now)
-                if task not in self._started_at and task not in self._waiting:
+                is_due = task.begin_interval(now, mark)
+                if is_due and task not in self._started_at and task not in self._waiting:
                     self._waiting.append(task)
         while (next_task := self._take_next()) is not None:
             try:
@@ -135,8 +160,11 @@ class Beat:
 
     def __init__(self, application: Celery, threads_max: int) -> None:
         queues = defaultdict[str, list[_ScheduledTask]](list)
-        for entry in application.conf.beat_schedule.values():
-            queues[entry["options"]["queue"]].append(_ScheduledTask(application, entry))
+        # The same for all tasks, so that one wake-up serves all that are due in a second.
+        started_at = clock.monotonic()
+        for name, entry in application.conf.beat_schedule.items():
+            task = _ScheduledTask(application, name, entry, started_at)
+            queues[entry["options"]["queue"]].append(task)
         self._pools = [
             _TaskPool(name, tasks, len(tasks) if name == Queue.PULSE else threads_max)
             for name, tasks in queues.items()
@@ -157,7 +185,9 @@ class Beat:
     def start_due(self) -> float:
         """Start the due tasks; return the seconds until the next call."""
         now = clock.monotonic()
-        return max(0.0, min(pool.start_due(now) for pool in self._pools) - clock.monotonic())
+        # PostgreSQL may hang, so there each task asks it in its own thread.
+        mark = commit_detection.quiet_marker() if commit_detection.is_marker_in_memory() else None
+        return max(0.0, min(pool.start_due(now, mark) for pool in self._pools) - clock.monotonic())
 
     def _run(self) -> None:
         while not self._stopping.wait(self.start_due()):
@@ -180,3 +210,4 @@ class NodeScheduler(Scheduler):
         """Wait for the running tasks."""
         stopping.begin()
         self._beat.stop()
+        live_columns.write_all()

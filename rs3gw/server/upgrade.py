@@ -151,7 +151,7 @@ def _region_checks() -> Iterator[Check]:
     try:
         peers = selectors.peers()
         yield from map(_compatibility_check, peers)
-        silence = clock.utcnow() - max((peer.last_seen for peer in peers), default=clock.utcnow())
+        silence = clock.utcnow() - max(map(selectors.last_seen, peers), default=clock.utcnow())
         if silence > 2 * settings.RS3GW_HEARTBEAT_TIMEOUT:
             yield _unknown_outage_check(
                 f"the last heartbeat came {format_duration(silence.total_seconds())} ago"

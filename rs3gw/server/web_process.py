@@ -14,7 +14,7 @@ from cluster import certificates
 from cluster.certificates import TlsMode
 from cluster.services import joining
 from replication.repair import catch_up
-from rs3gw.common import clock, stopping
+from rs3gw.common import clock, live_columns, stopping
 from rs3gw.common.background_tasks import declarations, status_socket
 from rs3gw.common.environment.cpu_cores import PROCESSES_MAX
 from rs3gw.common.errors import Rs3gwError
@@ -148,6 +148,8 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     catch_up.start(is_serving=supervisor.pool_at_fork.is_node_ready)
     status_socket.serve()
     free_memory.release_after_bursts()
+    if number == 0:
+        live_columns.start_copying()
     process_metrics.start_reporting(number)
     request_rates.set_process_number(number)
     if number == 0:

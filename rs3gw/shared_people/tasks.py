@@ -7,6 +7,7 @@ from rs3gw.shared_people import people_registers
 @background_task(
     "rs3gw.console.tasks.share_people", Every(10.0, "share-people"), hangs_after_seconds=60
 )
-def share_people(**_: object) -> None:
+def share_people(**_: object) -> bool:
     """Send changes of people and their logins to the other nodes."""
     people_registers.publish_changes()
+    return True

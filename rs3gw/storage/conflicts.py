@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from django.conf import settings
-from django.db.models import F
+from django.db.models import F, QuerySet
 
 from rs3gw.common import clock, hlc
 from rs3gw.common.errors import Rs3gwError
@@ -234,8 +234,15 @@ def _retention_cutoff() -> datetime:
 
 def delete_expired() -> int:
     """Delete old resolved conflicts and their losing values; return how many."""
-    old = ConflictRecord.objects.filter(is_standing=False, settled_at__lt=_retention_cutoff())
-    return delete_records(list(old.order_by("settled_at")[:BATCH_ROWS]))
+    return delete_records(list(_expired().order_by("settled_at")[:BATCH_ROWS]))
+
+
+def has_expired() -> bool:
+    return _expired().exists()
+
+
+def _expired() -> QuerySet[ConflictRecord]:
+    return ConflictRecord.objects.filter(is_standing=False, settled_at__lt=_retention_cutoff())
 
 
 def delete_records(records: Sequence[ConflictRecord]) -> int:

@@ -2,8 +2,10 @@
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from rs3gw.common import clock, disk_check
+from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.storage import commit, conflicts, move_bodies, unused_bodies, usage, versions
 from rs3gw.storage.disks import disk_probes
@@ -16,13 +18,17 @@ MOVE_SECONDS = 60.0
     Every(300.0, "collect-bodies"),
     hangs_after_seconds=3600,
 )
-def collect_unused_blobs(**_: object) -> None:
+def collect_unused_blobs(**_: object) -> Idle | None:
     """Delete data that no object uses, then move data that is in the wrong store."""
     grace_seconds = settings.RS3GW_BLOB_GRACE_SECONDS
     run_steps(
         lambda: unused_bodies.collect(now=clock.now(), grace_seconds=grace_seconds),
         lambda: move_bodies.move_with_time_limit(MOVE_SECONDS),
     )
+    if settings.RS3GW_BODY_ENDPOINT is not None:
+        return None
+    # Uploads that fail leave files behind without a commit.
+    return idle.until_check(grace_seconds)
 
 
 @background_task(
@@ -34,22 +40,25 @@ def check_disks(**_: object) -> bool:
 
 
 @background_task("rs3gw.storage.tasks.tend_conflicts", Every(10.0, "tend-conflicts"))
-def update_conflicts(**_: object) -> None:
+def update_conflicts(**_: object) -> Idle:
     """Apply changed strategies to open conflicts, and delete old resolved ones."""
     run_steps(versions.apply_strategies, _delete_old_conflicts)
+    return idle.until_cleanup(settings.RS3GW_CONFLICT_RETENTION_SECONDS)
 
 
 def _delete_old_conflicts() -> None:
-    while commit.run(conflicts.delete_expired) == conflicts.BATCH_ROWS:
+    while conflicts.has_expired() and commit.run(conflicts.delete_expired) == conflicts.BATCH_ROWS:
         pass
 
 
 @background_task(
     "rs3gw.storage.tasks.measure_buckets", Every(30.0, "measure-buckets"), runs_unconfirmed=True
 )
-def measure_buckets(**_: object) -> None:
+def measure_buckets(**_: object) -> bool:
     """Count the objects and bytes of buckets."""
     usage.measure()
+    # A run that leaves work has committed its progress.
+    return True
 
 
 @background_task(
@@ -58,3 +67,14 @@ def measure_buckets(**_: object) -> None:
 def free_disk_space(**_: object) -> None:
     """Free the space of deleted objects early if the disk is nearly full."""
     unused_bodies.collect_if_disk_full(now=clock.now())
+
+
+@background_task(
+    "rs3gw.storage.tasks.check_disk",
+    Every(5.0, "check-disk"),
+    hangs_after_seconds=60,
+    runs_unconfirmed=True,
+)
+def check_disk(**_: object) -> None:
+    """Check that the data directory is there and writable, without writing to it."""
+    disk_check.require_writable(settings.RS3GW_DATA_DIR)

@@ -4,6 +4,7 @@ Only its source node increases a traffic count, so the higher of two is newer. N
 other's rows, and the history survives the loss of a node.
 """
 
+import operator
 from collections import Counter, defaultdict
 from datetime import date, timedelta
 from functools import partial
@@ -16,7 +17,7 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of, query_of
-from rs3gw.common import clock, identity
+from rs3gw.common import check_hours, clock, commit_detection, identity, process_state
 from rs3gw.storage import commit, selectors
 from rs3gw.usage import spool
 from rs3gw.usage.models import KEY_FIELDS, SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, PeerCursor, UsageDay
@@ -46,22 +47,38 @@ USAGE = Endpoint(
 )
 
 
+# By node: its writer id and the last of its rows that was seen. It is stored along with new rows.
+_cursors: dict[str, tuple[int, int]] = process_state.resettable({})
+# The last day for which sizes were recorded, with the commit marker from before.
+_recorded: dict[date, object] = process_state.resettable({})
+
+
 def update() -> None:
-    today = clock.utcnow().date()
+    today, mark = clock.utcnow().date(), commit_detection.quiet_marker()
+    peers = [peer for peer in cluster.routable() if peer.node_id != identity.load().node_id]
+    if _is_up_to_date(today, mark) and not any(map(_has_new_rows, peers)):
+        return
     with spool.try_lock(spool.TRAFFIC) as is_alone:
         if not is_alone:
             return
         with spool.consume(spool.TRAFFIC) as counts:
             if counts:
                 commit.run(partial(_add_traffic, counts))
-        for peer in cluster.routable():
-            if peer.node_id != identity.load().node_id:
-                _fetch_from_peer(peer, today)
+        for peer in peers:
+            _fetch_from_peer(peer, today)
         for row in _changed_sizes(today):
             commit.run(partial(_replace_row, row))
         old = UsageDay.objects.filter(day__lt=today - timedelta(RETENTION_DAYS))
         if old.exists():
             commit.run(old.delete)
+    _recorded.clear()
+    _recorded[today] = mark
+
+
+def _is_up_to_date(today: date, mark: object | None) -> bool:
+    """Return whether nothing has changed here. A new day alone waits for the check hours."""
+    marks = [_recorded.get(today)] if check_hours.is_now() else list(_recorded.values())
+    return mark is not None and mark in marks and not spool.has_batches(spool.TRAFFIC)
 
 
 def _matching_local_rows(row: dict[str, Any]) -> Any:
@@ -117,27 +134,43 @@ def handle_usage_request(_: Caller, query: UsageQuery) -> UsagePage:
     """Return the rows after an id, or from the start if that id belongs to an earlier disk."""
     source = identity.load().actor
     after = query.get("after", 0) if query.get("source") == str(source) else 0
+    return {"source": source, "rows": _cached_rows_after(after)}
+
+
+def _rows_after(after: int) -> list[dict[str, Any]]:
     rows = UsageDay.objects.filter(pk__gt=after).order_by("pk").values("id", *_FIELDS)
-    return {"source": source, "rows": [dict(row) for row in rows[:PAGE_ROWS]]}
+    return [dict(row) for row in rows[:PAGE_ROWS]]
+
+
+_cached_rows_after = commit_detection.cached_while_quiet(_rows_after, is_lasting=operator.not_)
+
+
+def _next_page(peer: NodeInfo) -> UsagePage:
+    if peer.node_id not in _cursors:
+        stored = PeerCursor.objects.filter(node_id=peer.node_id).first() or PeerCursor()
+        _cursors[peer.node_id] = stored.source, stored.row_id
+    source, row_id = _cursors[peer.node_id]
+    try:
+        return call(peer, USAGE, UsageQuery(source=str(source), after=row_id))
+    except transport.PeerError:
+        # It is down, or runs an older release. Its rows wait there.
+        return {"source": source, "rows": []}
+
+
+def _has_new_rows(peer: NodeInfo) -> bool:
+    return bool(_next_page(peer)["rows"])
 
 
 def _fetch_from_peer(peer: NodeInfo, today: date) -> None:
-    cursor = PeerCursor.objects.filter(node_id=peer.node_id).first()
-    cursor = cursor or PeerCursor(node_id=peer.node_id)
     deadline = clock.monotonic() + FETCH_SECONDS_MAX
-    while clock.monotonic() < deadline:
-        try:
-            page = call(peer, USAGE, UsageQuery(source=str(cursor.source), after=cursor.row_id))
-        except transport.PeerError:
-            # It is down, or runs an older release. Its rows wait there.
-            return
-        if not page["rows"]:
-            return
-        for row in page["rows"]:
-            if _is_newer_than_local(row, today):
-                commit.run(partial(_replace_row, {name: row[name] for name in _FIELDS}))
-        cursor.source, cursor.row_id = page["source"], page["rows"][-1]["id"]
-        commit.run(cursor.save)
+    while clock.monotonic() < deadline and (page := _next_page(peer))["rows"]:
+        newer = [row for row in page["rows"] if _is_newer_than_local(row, today)]
+        for row in newer:
+            commit.run(partial(_replace_row, {name: row[name] for name in _FIELDS}))
+        source, row_id = _cursors[peer.node_id] = page["source"], page["rows"][-1]["id"]
+        if newer or len(page["rows"]) == PAGE_ROWS:
+            save = PeerCursor.objects.update_or_create
+            commit.run(partial(save, {"source": source, "row_id": row_id}, node_id=peer.node_id))
 
 
 def _is_newer_than_local(row: dict[str, Any], today: date) -> bool:

@@ -113,6 +113,11 @@ def write_batch(kind: str, items: list[Any]) -> None:
         logger.warning("usage records were dropped (%s): %s", kind, error)
 
 
+def has_batches(kind: str) -> bool:
+    """Return whether items wait; this creates and opens no file."""
+    return any(_path(kind).glob("*.json"))
+
+
 @contextmanager
 def consume(kind: str) -> Iterator[list[Any]]:
     """Yield the oldest items, and delete them unless the caller fails. Hold `try_lock` for it."""
@@ -145,6 +150,10 @@ def try_lock(kind: str) -> Iterator[bool]:
 
 
 def _folder(kind: str) -> Path:
-    folder = Path(settings.RS3GW_DATA_DIR) / f"spool-{kind}"
+    folder = _path(kind)
     folder.mkdir(mode=0o700, exist_ok=True)
     return folder
+
+
+def _path(kind: str) -> Path:
+    return Path(settings.RS3GW_DATA_DIR) / f"spool-{kind}"

@@ -28,13 +28,13 @@ class Command(ReportCommand):
             "takes_no_writes_because": cluster.closed_because,
             "differing_settings": selectors.differing_settings(),
         }
+        members = selectors.with_last_seen(cluster.members)
         nodes = [
-            {**asdict(node), "state": node.shown_state, "commit": node.commit}
-            for node in cluster.members
+            {**asdict(node), "state": node.shown_state, "commit": node.commit} for node in members
         ]
         can = "can" if summary["quorum_available"] else "cannot"
         lines = [
-            *table(COLUMNS, map(_cells, cluster.members)),
+            *table(COLUMNS, map(_cells, members)),
             f"\n{health.healthy_nodes} of {health.total_nodes} nodes are healthy, "
             f"{health.failed_nodes} failed; quorum writes {can} be confirmed.",
         ]

@@ -33,6 +33,7 @@ from replication.log.member_endpoints import EVENTS
 from replication.log.sending import event_transport, lanes
 from replication.models import DestinationKind, Lane, LinkTraffic, PeerLink
 from rs3gw.common import clock, process_state
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
@@ -122,7 +123,7 @@ def breaker_limits() -> BreakerLimits:
     )
 
 
-_all_links = prepared(PeerLink.objects.all())
+_all_links = cached_while_quiet(prepared(PeerLink.objects.all()))
 
 
 class _Breakers:

@@ -8,7 +8,7 @@ that shows them.
 import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import groupby
 
 from django.conf import settings
@@ -24,14 +24,17 @@ from replication.log.status.selectors import LaneStatus
 from replication.models import DestinationKind, LaneState, ReplicationRegion, ToldLinks
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.cache import Expiring
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.live_columns import LiveColumns
 
 logger = logging.getLogger(__name__)
 OWN_FRESH_SECONDS = 10.0
 EVENTS_READ_MAX = 10_000
-# A changed report is saved after this time, an unchanged one only to stay valid.
+# A changed report is saved after this time. An unchanged one is only renewed, in memory.
 CHANGED_SECONDS = 5.0
 UNCHANGED_SECONDS = 30.0
 REPORT_TTL = timedelta(minutes=3)
+_LIVE = LiveColumns(ToldLinks, "told_at", subject=["kind", "name"])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,8 +65,7 @@ def _read_local_links() -> list[ReportedLink]:
     def link_of(status: LaneStatus) -> tuple[str, str]:
         return str(status.lane.destination_kind), status.lane.destination
 
-    statuses = selectors.lanes_overview(events_read_max=EVENTS_READ_MAX)
-    paused = set(ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True))
+    statuses, paused = _lane_statuses(), _paused_regions()
     reports = []
     for (kind, destination), lanes in groupby(sorted(statuses, key=link_of), link_of):
         link = _reported_link(kind, destination, list(lanes))
@@ -73,6 +75,20 @@ def _read_local_links() -> list[ReportedLink]:
         elif link.way is not LinkStatus.GOES or is_late or link.parked:
             reports.append(link)
     return reports
+
+
+def _is_at_rest(statuses: Sequence[LaneStatus]) -> bool:
+    return not any(status.pending or status.retrying or status.lag_seconds for status in statuses)
+
+
+_lane_statuses = cached_while_quiet(
+    lambda: selectors.lanes_overview(events_read_max=EVENTS_READ_MAX), is_lasting=_is_at_rest
+)
+
+
+@cached_while_quiet
+def _paused_regions() -> set[str]:
+    return set(ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True))
 
 
 _own = Expiring(_read_local_links, OWN_FRESH_SECONDS)
@@ -125,10 +141,9 @@ def save(
     if clock.monotonic() - written_at < interval_seconds or not (reports or saved or any(nodes)):
         return
     _written.update({sender: (clock.monotonic(), reports)})
-    ToldLinks.objects.update_or_create(
-        kind=kind,
-        name=name,
-        defaults={
+    _LIVE.save(
+        {"kind": kind, "name": name},
+        {
             "links": [reported.to_json() for reported in reports],
             "nodes_up": nodes[0],
             "nodes": nodes[1],
@@ -137,8 +152,19 @@ def save(
     )
 
 
+def delete_reports(*, before: datetime) -> None:
+    old = [row.pk for row in _LIVE.all_current(_stored_reports()) if row.told_at < before]
+    ToldLinks.objects.filter(pk__in=old).delete()
+
+
+@cached_while_quiet
+def _stored_reports() -> list[ToldLinks]:
+    return list(ToldLinks.objects.all())
+
+
 def recent_reports() -> list[LinkReport]:
-    rows = ToldLinks.objects.filter(told_at__gt=clock.utcnow() - REPORT_TTL)
+    since = clock.utcnow() - REPORT_TTL
+    rows = [row for row in _LIVE.all_current(_stored_reports()) if row.told_at > since]
     return [
         LinkReport(
             kind=row.kind,

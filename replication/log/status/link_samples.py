@@ -2,10 +2,12 @@
 
 The task runs several times a minute, so no minute is left out if one run is late. Samples of
 minutes are combined into quarters of an hour, and both are deleted after some time.
+
+Quiet minutes are not written: they extend the last sample's `quiet_until`, in memory.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from itertools import groupby
@@ -24,8 +26,9 @@ from replication.core.link_figures import (
 )
 from replication.log.status import failures, lane_counters, link_reports, rpo_targets, selectors
 from replication.log.status.rpo_targets import MissedTarget
-from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span, ToldLinks
-from rs3gw.common import clock, process_state
+from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span
+from rs3gw.common import clock, commit_detection, process_state
+from rs3gw.common.live_columns import LiveColumns
 
 RETENTION = {Span.MINUTE: timedelta(days=1), Span.QUARTER: timedelta(days=31)}
 Link = tuple[str, str]
@@ -33,6 +36,7 @@ Link = tuple[str, str]
 MINUTES_SECONDS_MAX = 3 * 3600
 SECONDS_MAX = 31 * 86_400
 LINKS_MAX = 8
+QUIET_UNSTORED_MAX = timedelta(minutes=15)
 _FIGURES = tuple(LinkStats.__dataclass_fields__)
 Row = tuple[datetime, LinkStats]
 Steps = Sequence[LinkStats | None]
@@ -40,26 +44,80 @@ Steps = Sequence[LinkStats | None]
 
 # When each link was last sampled, and the bytes that it had delivered by then.
 _last_totals: dict[Link, tuple[float, int]] = process_state.resettable({})
+# The commit marker at which the links were last found quiet.
+_quiet_marks: set[object] = process_state.resettable(set())
+_LIVE = LiveColumns(NodeSample, "quiet_until", subject=["span"])
+_MINUTE = timedelta(minutes=1)
 
 
 def write_samples(now: datetime | None = None) -> bool:
     """Save a sample of this minute, or of `now`; return False if there is one already."""
     now = now or clock.utcnow()
     at = span_start(now, MINUTE_SECONDS)
-    if NodeSample.objects.filter(span=Span.MINUTE, at=at).exists():
+    mark, last = commit_detection.quiet_marker(), _last_stored()
+    last_at = last and (_LIVE.current(last, asks_others=False).quiet_until or last.at)
+    if last_at is not None and at <= last_at and (at == last_at or _is_stored(at)):
         return False
-    statuses = selectors.lanes_overview()
+    follows = last if last_at == at - _MINUTE else None
+    if follows is not None and mark in _quiet_marks:
+        _LIVE.remember(follows, quiet_until=at)
+        for link, (_, total_bytes) in _last_totals.items():
+            _last_totals[link] = (clock.monotonic(), total_bytes)
+    else:
+        _measure(now, follows, mark)
+    return True
+
+
+@commit_detection.cached_while_quiet
+def _last_stored() -> NodeSample | None:
+    return NodeSample.objects.filter(span=Span.MINUTE).order_by("-at").first()
+
+
+def _is_stored(at: datetime) -> bool:
+    return NodeSample.objects.filter(span=Span.MINUTE, at=at).exists()
+
+
+def _measure(now: datetime, follows: NodeSample | None, mark: object | None) -> None:
+    """Sample this minute; `follows` is the row that covers the minute before."""
+    at, statuses = span_start(now, MINUTE_SECONDS), selectors.lanes_overview()
     _save_backlogs(statuses)
     links = _sampled_links(statuses)
     whole = combine_links([*links.values(), *_member_link_stats()])
-    conflicts = failures.open_conflicts().count
-    _save_sample(Span.MINUTE, at, links, whole, conflicts=conflicts, late=_missed_rpo_rows(now))
+    conflicts, late = failures.open_conflicts().count, _missed_rpo_rows(now)
+    _quiet_marks.clear()
+    is_quiet = whole == LinkStats() and not late
+    if follows and is_quiet and (conflicts, set(links)) == (follows.conflicts, _links_of(follows)):
+        _LIVE.remember(follows, quiet_until=at)
+        _quiet_marks.update([] if mark is None else [mark])
+        if mark is None and now - (follows.quiet_until or follows.at) > QUIET_UNSTORED_MAX:
+            # The disk is in use anyway.
+            _store_quiet_period()
+        return
+    _store_quiet_period()
+    _save_sample(Span.MINUTE, at, links, whole, conflicts=conflicts, late=late)
     _roll_up(span_start(now, QUARTER_SECONDS))
+    _delete_old_samples(now)
+
+
+def _links_of(sample: NodeSample) -> set[Link]:
+    rows = LinkSample.objects.filter(span=sample.span, at=sample.at)
+    return set(rows.values_list("kind", "destination"))
+
+
+def _store_quiet_period() -> None:
+    last = _last_stored()
+    if last is not None and (latest := _LIVE.latest(last, asks_others=False)):
+        NodeSample.objects.filter(pk=last.pk).update(**latest)
+
+
+def _delete_old_samples(now: datetime) -> None:
+    is_needed = Q(quiet_until__gte=now - RETENTION[Span.QUARTER])
     for span, kept in RETENTION.items():
-        for model in (LinkSample, NodeSample):
-            model.objects.filter(span=span, at__lt=now - kept).delete()
-    ToldLinks.objects.filter(told_at__lt=now - RETENTION[Span.MINUTE]).delete()
-    return True
+        NodeSample.objects.filter(span=span, at__lt=now - kept).exclude(is_needed).delete()
+    LinkSample.objects.filter(span=Span.QUARTER, at__lt=now - RETENTION[Span.QUARTER]).delete()
+    old = LinkSample.objects.filter(span=Span.MINUTE, at__lt=now - RETENTION[Span.MINUTE])
+    old.exclude(at__in=NodeSample.objects.filter(is_needed).values("at")).delete()
+    link_reports.delete_reports(before=now - RETENTION[Span.MINUTE])
 
 
 def span_start(moment: datetime, span_seconds: int) -> datetime:
@@ -167,14 +225,40 @@ def _roll_up(before: datetime) -> None:
         )
         for row in samples:
             links[row.kind, row.destination].append(row.to_figures())
+        end = at + timedelta(seconds=QUARTER_SECONDS)
+        quiet = [
+            LinkStats()
+            for row in _quiet_periods(at, end)
+            for _ in _quiet_minutes(row, at, end, MINUTE_SECONDS)
+        ]
         _save_sample(
             Span.QUARTER,
             at,
-            {link: combine_spans(spans) for link, spans in links.items()},
-            combine_spans([row.to_figures() for row in rows]),
+            {link: combine_spans(spans + quiet) for link, spans in links.items()},
+            combine_spans([row.to_figures() for row in rows] + quiet),
             conflicts=max(row.conflicts for row in rows),
             late=rows[-1].late,
         )
+
+
+def _quiet_periods(since: datetime, before: datetime) -> list[NodeSample]:
+    """Return the samples whose quiet minutes may lie in a period, the oldest first."""
+    minutes = NodeSample.objects.filter(span=Span.MINUTE)
+    is_last = Q(pk__in=minutes.order_by("-at").values("pk")[:1])
+    rows = list(minutes.filter(Q(quiet_until__gte=since) | is_last, at__lt=before).order_by("at"))
+    rows[-1:] = _LIVE.all_current(rows[-1:])
+    return [row for row in rows if row.quiet_until and row.quiet_until >= since]
+
+
+def _quiet_minutes(
+    sample: NodeSample, since: datetime, before: datetime, step_seconds: int
+) -> Iterator[datetime]:
+    """Yield the quiet minutes after a sample; of a step that is all quiet, only the first."""
+    at, step = max(sample.at + _MINUTE, since), timedelta(seconds=step_seconds)
+    end = min(before, (sample.quiet_until or sample.at) + _MINUTE)
+    while at < end:
+        yield at
+        at += step if at + step <= end and at == span_start(at, step_seconds) else _MINUTE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -204,8 +288,19 @@ def read_history(seconds: int, *, links: Collection[Link] | None = None) -> Hist
     step_seconds = MINUTE_SECONDS if seconds <= MINUTES_SECONDS_MAX else QUARTER_SECONDS
     since = span_start(now - timedelta(seconds=seconds), step_seconds)
     wanted = _samples_since(since, step_seconds)
-    nodes = NodeSample.objects.filter(wanted).values_list("at", "conflicts", *_FIGURES)
-    rows = [(at, conflicts, _stats_from_columns(values)) for at, conflicts, *values in nodes]
+    nodes = list(
+        NodeSample.objects.filter(wanted).values_list("span", "at", "conflicts", *_FIGURES)
+    )
+    rows = [(at, conflicts, _stats_from_columns(values)) for _, at, conflicts, *values in nodes]
+    # A quarter of an hour includes its quiet minutes.
+    combined = {at for span, at, *_ in nodes if span == Span.QUARTER}
+    periods, quiet = _quiet_periods(since, now), {}
+    for row in periods:
+        minutes = _quiet_minutes(row, since, now, step_seconds)
+        quiet[row.at] = [at for at in minutes if span_start(at, step_seconds) not in combined]
+        rows += [(at, row.conflicts, LinkStats()) for at in quiet[row.at]]
+    # The first period may have begun earlier; its sample says which links there are.
+    wanted |= Q(span=Span.MINUTE, at__in=[row.at for row in periods[:1] if row.at < since])
     last = max((at for at, _, _ in rows), default=now)
     count = int((last - since).total_seconds()) // step_seconds + 1
     steps = [since + timedelta(seconds=step_seconds * number) for number in range(count)]
@@ -220,10 +315,21 @@ def read_history(seconds: int, *, links: Collection[Link] | None = None) -> Hist
         whole=_resample(((at, figures) for at, _, figures in rows), steps, step_seconds),
         conflicts=[conflicts_at.get(step) for step in steps],
         links={
-            link: _resample(samples, steps, step_seconds)
+            link: _resample(_with_quiet_minutes(samples, quiet, step_seconds), steps, step_seconds)
             for link, samples in _samples_by_link(wanted, chosen).items()
         },
     )
+
+
+def _with_quiet_minutes(
+    samples: list[Row], quiet: Mapping[datetime, list[datetime]], step_seconds: int
+) -> list[Row]:
+    """Add the quiet minutes that follow samples of a link."""
+    sampled = {span_start(at, step_seconds) for at, _ in samples}
+    following = (
+        minutes for at, minutes in quiet.items() if span_start(at, step_seconds) in sampled
+    )
+    return samples + [(at, LinkStats()) for minutes in following for at in minutes]
 
 
 def _samples_since(since: datetime, step_seconds: int) -> Q:
@@ -265,7 +371,11 @@ def _resample(
 
 
 def last_sample() -> NodeSample | None:
-    return NodeSample.objects.filter(span=Span.MINUTE).order_by("-at").first()
+    """Return the sample of the latest minute, which is not a stored row if that was quiet."""
+    stored = _last_stored()
+    if stored is None or (quiet_until := _LIVE.current(stored).quiet_until) is None:
+        return stored
+    return NodeSample(span=Span.MINUTE, at=quiet_until, conflicts=stored.conflicts)
 
 
 def rules_missing_rpo(sample: NodeSample | None) -> list[MissedTarget]:

@@ -15,6 +15,8 @@ from functools import partial
 from http import HTTPStatus
 from typing import Any, cast
 
+from django.db.models import Min
+
 from cluster import selectors as cluster_selectors
 from cluster.conf import cluster_config
 from cluster.core.node import NodeInfo
@@ -35,6 +37,8 @@ from replication.log.member_endpoints import (
 from replication.log.writes.object_writes import Condition, commit_upload
 from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
+from rs3gw.common.background_tasks import idle
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.storage import blobs, commit, multipart_parts, rows, selectors
 from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
@@ -328,6 +332,16 @@ def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> Non
     # If it ended differently here at the same time, each node keeps its own outcome.
     with contextlib.suppress(NoSuchUpload):
         commit.run(lambda: multipart_parts.end_upload(upload_id, UploadOutcome(outcome), result))
+
+
+def next_work() -> Idle:
+    """Return when `replicate_completed_uploads` or `delete_stale_uploads` next has work."""
+    if multipart_parts.pending_outcomes(after=0, limit=1):
+        return Idle(0.0)
+    oldest = MultipartUpload.objects.aggregate(oldest=Min("initiated_at"))["oldest"]
+    if oldest is None or not _other_members():
+        return Idle()
+    return idle.until_check(idle.until(oldest + STALE_AFTER).seconds)
 
 
 def delete_stale_uploads() -> None:

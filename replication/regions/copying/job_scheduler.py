@@ -1,8 +1,9 @@
 """Starts the region-wide jobs that are due, and runs each on one node at a time."""
 
 import logging
+import math
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from django.conf import settings
 from django.db.models import Exists, F, OuterRef, QuerySet
@@ -30,10 +31,12 @@ from replication.models import (
     LaneState,
     ReplicationRegion,
 )
-from replication.regions.copying import copy_removal
+from replication.regions.copying import copy_removal, unchanged_copies
 from replication.regions.delete_guard import held_deletes
 from replication.regions.sending import region_routes
-from rs3gw.common import clock, identity, process_state, stopping
+from rs3gw.common import check_hours, clock, identity, process_state, stopping
+from rs3gw.common.background_tasks import idle
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.common.background_tasks.steps import run_steps
 
 logger = logging.getLogger(__name__)
@@ -93,6 +96,20 @@ def has_work() -> bool:
     )
 
 
+def next_work() -> Idle | None:
+    """Return when `run_job_round` next has work; None while anything is under way."""
+    is_busy = (
+        CopyJob.objects.filter(state=JobState.RUNNING).exists()
+        or Lane.objects.filter(state=LaneState.RESYNC).exists()
+        # The clock of the region that saved such a rule is ahead.
+        or BucketReplicationConfig.objects.filter(selects_since_ms__gt=clock.now_ms()).exists()
+    )
+    if is_busy:
+        return None
+    waits = [seconds for _, seconds in _next_comparisons()]
+    return idle.until_check(min(waits)) if waits else Idle()
+
+
 def is_assigned_to_this_node(name: str, last: str = "") -> bool:
     """Return whether this node is the one to run or start a job; `last` is its previous node.
 
@@ -122,6 +139,13 @@ def start_shared_rule_backfills() -> None:
 
 def start_due_comparisons() -> None:
     """Compare each region's copy with what rules send there, once an interval."""
+    for order, seconds in _next_comparisons() if check_hours.is_now() else ():
+        if seconds <= 0:
+            start(order, "regular comparison")
+
+
+def _next_comparisons() -> Iterator[tuple[JobSpec, float]]:
+    """Yield the comparisons that this node has to start, each with the seconds until it is due."""
     interval_seconds = settings.RS3GW_COMPARE_INTERVAL_SECONDS
     if not interval_seconds:
         return
@@ -133,12 +157,10 @@ def start_due_comparisons() -> None:
     for name in due.order_by("name").values_list("name", flat=True):
         order = JobSpec(kind=CopyKind.VERIFY, region=name)
         last = CopyJob.objects.filter(name=order.name).first()
-        if last is not None:
-            age_seconds = (clock.utcnow() - last.started_at).total_seconds()
-            if last.is_open or age_seconds < interval_seconds:
-                continue
-        if is_assigned_to_this_node(order.name):
-            start(order, "regular comparison")
+        if (last is None or not last.is_open) and is_assigned_to_this_node(order.name):
+            checked_at = last and (unchanged_copies.confirmed_at(last) or last.started_at)
+            age_seconds = (clock.utcnow() - checked_at).total_seconds() if checked_at else math.inf
+            yield order, interval_seconds - age_seconds
 
 
 def start_due_resyncs() -> None:

@@ -15,6 +15,7 @@ from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import report_exchange
 from replication.regions.failover.core import parse
 from rs3gw.common import clock, identity
+from rs3gw.common.commit_detection import cached_while_quiet
 
 SCOPE = "drill"
 SCHEDULE_SCOPE = "drill-schedule"
@@ -78,6 +79,7 @@ def find(name: str) -> Drill | None:
     return _from_json(value) if value else None
 
 
+@cached_while_quiet
 def history(region: str = "") -> list[Drill]:
     """Return the drills with one region or all, the newest first."""
     drills = map(_from_json, registers.read_all([SCOPE]).values())
@@ -127,6 +129,7 @@ def stop(region: str, *, author: str) -> Drill:
     raise ControlError(f"No drill with {region} is running.")
 
 
+@cached_while_quiet
 def schedules() -> dict[str, DrillSchedule]:
     values = registers.read_all([SCHEDULE_SCOPE])
     return {region: parse(DrillSchedule, value) for region, value in values.items()}

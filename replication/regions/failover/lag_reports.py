@@ -1,7 +1,7 @@
 """Counts, on all nodes of this region, each common bucket's backlog for another region."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain, islice
 
@@ -45,11 +45,19 @@ from replication.regions.failover.core import (
 from replication.regions.region_endpoints import NODE_REPORTS, BucketReports
 from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock, hlc
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket
 
 
-def node_reports(region: str) -> list[BucketReport]:
+def _are_at_rest(reports: Iterable[BucketReport]) -> bool:
+    """Return whether reports stay the same until the next commit."""
+    return not any(
+        one.waiting or one.arriving or one.changes_per_minute or one.is_copying for one in reports
+    )
+
+
+def _count_node_reports(region: str) -> list[BucketReport]:
     """Return this node's own counts.
 
     The holds are read first and the backlog last, so that no write slips between the two.
@@ -99,6 +107,9 @@ def node_reports(region: str) -> list[BucketReport]:
     return reports
 
 
+node_reports = cached_while_quiet(_count_node_reports, is_lasting=_are_at_rest)
+
+
 def _rules_outside_mirror(
     rules: QuerySet[BucketReplicationConfig], inventory: Inventory
 ) -> QuerySet[BucketReplicationConfig]:
@@ -131,20 +142,28 @@ def region_reports(region: str) -> dict[str, BucketReport]:
     """
     peers = cluster.peers()
     answers = _fetch_node_reports(peers, region)
+    by_node = {node.node_id: one.values() for node, one in zip(peers, answers, strict=True)}
+    return _cached_sums(region, tuple((name, tuple(one)) for name, one in by_node.items()))
+
+
+def _sum_node_reports(
+    region: str, of_peers: Sequence[tuple[str, Sequence[BucketReport]]]
+) -> dict[str, BucketReport]:
+    answers = {name: {one.bucket: one for one in reports} for name, reports in of_peers}
     own, reports = node_reports(region), {}
     details = defaultdict[str, list[BucketReport]](list)
-    for one in chain(own, *(answer.values() for answer in answers)):
+    for one in chain(own, *(answer.values() for answer in answers.values())):
         if one.is_mirrored:
             details[one.bucket].append(one)
     for name, parts in islice(details.items(), NAMES_MAX):
         reports[name] = sum_reports(parts[0], parts)
     for local in (one for one in own if not one.is_mirrored):
         parts = [local]
-        for node, answer in zip(peers, answers, strict=True):
+        for node_id, answer in answers.items():
             part = answer.get(local.bucket)
             if part is None or part.is_sending != local.is_sending:
                 blocker = (
-                    f"{node.node_id} does not report its changes, so they are not counted: "
+                    f"{node_id} does not report its changes, so they are not counted: "
                     "wait for it, or start, upgrade or remove it."
                 )
                 part = BucketReport(bucket="", other_bucket="", blocker=blocker)
@@ -155,6 +174,11 @@ def region_reports(region: str) -> dict[str, BucketReport]:
         else:
             reports[local.bucket] = _with_job_status(_with_rule_details(total, region), region)
     return dict(_former_owner_reports(region)) | reports
+
+
+_cached_sums = cached_while_quiet(
+    _sum_node_reports, is_lasting=lambda reports: _are_at_rest(reports.values())
+)
 
 
 def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:

@@ -21,6 +21,7 @@ from replication.regions.core.shares import Share
 from replication.regions.failover.core import BucketReport, Decision, Phase, is_mirror_name, parse
 from replication.regions.read_through import allowed_buckets
 from replication.regions.rules import rule_writes
+from rs3gw.common.commit_detection import cached_while_quiet
 
 SCOPE = mirror_terms.DECISION_SCOPE
 # Rules that are off only because another region is the main region.
@@ -50,6 +51,7 @@ def _outranks(current: registers.Value, new: registers.Value) -> bool:
     return bool(current and new) and parse(Decision, current).rank > parse(Decision, new).rank
 
 
+@cached_while_quiet
 def decisions_by_region() -> dict[str, dict[str, Decision]]:
     """Return all decisions, by the other region and the bucket's name here.
 

@@ -33,6 +33,8 @@ from replication.regions.region_endpoints import FAILOVER
 from replication.regions.sending import region_routes
 from rs3gw.audit import services as audit
 from rs3gw.common import clock
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket, ObjectVersion
@@ -43,10 +45,12 @@ NOT_AGREED = (
     "{own} has not agreed on fail-over with {other}. "
     'In both regions, open the other one under Regions and share "failover".'
 )
+LIVE_REPORTS = LiveColumns(SiteReport, "heard_at", subject=["region"])
 # For the copies of a region: the number of writes that no rule sends back, by bucket.
 count_unreturned_writes: Slot[[str], Mapping[str, int]] = Slot()
 
 
+@cached_while_quiet
 def partners() -> list[str]:
     return sorted(pairing_keys.partners(Share.FAILOVER))
 
@@ -69,7 +73,7 @@ def call_region(
     seconds: float | None = None,
 ) -> dict[str, Any]:
     """Send a request to a paired region and return its response; raises `PeerError`."""
-    row = ReplicationRegion.objects.filter(name=region).first()
+    row = _find_region(region)
     if row is None:
         raise PeerError(f"The region {region} was removed.")
     client = event_transport.reachable_client(region_routes.region_destination(row))
@@ -80,6 +84,11 @@ def call_region(
             raise PeerError(f"{region} refuses: {json.loads(error.body)['message']}") from None
     except (BrokenAnswer, KeyError, TypeError, ValueError):
         raise BrokenAnswer(f"The answer of {region} is unreadable. Is it upgraded?") from None
+
+
+@cached_while_quiet
+def _find_region(name: str) -> ReplicationRegion | None:
+    return ReplicationRegion.objects.filter(name=name).first()
 
 
 def exchange_reports(region: str, *, compare: bool = False) -> None:
@@ -96,10 +105,15 @@ def exchange_reports(region: str, *, compare: bool = False) -> None:
         fields = {"error": error.message}
     except (KeyError, TypeError, ValueError) as error:
         fields = {"error": f"The answer of {region} is invalid: {error}."}
-    if not fields["error"] and SiteReport.objects.filter(region=region).exclude(error="").exists():
+    if not fields["error"] and region in _silent_regions():
         # After a long partition, the lanes would back off for several more minutes.
         link_breakers.probe_soon(link_breakers.region_key(region))
-    SiteReport.objects.update_or_create(region=region, defaults=fields)
+    LIVE_REPORTS.save({"region": region}, fields)
+
+
+@cached_while_quiet
+def _silent_regions() -> set[str]:
+    return set(SiteReport.objects.exclude(error="").values_list("region", flat=True))
 
 
 def handle_exchange(region: str, message: Mapping[str, Any]) -> dict[str, object]:
@@ -116,6 +130,7 @@ def handle_exchange(region: str, message: Mapping[str, Any]) -> dict[str, object
     }
 
 
+@cached_while_quiet
 def _region_summary(region: str) -> RegionSummary:
     inventory = bucket_inventory.get_inventory(region)
     mains = (mirror_terms.main_region(mirror) for mirror in inventory.overlapping)

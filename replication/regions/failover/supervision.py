@@ -37,8 +37,10 @@ from rs3gw.common import clock, identity, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
 from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.database import release_connections
 from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
 REPORT_SECONDS = 5.0
@@ -67,6 +69,7 @@ def _start_region_threads() -> None:
         _start_thread(f"failover {region}", partial(_watch_region, region))
 
 
+@cached_while_quiet
 def _delete_obsolete_decisions() -> None:
     partners = report_exchange.partners()
     for region, known in main_sites.decisions_by_region().items():
@@ -132,20 +135,28 @@ def _watch_region(region: str) -> None:
         clock.sleep(STEP_SECONDS)
 
 
-def _run_round(region: str) -> None:
+@cached_while_quiet
+def _update_holds(region: str) -> None:
     if bucket_inventory.get_inventory(region).has_outdated_holds:
         # On PostgreSQL, a bucket may be created while the main region changes.
         with transaction.atomic():
             write_holds.update_buckets()
+
+
+def _run_round(region: str) -> None:
+    _update_holds(region)
     report_exchange.exchange_reports(region)
     if _is_coordinator():
         advance_failovers(region)
     run_drills(region)
 
 
+_reapply_decisions = cached_while_quiet(main_sites.reapply_decisions)
+
+
 def advance_failovers(region: str) -> None:
     """Advance each fail-over by this region's next step."""
-    main_sites.reapply_decisions(region)
+    _reapply_decisions(region)
     known = main_sites.decisions_for_region(region).values()
     if all(decision.phase in (Phase.DONE, Phase.CANCELLED) for decision in known):
         return
@@ -200,8 +211,13 @@ def run_drills(region: str) -> None:
         drills.start(region, author="schedule")
 
 
+@cached_while_quiet
+def _drill_buckets() -> list[Bucket]:
+    return list(selectors.list_buckets(DRILL_OWNER))
+
+
 def _remove_drill_buckets() -> None:
-    for bucket in selectors.list_buckets(DRILL_OWNER):
+    for bucket in _drill_buckets():
         if not bucket.name.startswith(DRILL_PREFIX):
             # Another region has made it. The rules and jobs of that name are not a drill's.
             continue

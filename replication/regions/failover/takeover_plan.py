@@ -164,6 +164,7 @@ def _describe_phase(
 
 def last_report(region: str) -> tuple[SiteReport, list[BucketReport]]:
     site_report = SiteReport.objects.filter(region=region).first() or SiteReport()
+    site_report = report_exchange.LIVE_REPORTS.current(site_report)
     return site_report, [parse(BucketReport, one) for one in site_report.buckets]
 
 

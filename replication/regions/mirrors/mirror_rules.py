@@ -115,6 +115,11 @@ def is_pass_due() -> bool:
     return last is None or last.inputs != _pass_fingerprint() or clock.monotonic() >= last.due
 
 
+def seconds_until_pass() -> float:
+    """Return when another pass is due if nothing changes."""
+    return min((last.due for last in _last_pass.values()), default=0.0) - clock.monotonic()
+
+
 def _pass_fingerprint() -> object:
     # Each change of a bucket, a mirror or an ordinary rule empties the cache.
     return cache.version(), [

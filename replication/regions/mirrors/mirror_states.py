@@ -12,6 +12,7 @@ from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.shares import MIRROR_SHARES
 from replication.regions.mirrors.core import Offer, State, with_announced_standbys
 from rs3gw.common import clock
+from rs3gw.common.commit_detection import cached_while_quiet
 
 # The offer that a pairing token carries, by the ID of its invitation.
 TOKEN_SCOPE = "mirror-token"  # noqa: S105  (the name of a scope)
@@ -24,11 +25,13 @@ def define_registers() -> None:
         registers.define(scope, lambda *_: None)
 
 
+@cached_while_quiet
 def read(region: str) -> State:
     offers = registers.read(OFFER_SCOPE, region) or {}
     return State.from_json(region, {**offers, "mirror": registers.read(mirror_terms.SCOPE, region)})
 
 
+@cached_while_quiet
 def read_all() -> dict[str, State]:
     """Return the states that have a mirror or an offer, by the other region."""
     regions = sorted(registers.read_all([OFFER_SCOPE, mirror_terms.SCOPE]))

@@ -5,10 +5,12 @@ from django.conf import settings
 from cluster import selectors as cluster
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions import mirror_terms
+from rs3gw.common.commit_detection import cached_while_quiet
 
 FEATURE = "mirror"
 
 
+@cached_while_quiet
 def paired_regions() -> dict[str, ReplicationRegion]:
     rows = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exclude(sealed_pairing_key="")
     return {row.name: row for row in rows}

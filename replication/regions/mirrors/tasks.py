@@ -14,6 +14,7 @@ from replication.regions.mirrors import (
     state_exchange,
 )
 from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
@@ -25,9 +26,11 @@ def _is_assigned_to_this_node() -> bool:
 
 
 @background_task("replication.tasks.keep_mirror_rules", Every(2.0, "keep-mirror-rules"))
-def keep_mirror_rules(**_: object) -> bool:
+def keep_mirror_rules(**_: object) -> Idle | bool:
     """Give each bucket of a mirror its rule, and remove those that no mirror needs."""
-    if not mirror_rules.is_pass_due() or not _is_assigned_to_this_node():
+    if not mirror_rules.is_pass_due():
+        return Idle(mirror_rules.seconds_until_pass())
+    if not _is_assigned_to_this_node():
         return True
     if mirror_rules.run_batch():
         keep_mirror_rules.apply_async(expires=BATCH_EXPIRES_SECONDS)

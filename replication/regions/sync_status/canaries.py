@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from django.conf import settings
-from django.db.models import Max
+from django.db.models import F
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
@@ -15,20 +15,19 @@ from cluster.core.node import NodeState
 from cluster.services import worker_signs
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
+from replication.log.member_endpoints import CANARY_PROBE_BYTES
 from replication.log.sending import lane_routes
 from replication.log.status import failures, selectors
 from replication.models import (
-    Comparison,
     CopyJob,
     CopyKind,
     DestinationKind,
-    JobState,
     Lane,
     LaneState,
     LinkCanary,
     RefusedBucket,
 )
-from replication.regions.copying import coverage
+from replication.regions.copying import coverage, unchanged_copies
 from replication.regions.copying.coverage import Coverage
 from replication.regions.pauses import region_pauses
 from replication.regions.refusals.core import describe_refusal
@@ -40,8 +39,11 @@ from replication.regions.sync_status.core.in_sync import (
     evaluate_sync,
 )
 from replication.regions.sync_status.core.region_contact import ContactState
-from rs3gw.common import clock
+from replication.repair.anti_entropy import comparison_jobs
+from rs3gw.common import check_hours, clock
 from rs3gw.common.background_tasks.task_states import TaskStatus
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.live_columns import LiveColumns
 
 # A check is overdue after two missed canaries or three missed comparisons.
 CANARY_INTERVALS = 2.5
@@ -51,10 +53,12 @@ COMPARISON_SECONDS_MIN = 3600.0
 GRACE_SECONDS = 4.0
 POLL_SECONDS = 0.25
 REFUSALS_MAX = 10
+BUSY_SECONDS = 5.0
 LINK_STOPPED = "The link is paused, or waits for a decision."
 MEMBER, REGION = DestinationKind.MEMBER.value, DestinationKind.REGION.value
 Link = tuple[str, str]
 Incomplete = Sequence[tuple[Rule, Coverage]]
+_LIVE = LiveColumns(LinkCanary, "sent_at", "took_seconds", subject=["kind", "destination"])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,44 +71,65 @@ class LinkSyncStatus:
     truth: SyncVerdict
 
 
-def send_canaries() -> int:
-    """Write a test object to every destination and read it back; return how many came back."""
-    lanes = {(lane.destination_kind, lane.destination): lane for lane in Lane.objects.all()}
-    return sum(_send_canary(lane) for _, lane in sorted(lanes.items()))
+def send_canaries(*, is_scheduled: bool = False) -> int:
+    """Send a test object to every destination; return how many came back.
+
+    Args:
+        is_scheduled: Let an idle destination only check its disk, and not write to it.
+    """
+    return sum(
+        _send_canary(lane, route, is_written=not is_scheduled or _needs_write(lane))
+        for lane, route in _routes()
+    )
+
+
+@cached_while_quiet
+def _routes() -> list[tuple[Lane, lane_routes.Route | None]]:
+    """Return the most recently used lane of each destination."""
+    lanes = Lane.objects.order_by(F("last_success_at").asc(nulls_first=True))
+    by_link = {(lane.destination_kind, lane.destination): lane for lane in lanes}
+    return [(lane, lane_routes.route_of(lane)) for _, lane in sorted(by_link.items())]
+
+
+@cached_while_quiet
+def _failed_links() -> set[Link]:
+    return set(LinkCanary.objects.exclude(error="").values_list("kind", "destination"))
+
+
+def _needs_write(lane: Lane) -> bool:
+    """Return whether the destination's disk is awake anyway, or has failed the last canary."""
+    age_seconds = _age(lane.last_success_at, clock.utcnow())
+    is_busy = age_seconds is not None and age_seconds < BUSY_SECONDS
+    return is_busy or (lane.destination_kind, lane.destination) in _failed_links()
 
 
 def resend_failed_canaries() -> bool:
     """Repeat the failed canaries of members and regions that answer; return whether any failed."""
-    failed = set(LinkCanary.objects.exclude(error="").values_list("kind", "destination"))
+    failed = _failed_links()
     if not failed:
         return False
     answering = {(MEMBER, one.node_id) for one in cluster_selectors.routable()}
     for name, contact in region_watch.contacts().items():
         if contact.state is not ContactState.SILENT:
             answering.add((REGION, name))
-    for kind, name in sorted(failed & answering):
-        if lane := Lane.objects.filter(destination_kind=kind, destination=name).first():
-            _send_canary(lane)
+    for lane, route in _routes():
+        if (lane.destination_kind, lane.destination) in failed & answering:
+            _send_canary(lane, route, is_written=True)
     return True
 
 
-def _send_canary(lane: Lane) -> bool:
+def _send_canary(lane: Lane, route: lane_routes.Route | None, *, is_written: bool) -> bool:
+    if route is None:
+        return False
     started, error = clock.monotonic(), ""
+    size_bytes = settings.RS3GW_INLINE_BODY_MAX_BYTES + 64 if is_written else CANARY_PROBE_BYTES
     try:
-        route = lane_routes.route_of(lane)
-        if route is None:
-            return False
-        route.connect().canary(secrets.token_bytes(settings.RS3GW_INLINE_BODY_MAX_BYTES + 64))
+        route.connect().canary(secrets.token_bytes(size_bytes))
     except cluster_transport.PeerError as failure:
         error = failure.message
-    LinkCanary.objects.update_or_create(
-        kind=lane.destination_kind,
-        destination=lane.destination,
-        defaults={
-            "sent_at": clock.utcnow(),
-            "took_seconds": clock.monotonic() - started,
-            "error": error,
-        },
+    _LIVE.save(
+        {"kind": lane.destination_kind, "destination": lane.destination},
+        {"sent_at": clock.utcnow(), "took_seconds": clock.monotonic() - started, "error": error},
     )
     return not error
 
@@ -142,7 +167,9 @@ def link_statuses(
     Pass this node's lanes and tasks if they were read already.
     """
     now, watch = clock.utcnow(), region_watch.contact_report(tasks)
-    canaries = {(row.kind, row.destination): row for row in LinkCanary.objects.all()}
+    canaries = {
+        (row.kind, row.destination): row for row in _LIVE.all_current(LinkCanary.objects.all())
+    }
     incomplete = coverage.incomplete_rules()
     compared, obstacles = _last_comparisons(incomplete), _out_of_sync_reasons(watch, incomplete)
     limits, refusals = _evidence_age_limits(), _refusals()
@@ -220,13 +247,16 @@ def _age(moment: datetime | None, now: datetime) -> float | None:
 
 def _last_comparisons(incomplete: Incomplete) -> dict[Link, tuple[datetime | None, bool]]:
     """Return when all buckets were last compared with each destination, and whether equal."""
-    done = Comparison.objects.filter(state=JobState.DONE, bucket="")
-    latest = done.order_by().values("peer").annotate(last=Max("pk")).values("last")
+    latest = comparison_jobs.last_complete_comparisons().values()
     members = {
-        (MEMBER, row.peer): (row.finished_at, row.is_clean) for row in done.filter(pk__in=latest)
+        (MEMBER, row.peer): (row.confirmed_at or row.finished_at, row.is_clean)
+        for row in comparison_jobs.CONFIRMATIONS.all_current(latest)
     }
     copies = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", compared_at__isnull=False)
-    regions = {job.region: (job.compared_at, job.is_equal) for job in copies}
+    regions = {
+        job.region: (unchanged_copies.confirmed_at(job) or job.compared_at, job.is_equal)
+        for job in copies
+    }
     for rule, covered in incomplete:
         if covered is Coverage.WITH_GAPS:
             compared_at = regions.get(rule.region, (None,))[0]
@@ -239,6 +269,7 @@ def _evidence_age_limits() -> EvidenceAgeLimits:
     peers = max(1, len(cluster_selectors.registered_peers()))
     compared = settings.RS3GW_COMPARE_INTERVAL_SECONDS * COMPARISON_INTERVALS * peers
     return EvidenceAgeLimits(
-        compared_seconds=max(COMPARISON_SECONDS_MIN, compared),
+        compared_seconds=max(COMPARISON_SECONDS_MIN, compared)
+        + COMPARISON_INTERVALS * peers * check_hours.pause_seconds_max(),
         canary_seconds=settings.RS3GW_CANARY_INTERVAL_SECONDS * CANARY_INTERVALS,
     )

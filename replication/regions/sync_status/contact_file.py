@@ -14,6 +14,7 @@ from pathlib import Path
 from django.conf import settings
 
 from replication.regions.sync_status.core.region_contact import Contact, ContactState
+from rs3gw.common import unchanged_files
 
 READ_ATTEMPTS = 2
 
@@ -24,7 +25,7 @@ def read_contacts() -> dict[str, Contact]:
         with suppress(OSError, ValueError, TypeError, LookupError, AttributeError):
             return {
                 region: Contact(**values | {"state": ContactState(values["state"])})
-                for region, values in json.loads(_path().read_bytes()).items()
+                for region, values in json.loads(unchanged_files.read_bytes(_path())).items()
             }
     return {}
 

@@ -30,6 +30,7 @@ from replication.regions.sync_status.core.region_contact import (
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.background_tasks import status_socket, task_states
 from rs3gw.common.background_tasks.task_states import TaskStatus
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import SealError
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
@@ -53,9 +54,11 @@ _BEST_FIRST = (
 
 # Called in the worker when a region is lost or back.
 contact_changed: Slot[[], object] = Slot()
-_watched = prepared(
-    ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True).exclude(
-        sealed_pairing_key=""
+_watched = cached_while_quiet(
+    prepared(
+        ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True).exclude(
+            sealed_pairing_key=""
+        )
     )
 )
 _trackers: dict[str, ContactTracker] = process_state.resettable({})
@@ -212,10 +215,11 @@ def _contact_from_response(answer: ContactAnswer) -> Contact:
 @serve(CONTACT)
 def handle_probe(caller: Caller, _: None) -> ContactAnswer:
     contact, members = contacts().get(caller.region), cluster.members()
-    processes = status_socket.read_all(WORKER_CHECK_SECONDS)
     return {
         "reaches_caller": contact is None or contact.state is not ContactState.SILENT,
         "has_paused": contact is None,
-        "has_worker": any(status_socket.Role.SCHEDULER in one.roles for one in processes),
+        "has_worker": status_socket.is_role_running(
+            status_socket.Role.SCHEDULER, WORKER_CHECK_SECONDS
+        ),
         "nodes": (sum(node.state != NodeState.FAILED for node in members), len(members)),
     }

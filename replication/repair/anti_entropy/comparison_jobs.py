@@ -3,7 +3,7 @@
 import random
 
 from django.conf import settings
-from django.db.models import QuerySet
+from django.db.models import Max, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness, NodeInfo
@@ -12,13 +12,19 @@ from replication.jobs.turns import Turn, run_jobs
 from replication.log.errors import ControlError
 from replication.log.sending.throttling import TransferInterrupted
 from replication.log.status import member_progress
-from replication.models import OPEN_STATES, Comparison
+from replication.models import OPEN_STATES, Comparison, JobState
+from replication.repair.anti_entropy import index_fingerprint
 from replication.repair.anti_entropy.index_comparison import compare_with
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.live_columns import LiveColumns
 
 KEPT_MAX = 1000
 WAITING_MAX = 50
 SCHEDULE = "schedule"
+CONFIRMATIONS = LiveColumns(Comparison, "confirmed_at", subject=["peer"])
+# This node's fingerprint at the last scheduled comparison.
+_fingerprints: dict[str, index_fingerprint.Fingerprint] = process_state.resettable({})
 
 
 def start(
@@ -62,10 +68,47 @@ def open_comparisons() -> QuerySet[Comparison]:
 
 
 def start_scheduled(rng: random.Random) -> None:
-    """Start a comparison with one random node that is alive, unless one is open."""
-    alive = [n.node_id for n in _peers() if n.liveness == Liveness.ALIVE]
-    if alive and not open_comparisons().exists():
-        start(peer=rng.choice(sorted(alive)), author=SCHEDULE)
+    """Start a comparison with one random node that is alive, unless one is open.
+
+    If this node has not changed since the last one, it compares only with a node whose fingerprint
+    differs. So an idle region needs no disk for it.
+    """
+    peers, has_open, latest = _schedule_facts()
+    alive = [node for node in peers if node.liveness == Liveness.ALIVE]
+    if not alive or has_open:
+        return
+    own = index_fingerprint.local()
+    is_unchanged, _fingerprints[SCHEDULE] = own == _fingerprints.get(SCHEDULE), own
+    equal = {node.node_id for node in alive if index_fingerprint.fetch(node) == own}
+    candidates = sorted({node.node_id for node in alive} - (equal if is_unchanged else set()))
+    if candidates:
+        chosen = rng.choice(candidates)
+        start(peer=chosen, author=SCHEDULE)
+        equal.discard(chosen)
+    for node_id in equal:
+        _record_equal(node_id, latest.get(node_id))
+
+
+def _record_equal(node_id: str, last: Comparison | None) -> None:
+    """Record that a node has the same fingerprint as this one."""
+    now = clock.utcnow()
+    if last is not None and last.is_clean:
+        CONFIRMATIONS.remember(last, confirmed_at=now)
+    else:
+        times = {"created_at": now, "started_at": now, "finished_at": now}
+        Comparison.objects.create(peer=node_id, state=JobState.DONE, changed_by=SCHEDULE, **times)
+
+
+@cached_while_quiet
+def _schedule_facts() -> tuple[list[NodeInfo], bool, dict[str, Comparison]]:
+    return _peers(), open_comparisons().exists(), last_complete_comparisons()
+
+
+def last_complete_comparisons() -> dict[str, Comparison]:
+    """Return the last finished comparison of all buckets with each node."""
+    done = Comparison.objects.filter(state=JobState.DONE, bucket="")
+    latest = done.order_by().values("peer").annotate(last=Max("pk")).values("last")
+    return {row.peer: row for row in done.filter(pk__in=latest)}
 
 
 def tombstone_cleanup_blocker() -> str:

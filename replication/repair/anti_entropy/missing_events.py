@@ -85,6 +85,9 @@ class GapTracker:
                 if now - since >= grace_seconds
             )
 
+    def has_gaps(self) -> bool:
+        return bool(self._since)
+
     def reset_grace_period(self, actor: int) -> None:
         """Restart a writer's grace period."""
         with self._lock:
@@ -115,6 +118,17 @@ def close_gaps() -> int:
             count += _pull_writer_entries(actor, by_id[node_id], known[node_id][actor])
             gap_tracker.reset_grace_period(actor)
     return count
+
+
+def may_have_gaps() -> bool:
+    """Return whether `close_gaps` has to go on asking, even if nothing is committed.
+
+    Otherwise a member that gets ahead reports that by gossip, and the report is stored.
+    """
+    snapshot = cluster_selectors.snapshot()
+    is_changing = snapshot.electorate.settled != snapshot.electorate.current
+    are_all_up = all(node.liveness == Liveness.ALIVE for node in snapshot.peers)
+    return bool(snapshot.peers) and (is_changing or not are_all_up or gap_tracker.has_gaps())
 
 
 def fetch_missing(node: NodeInfo) -> int:

@@ -4,6 +4,8 @@ from dataclasses import dataclass
 
 from replication.log.core.body_placement import Plan
 
+REGULAR_SCAN = "regular check of all objects"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LastScan:
@@ -39,7 +41,7 @@ def next_scan(
             return "rebuild", f"{', '.join(lost)} failed and did not come back"
         return "audit", "the nodes that store objects have changed"
     if history.ended_at is not None and now - history.ended_at >= interval_seconds:
-        return "audit", "regular check of all objects"
+        return "audit", REGULAR_SCAN
     return None
 
 

@@ -1,6 +1,7 @@
 """Starts and runs healing jobs and scrubs, one round at a time."""
 
 import contextlib
+import math
 from typing import Any
 
 from celery import current_app
@@ -13,16 +14,20 @@ from replication.jobs.turns import run_jobs
 from replication.log.body_holders import current_plan
 from replication.log.core.body_placement import Plan
 from replication.log.sending.worker_wakeup import TASK_HEAL
-from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
+from replication.models import OPEN_STATES, HealingItem, HealingJob, ItemKind, JobKind, JobState
 from replication.repair import index_repair
-from replication.repair.core.healing_schedule import LastScan, next_scan
+from replication.repair.core.healing_schedule import REGULAR_SCAN, LastScan, next_scan
 from replication.repair.healing import body_checks, fetch_and_rebalance, scrub
-from rs3gw.common import clock, process_state
+from rs3gw.common import check_hours, clock, process_state
+from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.declarations import Queue
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.common.background_tasks.steps import run_steps
 
 CHECK_SECONDS_MAX = 10.0
 WALK_KINDS = (JobKind.AUDIT, JobKind.REBUILD)
+REGULAR_SCRUB = "regular scrub"
+REGULAR_TRANSITIONS = "lifecycle rules"
 # The placement at the last round. A walk begins when it is stable, so several new nodes cause one.
 _last_plan = [""]
 
@@ -93,12 +98,32 @@ def _start_scan_if_due(plan: Plan) -> None:
     if due is None:
         return
     kind, reason = due
+    if reason == REGULAR_SCAN and not check_hours.is_now():
+        return
     HealingJob.objects.filter(kind__in=WALK_KINDS, state=JobState.RUNNING).update(
         state=JobState.DONE,
         finished_at=clock.utcnow(),
         last_error="Replaced by a new job, because nodes have joined or left.",
     )
     start_body_scan(JobKind(kind), reason, plan)
+
+
+def next_healing() -> Idle | None:
+    """Return when `heal_round` next has work; None while a job is open or a node is down."""
+    has_work = (
+        any(not node.is_routable for node in cluster_selectors.members())
+        or _open_jobs(JobKind.DRAIN, JobKind.REPAIR, *WALK_KINDS)
+        .exclude(state=JobState.PAUSED)
+        .exists()
+        or HealingItem.objects.filter(kind=ItemKind.CHECK).exists()
+        or index_repair.unrepaired_row_ids()
+    )
+    if has_work:
+        return None
+    ended_at = _last_scan().ended_at
+    if ended_at is None:
+        return Idle()
+    return idle.until_check(ended_at + settings.RS3GW_AUDIT_INTERVAL_SECONDS - clock.now())
 
 
 def _last_scan() -> LastScan:
@@ -123,14 +148,30 @@ def _start_repair() -> None:
 
 def scrub_round() -> None:
     """Start a scrub if one is due, and work on it and on the job of storage classes."""
-    if _is_scrub_due():
-        start_scrub("regular scrub")
-    run_jobs(_open_jobs(JobKind.SCRUB, JobKind.TIERS))
+    if check_hours.is_now() and _seconds_until_scrub() <= 0:
+        start_scrub(REGULAR_SCRUB)
+    run_jobs(_scrub_jobs_to_run())
 
 
-def _is_scrub_due() -> bool:
+def next_scrub() -> Idle:
+    """Return when `scrub_round` next has work."""
+    if _scrub_jobs_to_run().exclude(state=JobState.PAUSED).exists():
+        return Idle(0.0)
+    jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS).exclude(state=JobState.PAUSED)
+    seconds = 0.0 if jobs.exists() else _seconds_until_scrub()
+    return Idle() if seconds == math.inf else idle.until_check(seconds)
+
+
+def _scrub_jobs_to_run() -> Any:
+    """Return the open jobs; outside the check hours, only those that an operator has started."""
+    jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS)
+    regular = (REGULAR_SCRUB, REGULAR_TRANSITIONS)
+    return jobs if check_hours.is_now() else jobs.exclude(reason__in=regular)
+
+
+def _seconds_until_scrub() -> float:
     last = HealingJob.objects.filter(kind=JobKind.SCRUB).order_by("-id").first()
     if last is None:
-        return True
+        return 0.0
     age_seconds = (clock.utcnow() - last.started_at).total_seconds()
-    return not last.is_open and age_seconds >= settings.RS3GW_SCRUB_INTERVAL_SECONDS
+    return math.inf if last.is_open else settings.RS3GW_SCRUB_INTERVAL_SECONDS - age_seconds

@@ -28,11 +28,16 @@ class Queue(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Every:
-    """An entry of the schedule. An interval of 0 turns it off."""
+    """An entry of the schedule. An interval of 0 turns it off.
+
+    Attributes:
+        is_check: Whether a run that is due waits for `RS3GW_CHECK_HOURS`.
+    """
 
     interval_seconds: float
     entry_name: str
     arguments: Mapping[str, object] = field(default_factory=dict)
+    is_check: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,7 +80,7 @@ def background_task(
 ) -> Callable[[Callable[P, T]], "Task[P, T]"]:
     """Make a function a Celery task. Operators read the first line of its docstring.
 
-    A scheduled task may return True if it has no work until the database changes.
+    A scheduled task returns when it next has work; see `idle`.
     """
 
     def declare(function: Callable[P, T]) -> "Task[P, T]":

@@ -119,6 +119,13 @@ def run(task: Declaration, work: Callable[[], T], arguments: str = "") -> T | No
             _changed.notify_all()
 
 
+def record_skipped_run(name: str) -> None:
+    """Record that the scheduler did not start a task, because it has no work."""
+    with _changed:
+        record = _records.get(name) or _records.setdefault(name, _Record())
+        record.active_at = clock.monotonic()
+
+
 def reports() -> dict[str, RunReport]:
     """Return the runs of this process, by the name of the task."""
     with _changed:

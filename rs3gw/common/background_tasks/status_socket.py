@@ -1,4 +1,4 @@
-"""Lets the processes of a node read each other's run records.
+"""Lets the processes of a node read each other's run records and published values.
 
 The worker may be a service or container of its own, so it shares only the data directory with the
 web processes. Each process listens on a Unix socket there, and sends its records to every client.
@@ -12,23 +12,26 @@ import os
 import secrets
 import socket
 import threading
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import asdict, dataclass, fields
+from dataclasses import dataclass, fields
 from enum import StrEnum
 from functools import cache
 from pathlib import Path
+from typing import Any, TypeVar
 
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.common.background_tasks import run_records
+from rs3gw.common.background_tasks import published_values, run_records
 from rs3gw.common.background_tasks.run_records import RunReport
 
 logger = logging.getLogger(__name__)
+T = TypeVar("T")
 TIMEOUT_SECONDS = 2.0
 REOPEN_SECONDS = 10.0
-RESPONSE_BYTES_MAX = 2**20
+RESPONSE_BYTES_MAX = 4 * 2**20
+_RUN_FIELDS = tuple(field.name for field in fields(RunReport))
 
 
 class Role(StrEnum):
@@ -101,14 +104,18 @@ class StatusSocket:
                 self._closed.wait(REOPEN_SECONDS)
 
     def _respond(self, client: socket.socket) -> None:
-        report = ProcessReport(
-            roles=self.roles,
-            uptime_seconds=clock.monotonic() - self._started_at,
-            tasks=run_records.reports(),
-        )
+        report = {
+            "roles": self.roles,
+            "uptime_seconds": clock.monotonic() - self._started_at,
+            "tasks": {
+                name: {field: getattr(runs, field) for field in _RUN_FIELDS}
+                for name, runs in run_records.reports().items()
+            },
+            "values": published_values.copy_all(),
+        }
         with client, suppress(OSError):
             client.settimeout(TIMEOUT_SECONDS)
-            client.sendall(json.dumps(asdict(report)).encode())
+            client.sendall(json.dumps(report).encode())
 
 
 def serve(*roles: Role) -> None:
@@ -126,24 +133,36 @@ def _own_socket() -> StatusSocket:
 
 def read_all(timeout_seconds: float = TIMEOUT_SECONDS) -> list[ProcessReport]:
     """Return the reports of this node's processes that respond in time."""
+    return _read_each(_parse, timeout_seconds)
+
+
+def read_values(timeout_seconds: float) -> list[dict[str, Any]]:
+    """Return the published values of each process that responds in time."""
+    return _read_each(lambda document: dict(document["values"]), timeout_seconds)
+
+
+def is_role_running(role: Role, timeout_seconds: float) -> bool:
+    return any(_read_each(lambda document: role in document["roles"], timeout_seconds))
+
+
+def _read_each(parse: Callable[[Any], T], timeout_seconds: float) -> list[T]:
     clients, reports = [], []
     with ExitStack() as stack:
         for path in _directory().glob("*.sock"):
             with suppress(OSError):
-                clients.append(stack.enter_context(_connect(path)))
+                clients.append(stack.enter_context(_connect(path, timeout_seconds)))
         deadline = clock.monotonic() + timeout_seconds
         for client in clients:
             client.settimeout(max(0.01, deadline - clock.monotonic()))
             with suppress(OSError, ValueError, LookupError), client.makefile("rb") as response:
-                reports.append(_parse(response.read(RESPONSE_BYTES_MAX)))
+                reports.append(parse(json.loads(response.read(RESPONSE_BYTES_MAX))))
     return reports
 
 
-def _parse(response: bytes) -> ProcessReport:
+def _parse(document: Any) -> ProcessReport:
     """Ignore unknown fields: during an upgrade, the worker may be of a later release."""
-    document, known = json.loads(response), {field.name for field in fields(RunReport)}
     tasks = {
-        name: RunReport(**{key: values[key] for key in known & values.keys()})
+        name: RunReport(**{key: values[key] for key in values.keys() & _RUN_FIELDS})
         for name, values in document["tasks"].items()
     }
     return ProcessReport(
@@ -166,9 +185,9 @@ def _remove_stale_sockets(directory: Path) -> None:
 
 
 @contextmanager
-def _connect(path: Path) -> Iterator[socket.socket]:
+def _connect(path: Path, timeout_seconds: float = TIMEOUT_SECONDS) -> Iterator[socket.socket]:
     with socket.socket(socket.AF_UNIX) as client:
-        client.settimeout(TIMEOUT_SECONDS)
+        client.settimeout(timeout_seconds)
         with _short_socket_path(path) as address:
             client.connect(address)
         yield client

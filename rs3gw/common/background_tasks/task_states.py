@@ -12,7 +12,7 @@ from rs3gw.common.background_tasks.run_records import RunReport
 from rs3gw.common.background_tasks.status_socket import ProcessReport, Role
 
 FAILING_AFTER_RUNS = 3
-# Longer than the scheduler skips a task that has no work, plus its wait for a thread.
+# Longer than a task waits for a thread.
 LATE_AFTER_SECONDS = 90.0
 
 

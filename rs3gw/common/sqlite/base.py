@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from functools import cache, cached_property
 from itertools import islice
 from typing import Any
+from weakref import WeakSet
 
 from django.db import Error, OperationalError
 from django.db.backends.sqlite3 import base
@@ -181,6 +182,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     Attributes:
         last_commit: The number of this connection's last commit, if it `sync_later`.
         has_read: This thread may have read commits that are not synced yet.
+        open_iterators: Cursors that keep all queries of this connection at an old snapshot.
     """
 
     last_commit = 0
@@ -190,6 +192,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._writer_lock: WriterLock | None = None
+        self.open_iterators: WeakSet[Any] = WeakSet()
 
     @property
     def writer_lock(self) -> WriterLock | None:
@@ -247,6 +250,11 @@ class DatabaseWrapper(base.DatabaseWrapper):
         self.has_read = True
         cursor: LockingCursor = self.connection.cursor(factory=LockingCursor)
         cursor.writer_lock = self._writer_lock or self.writer_lock
+        return cursor
+
+    def chunked_cursor(self) -> Any:
+        cursor = super().chunked_cursor()
+        self.open_iterators.add(cursor)
         return cursor
 
     def _start_transaction_under_autocommit(self) -> None:

@@ -79,22 +79,29 @@ class _VersionChanged(Rs3gwError):
     """A version has changed since the decision to delete it."""
 
 
-def run() -> None:
-    """Do the next part of the work, unless another thread does or this node is unconfirmed."""
+def run() -> bool:
+    """Do the next part of the work, unless another thread does or this node is unconfirmed.
+
+    Returns:
+        Whether it has scanned all buckets, from the first to the last.
+    """
     if not node_confirmation.is_confirmed() or not _running.acquire(blocking=False):
-        return
+        return False
     try:
         deadline = clock.monotonic() + SECONDS_PER_RUN_MAX
+        start = _load_checkpoint()
         walk = LifecycleScan(
             now=clock.utcnow(),
             day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
-            start=_load_checkpoint(),
+            start=start,
             is_late=lambda: clock.monotonic() > deadline,
         )
         try:
             walk.run(is_acting=is_lifecycle_leader())
         finally:
-            _save_checkpoint(walk.position)
+            if walk.position != start:
+                _save_checkpoint(walk.position)
+        return start == walk.position == Checkpoint()
     finally:
         _running.release()
 

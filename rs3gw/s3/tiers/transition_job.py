@@ -23,6 +23,7 @@ from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, U
 from replication.regions import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.repair.healing import body_checks, body_requests, fetch_and_rebalance
+from replication.repair.healing.healing_jobs import REGULAR_TRANSITIONS
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.core.expiry_decisions import rules_transitioning_to
 from rs3gw.s3.lifecycle.expiry_run import is_lifecycle_leader
@@ -56,7 +57,7 @@ def start() -> HealingJob | None:
     # These jobs are frequent, and would push all others out of the history.
     prune_finished_jobs(jobs, 2)
     return jobs.filter(state__in=OPEN_STATES).first() or start_local(
-        JobKind.TIERS, "lifecycle rules", fields=body_checks.estimate_totals(JobKind.TIERS)
+        JobKind.TIERS, REGULAR_TRANSITIONS, fields=body_checks.estimate_totals(JobKind.TIERS)
     )
 
 

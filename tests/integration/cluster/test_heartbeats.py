@@ -118,7 +118,7 @@ def test_hanging_peer_does_not_stall_the_others(seeded, ticker, row_of):
     ticker.heartbeat()
 
     assert clock.monotonic() - began < 4 * patience()
-    assert row_of("node-3").last_seen.year > 2020
+    assert selectors.last_seen(selectors.member("node-3")).year > 2020
     assert row_of("node-2").last_seen.year == 2020
     two.hang.set()
 
@@ -138,14 +138,14 @@ def test_idle_tick_writes_nothing(seeded, ticker):
     assert len(queries) <= 5
 
 
-def test_heartbeat_issues_one_update_query(seeded, ticker):
+def test_heartbeat_issues_no_update_query(seeded, ticker):
     seeded("node-2", "node-3")
     ticker.run(6)
 
     with CaptureQueriesContext(connection) as queries:
         ticker.heartbeat()
 
-    assert len([q for q in queries if q["sql"].startswith("UPDATE")]) == 1
+    assert len([q for q in queries if q["sql"].startswith("UPDATE")]) == 0
 
 
 def test_gossip_between_synced_nodes_sends_only_digests(seeded, network, ticker):

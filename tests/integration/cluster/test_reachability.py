@@ -1,7 +1,5 @@
 """Indirect probes of silent peers, and the shared reachability matrix."""
 
-from datetime import timedelta
-
 import pytest
 from django.test import Client
 from django.urls import reverse
@@ -10,9 +8,8 @@ from cluster.core.membership import Status
 from cluster.core.node import Liveness, NodeState
 from cluster.models import Node, PeerView
 from cluster.peer import views
-from cluster.services import last_seen, reachability
+from cluster.services import reachability
 from cluster.services.errors import ClusterConflict
-from rs3gw.common import clock
 from tests.integration.cluster.network import deliver
 from tests.unit.cluster.nodes import record
 
@@ -54,7 +51,6 @@ def test_flapping_node_stays_failed_during_hold_down(seeded, ticker, settings, r
     Node.objects.filter(node_id="node-2").update(held_until=None)
     ticker.run(5)
     assert row_of("node-2").liveness == Liveness.ALIVE
-    assert last_seen.LAST_SEEN_STALE_INTERVALS > 1
 
 
 def test_probe_returns_reachable_nodes(seeded):
@@ -89,19 +85,17 @@ def test_reachability_matrix_combines_local_and_peer_views(seeded, ticker, admin
     assert found["one_way"] == [["node-3", "node-1"]]
 
 
-def test_peer_reachability_row_is_rewritten_only_when_changed_or_stale(seeded):
+def test_peer_reachability_row_is_rewritten_only_when_changed(seeded):
     seeded("node-2")
 
-    def stored_after(*view, age_seconds=0):
-        PeerView.objects.update(told_at=clock.utcnow() - timedelta(seconds=age_seconds))
+    def stored_and_shown_after(*view):
         reachability.merge_gossip_section("node-2", {"node-1": [*view, 1_700_000_000_000]})
-        return PeerView.objects.values_list("liveness", "rtt_ms").get(observer="node-2")
+        [shown] = [row for row in reachability.reachability_matrix()[1] if row.observer == "node-2"]
+        return PeerView.objects.get(observer="node-2").rtt_ms, shown.rtt_ms
 
-    assert stored_after("alive", True, 1.5) == ("alive", 1.5)
-    assert stored_after("alive", True, 2.5, age_seconds=30) == ("alive", 1.5)
-    assert stored_after("alive", True, 2.5, age_seconds=60) == ("alive", 2.5)
-    assert stored_after("alive", True, 90.0, age_seconds=10) == ("alive", 90.0)
-    assert stored_after("suspect", True, 90.0) == ("suspect", 90.0)
+    assert stored_and_shown_after("alive", True, 1.5) == (1.5, 1.5)
+    assert stored_and_shown_after("alive", True, 90.0) == (1.5, 90.0)
+    assert stored_and_shown_after("suspect", True, 3.0) == (3.0, 3.0)
 
 
 def test_peer_views_of_departed_node_are_deleted(seeded, ticker):

@@ -5,7 +5,7 @@ from django.db import transaction
 
 from cluster import selectors
 from cluster.models import SeedContact
-from rs3gw.common import clock, database
+from rs3gw.common import clock, commit_detection
 from rs3gw.storage import commit
 
 
@@ -15,21 +15,21 @@ def write(address):
 
 @pytest.mark.django_db(transaction=True)
 def test_commit_marker_changes_on_commit_by_any_connection():
-    before = database.commit_marker()
+    before = commit_detection.marker()
     assert before is not None
     assert SeedContact.objects.count() == 0
-    assert database.commit_marker() == before
+    assert commit_detection.marker() == before
     write("one:1")
-    after_own = database.commit_marker()
+    after_own = commit_detection.marker()
     assert after_own != before
     commit.run(lambda: write("two:1"))
-    assert database.commit_marker() not in {before, after_own}
+    assert commit_detection.marker() not in {before, after_own}
 
 
 @pytest.mark.django_db(transaction=True)
 def test_commit_marker_is_none_inside_transaction():
     with transaction.atomic():
-        assert database.commit_marker() is None
+        assert commit_detection.marker() is None
 
 
 @pytest.mark.django_db(transaction=True)

@@ -5,7 +5,10 @@ import threading
 import pytest
 from celery import Celery, current_app
 
-from rs3gw.common import clock, database
+from rs3gw.common import check_hours, clock, commit_detection, database
+from rs3gw.common.background_tasks import declarations, run_records
+from rs3gw.common.background_tasks.declarations import Declaration, Every
+from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.server import beat as beat_module
 from rs3gw.server.beat import Beat
 from tests.probe.cluster import wait_until
@@ -42,7 +45,8 @@ def clocks(monkeypatch):
 def committed(monkeypatch):
     """A stub of the database state: a list whose length changes with a commit."""
     found = []
-    monkeypatch.setattr(database, "commit_marker", lambda: len(found))
+    monkeypatch.setattr(commit_detection, "quiet_marker", lambda: len(found))
+    monkeypatch.setattr(commit_detection, "is_marker_in_memory", lambda: True)
     monkeypatch.setattr(database, "release_connections", lambda: None)
     return found
 
@@ -127,7 +131,8 @@ def test_hanging_tasks_run_once_and_do_not_starve_the_others(application, clocks
 
 
 def test_task_runs_when_the_database_is_down(beat, clocks, runs, monkeypatch):
-    monkeypatch.setattr(database, "commit_marker", lambda: 1 / 0)
+    monkeypatch.setattr(commit_detection, "is_marker_in_memory", lambda: False)
+    monkeypatch.setattr(commit_detection, "quiet_marker", lambda: 1 / 0)
     pass_time(beat, clocks, 10)
     assert len(runs) == 2
 
@@ -141,6 +146,32 @@ def test_idle_task_is_skipped_until_next_commit(beat, application, clocks, commi
     assert len(runs) == 2
     pass_time(beat, clocks, int(beat_module.IDLE_SECONDS_MAX))
     assert len(runs) == 4
+
+
+def test_idle_task_runs_at_the_time_that_it_named(beat, application, clocks, runs):
+    application.tasks["look"].answers += [Idle(60), Idle()]
+    pass_time(beat, clocks, 600)
+    assert [at - runs[0] for at in runs] == [0, 60]
+
+
+def test_skipped_task_does_not_count_as_late(beat, application, clocks):
+    application.tasks["look"].answers += [True]
+    pass_time(beat, clocks, 600)
+    assert run_records.reports()["look"].idle_seconds <= INTERVAL_SECONDS
+
+
+def test_check_waits_for_the_check_hours(
+    application, clocks, committed, runs, settings, monkeypatch
+):
+    monkeypatch.setattr(beat_module, "ThreadPoolExecutor", InlineExecutor)
+    schedule = (Every(INTERVAL_SECONDS, "look", is_check=True),)
+    declared = Declaration(name="look", description="", schedule=schedule)
+    monkeypatch.setattr(declarations, "find", lambda _: declared)
+    # The clocks start at 08:00 UTC.
+    settings.RS3GW_CHECK_PERIODS = check_hours.parse("hours", ["8:05-8:06"])
+    beat, started_at = Beat(application, 4), clock.monotonic()
+    pass_time(beat, clocks, 600)
+    assert [at - started_at for at in runs] == list(range(300, 360, 5))
 
 
 def test_every_thread_uses_the_nodes_celery_app():

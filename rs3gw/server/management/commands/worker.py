@@ -13,7 +13,7 @@ from django.core.management.base import BaseCommand, CommandError
 from kombu.asynchronous import set_event_loop
 
 from rs3gw.celery import app, make_app
-from rs3gw.common import clock, stopping
+from rs3gw.common import clock, live_columns, stopping
 from rs3gw.common.background_tasks import message_threads, status_socket
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.errors import Rs3gwError
@@ -78,6 +78,7 @@ def _stop(working: Sequence["Beat | SupervisedWorker"], forced: threading.Event)
             thread.start()
         for thread in threads:
             thread.join()
+        live_columns.write_all()
         ended.set()
 
     threading.Thread(target=run, daemon=True).start()

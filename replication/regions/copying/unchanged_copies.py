@@ -1,0 +1,52 @@
+"""Confirms the last comparison with a paired region, as long as neither region has changed.
+
+That needs no disk in either region, and postpones the next comparison.
+"""
+
+from datetime import datetime
+
+from replication.log.sending import event_transport
+from replication.log.status import rule_index
+from replication.models import CopyJob, CopyKind, JobState, RegionKind, ReplicationRegion
+from replication.regions.sending import region_routes
+from replication.repair.anti_entropy import index_fingerprint
+from rs3gw.common import clock, process_state
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.live_columns import LiveColumns
+
+CONFIRMATIONS = LiveColumns(CopyJob, "confirmed_at", subject=["name"])
+# By region: the state of both indexes and of the rules, and since when it has been the same.
+_states: dict[str, tuple[object, datetime]] = process_state.resettable({})
+
+
+def confirm_comparisons() -> None:
+    for region, rules_changed_ms, job in _regions_with_rules():
+        peer = event_transport.peer_group(region_routes.region_destination(region))
+        theirs, ours = index_fingerprint.fetch(peer), index_fingerprint.entries_hash()
+        if theirs is None or not ours:
+            continue
+        state, now = (ours, theirs["entries"], rules_changed_ms), clock.utcnow()
+        known, since = _states.get(region.name, (None, now))
+        if state != known:
+            _states[region.name] = state, now
+        elif job is not None and job.is_equal and job.started_at > since:
+            CONFIRMATIONS.remember(job, confirmed_at=now)
+
+
+def confirmed_at(job: CopyJob) -> datetime | None:
+    """Return when the result of a job's last run was last confirmed."""
+    moment = CONFIRMATIONS.current(job).confirmed_at
+    return moment if moment is not None and moment > job.started_at else None
+
+
+@cached_while_quiet
+def _regions_with_rules() -> list[tuple[ReplicationRegion, int, CopyJob | None]]:
+    """Return each paired region with rules, their last change, and its finished comparison."""
+    rules = rule_index.enabled_rules()
+    done = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", state=JobState.DONE)
+    jobs = {job.region: job for job in done}
+    paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW, is_enabled=True)
+    return [
+        (region, rules[region.name].changed_at_ms, jobs.get(region.name))
+        for region in paired.exclude(sealed_pairing_key="").filter(name__in=rules)
+    ]
