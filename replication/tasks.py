@@ -20,6 +20,7 @@ from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 from rs3gw.common.background_tasks.idle import Idle
 from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.disks import disk_list
 
 HEAL_PAUSE_SECONDS = 2.0
@@ -173,10 +174,19 @@ def heal(**_: object) -> Idle | None:
 )
 def run_disk_jobs(**_: object) -> bool:
     """Copy again what a failed disk had, and move objects between disks."""
-    if not disk_list.all_disks():
-        return True
+    disks = disk_list.all_disks()
+    if disks:
+        # The list of disks changes without a commit.
+        _run_disk_round(tuple((d.id, d.use, d.state, d.has_marker, d.since_ms) for d in disks))
+    return not disks
+
+
+def _disk_round(_states: object) -> bool:
     disk_jobs.disk_round()
-    return False
+    return not disk_jobs.open_jobs().exists()
+
+
+_run_disk_round = cached_while_quiet(_disk_round, is_lasting=bool)
 
 
 @background_task(

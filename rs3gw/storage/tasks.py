@@ -70,11 +70,11 @@ def free_disk_space(**_: object) -> None:
 
 
 @background_task(
-    "rs3gw.storage.tasks.check_disk",
-    Every(5.0, "check-disk"),
+    "rs3gw.storage.tasks.check_data_directory",
+    Every(5.0, "check-data-directory"),
     hangs_after_seconds=60,
     runs_unconfirmed=True,
 )
-def check_disk(**_: object) -> None:
+def check_data_directory(**_: object) -> None:
     """Check that the data directory is there and writable, without writing to it."""
     disk_check.require_writable(settings.RS3GW_DATA_DIR)
