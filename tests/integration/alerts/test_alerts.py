@@ -17,6 +17,7 @@ from django.test.utils import CaptureQueriesContext
 from cluster import selectors as cluster
 from rs3gw.alerts import measuring, selectors, services, tasks
 from rs3gw.alerts.core.alert_message import signature
+from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.models import AlertMessage, AlertStanding, Reading
 from rs3gw.common import clock
 from rs3gw.common.environment.mail_server import mail_server
@@ -301,3 +302,18 @@ def test_node_uses_mail_server_of_peer_or_reports_none(node, settings, monkeypat
     assert ("channel_fails", "people") in measuring.measure_all(), (
         "a node withdraws what it no longer has"
     )
+
+
+def test_growing_scrub_age_is_stored_only_when_it_passes_a_threshold(node):
+    rules = [Rule("old", "Old", "scrub_age", threshold=7000.0, clears_at=7000.0)]
+    for age in range(100, 9000, 100):
+        measuring.store_readings({("scrub_age", ""): float(age)}, 1e9 + age, rules)
+
+    assert list(Reading.objects.order_by("pk").values_list("value", flat=True)) == [100, 7100]
+    assert measuring.current_values() == {("scrub_age", ""): 8900}
+    [spans] = measuring.load_reading_history(["scrub_age"], since=1e9).values()
+    assert [(span.value, span.until - 1e9) for span in spans] == [
+        (100, 3700),
+        (3700, 7000),
+        (7100, 8900),
+    ]

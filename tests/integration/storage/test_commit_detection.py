@@ -38,3 +38,30 @@ def test_membership_is_reloaded_only_after_commit():
     assert selectors.read_fresh_snapshot().rows is first.rows
     write("one:1")
     assert selectors.read_fresh_snapshot().rows is not first.rows
+
+
+@pytest.mark.django_db(transaction=True)
+def test_cached_read_is_repeated_only_after_commit(monkeypatch):
+    monkeypatch.setattr(commit_detection, "QUIET_SECONDS", 0.0)
+    reads = []
+    count = commit_detection.cached_while_quiet(
+        lambda: reads.append(1) or SeedContact.objects.count()
+    )
+    assert [count() for _ in range(5)] == [0] * 5
+    assert len(reads) == 2
+    commit.run(lambda: write("one:1"))
+    assert count() == 1
+
+
+@pytest.mark.django_db(transaction=True)
+def test_read_inside_an_iteration_is_not_cached(monkeypatch):
+    monkeypatch.setattr(commit_detection, "QUIET_SECONDS", 0.0)
+    count = commit_detection.cached_while_quiet(SeedContact.objects.count)
+    for number in range(4):
+        write(f"old:{number}")
+    rows = SeedContact.objects.iterator(chunk_size=1)
+    next(rows)
+    commit.run(lambda: write("new:1"))
+    for _ in rows:
+        count()
+    assert count() == 5

@@ -4,9 +4,10 @@ from datetime import timedelta
 
 import pytest
 
+from replication.core.link_figures import LinkStats
 from replication.log.status import lane_counters, link_samples, selectors
 from replication.models import Lane, LinkSample, NodeSample, ReplicationEventRecord, Span
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.storage.clock_shards import init_clock
 
 pytestmark = pytest.mark.django_db
@@ -92,3 +93,30 @@ def test_minute_samples_roll_up_into_quarter_hours_and_expire(lanes):
     assert NodeSample.objects.filter(span=Span.MINUTE).count() == 1
     # The last quarter was put together too, before its minutes went.
     assert NodeSample.objects.filter(span=Span.QUARTER).count() == 4
+
+
+def sample_minutes(last, count):
+    """Sample each minute until `last`; nothing waits after the first one."""
+    for number in reversed(range(count)):
+        assert link_samples.write_samples(last - timedelta(minutes=number))
+        Lane.objects.update(cursor=19)
+
+
+@pytest.mark.parametrize(("seconds", "steps"), [(600, 11), (4 * 3600, 3)])
+def test_quiet_minutes_get_no_rows_and_leave_no_gap(lanes, seconds, steps):
+    sample_minutes(clock.utcnow(), 35)
+    history = link_samples.read_history(seconds)
+
+    assert NodeSample.objects.count() == 1
+    assert None not in [*history.whole[-steps:], *history.links["member", "far"][-steps:]]
+    assert history.whole[-1] == LinkStats()
+    assert clock.utcnow() - link_samples.last_sample().at < timedelta(minutes=2)
+
+
+def test_downtime_after_quiet_minutes_stays_a_gap(lanes):
+    sample_minutes(clock.utcnow() - timedelta(minutes=5), 3)
+    link_samples.write_samples()
+    process_state.reset()
+
+    filled = "".join("-" if one is None else "x" for one in link_samples.read_history(600).whole)
+    assert filled.strip("-") in {"xxx----x", "xxx-----x"}

@@ -4,6 +4,7 @@ The peer is a copy of the tables that is swapped in for each request to the peer
 """
 
 import json
+import random
 from types import SimpleNamespace
 
 import pytest
@@ -457,3 +458,15 @@ def test_tombstones_are_kept_during_comparison(bucket, peer):
     assert member_progress.tombstone_retention_reason() == "indexes are being compared"
     turn.release()
     assert comparison_jobs.tombstone_cleanup_blocker() == ""
+
+
+def test_scheduled_comparison_records_no_job_until_a_node_changes(bucket, peer):
+    def jobs_after_schedule():
+        comparison_jobs.start_scheduled(random.Random(1))
+        comparison_jobs.run_open_jobs()
+        return Comparison.objects.count()
+
+    assert [jobs_after_schedule() for _ in range(3)] == [1, 1, 1]
+    assert comparison_jobs.CONFIRMATIONS.current(Comparison.objects.get()).confirmed_at
+    peer.rows[ObjectVersion].pop()
+    assert jobs_after_schedule() == 2

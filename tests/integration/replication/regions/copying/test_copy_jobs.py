@@ -9,7 +9,7 @@ from replication.log.errors import ControlError
 from replication.log.sending import lanes
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import CopyJob, Lane, ReplicationEventRecord
-from replication.regions.copying import compare_and_copy, job_scheduler
+from replication.regions.copying import compare_and_copy, job_scheduler, unchanged_copies
 from replication.regions.rules import rule_writes
 from replication.regions.sync_status import canaries
 from rs3gw.storage.core.attribute_merging import TAGGING
@@ -199,6 +199,24 @@ def test_copies_are_verified_periodically(regions, west, old, finish, settings):
     assert (job.run, job.state, job.is_equal) == (1, "done", True)
     lanes.ensure_lanes()
     assert {link.evidence.is_equal for link in canaries.link_statuses()} == {True}
+
+
+def test_unchanged_copies_are_confirmed_without_a_job(regions, west, old, finish, settings):
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
+    finish("backfill:out")
+    unchanged_copies.confirm_comparisons()
+    settings.RS3GW_COMPARE_INTERVAL_SECONDS = 3600
+    job_scheduler.start_due_comparisons()
+    job = finish("verify:eu-west-1")
+    unchanged_copies.confirm_comparisons()
+    confirmed_at = unchanged_copies.confirmed_at(job)
+    assert confirmed_at is not None
+
+    with regions.at(WEST):
+        ObjectVersion.objects.all().delete()
+    for _ in range(2):
+        unchanged_copies.confirm_comparisons()
+    assert unchanged_copies.confirmed_at(job) == confirmed_at
 
 
 def test_verify_repairs_copy_with_renamed_bucket_and_keys(regions, west, old, finish):
