@@ -72,7 +72,7 @@ class LiveColumns(Generic[M]):
         as_json = {name: _to_json(value) for name, value in values.items()}
         published_values.publish(self._name(stored), [self._version(stored), as_json])
 
-    def save(self, key: Mapping[str, object], values: Mapping[str, object]) -> bool:
+    def save(self, key: Mapping[str, Any], values: Mapping[str, object]) -> bool:
         """Create or update a row, in memory if only live columns change; return True if written."""
         stored = self._find(**key)
         others = values.keys() - self._columns
@@ -82,7 +82,7 @@ class LiveColumns(Generic[M]):
             return False
         is_complete = stored is None or self._time_column in values
         latest = {} if stored is None or is_complete else self.latest(stored)
-        self._model._default_manager.update_or_create(**key, defaults={**latest, **values})
+        self._model._default_manager.update_or_create({**latest, **values}, **key)
         return True
 
     def latest(self, stored: M, *, asks_others: bool = True) -> dict[str, Any]:

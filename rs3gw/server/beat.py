@@ -50,7 +50,7 @@ class _ScheduledTask:
         self._is_check = declared is not None and any(
             one.is_check for one in declared.schedule if one.entry_name == name
         )
-        self.due_at = started_at + self._interval_seconds
+        self.due_at: float = started_at + self._interval_seconds
 
     def begin_interval(self, now: float, mark: object | None) -> bool:
         """Set the next due time; return whether the task is to run now."""

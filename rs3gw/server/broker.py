@@ -57,7 +57,7 @@ class EmbeddedBroker:
         command = [self._program, "--port", "0", "--unixsocket", str(self._socket)]
         command += ["--unixsocketperm", "600", "--save", "", "--appendonly", "no"]
         command += ["--maxmemory", MEMORY_MAX, "--maxmemory-policy", "allkeys-lru"]
-        command += ["--dir", str(self._socket.parent), "--loglevel", "warning", "--hz", "5"]
+        command += ["--dir", str(self._socket.parent), "--loglevel", "warning", "--hz", "2"]
         self._process = subprocess.Popen(  # noqa: S603  (no user input)
             command, stdin=subprocess.DEVNULL, preexec_fn=die_with_parent
         )

@@ -55,7 +55,7 @@ def write_samples(now: datetime | None = None) -> bool:
     now = now or clock.utcnow()
     at = span_start(now, MINUTE_SECONDS)
     mark, last = commit_detection.quiet_marker(), _last_stored()
-    last_at = last and (_LIVE.current(last, asks_others=False).quiet_until or last.at)
+    last_at = (_LIVE.current(last, asks_others=False).quiet_until or last.at) if last else None
     if last_at is not None and at <= last_at and (at == last_at or _is_stored(at)):
         return False
     follows = last if last_at == at - _MINUTE else None

@@ -28,6 +28,7 @@ from replication.models import (
     SkippedEvent,
 )
 from rs3gw.common import clock, database, identity, process_state
+from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import ClockShard
@@ -67,6 +68,7 @@ class RegionProgress:
 # When each member's progress was last saved, and what it was.
 _saved: dict[str, tuple[float, object]] = process_state.resettable({})
 _lock = threading.Lock()
+_LIVE = LiveColumns(MemberFrontier, "told_at", subject=["node_id"])
 
 
 def own_progress() -> MemberProgress:
@@ -157,10 +159,10 @@ def save_reported_progress(node: NodeInfo, section: Mapping[str, object]) -> boo
         if saved == report or now - saved_at < STORE_INTERVAL_SECONDS:
             return False
         _saved[node.node_id] = (now, report)
-    MemberFrontier.objects.update_or_create(
-        node_id=node.node_id,
-        actor=node.actor,
-        defaults={
+    # Another process may have saved the same.
+    _LIVE.save(
+        {"node_id": node.node_id, "actor": node.actor},
+        {
             "incarnation": incarnation,
             "frontiers": frontiers,
             "settled": settled,

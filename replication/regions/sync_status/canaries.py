@@ -16,6 +16,7 @@ from cluster.services import worker_signs
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
 from replication.log.member_endpoints import CANARY_PROBE_BYTES
+from replication.log.senders import Route
 from replication.log.sending import lane_routes
 from replication.log.status import failures, selectors
 from replication.models import (
@@ -84,7 +85,7 @@ def send_canaries(*, is_scheduled: bool = False) -> int:
 
 
 @cached_while_quiet
-def _routes() -> list[tuple[Lane, lane_routes.Route | None]]:
+def _routes() -> list[tuple[Lane, Route | None]]:
     """Return the most recently used lane of each destination."""
     lanes = Lane.objects.order_by(F("last_success_at").asc(nulls_first=True))
     by_link = {(lane.destination_kind, lane.destination): lane for lane in lanes}
@@ -118,7 +119,7 @@ def resend_failed_canaries() -> bool:
     return True
 
 
-def _send_canary(lane: Lane, route: lane_routes.Route | None, *, is_written: bool) -> bool:
+def _send_canary(lane: Lane, route: Route | None, *, is_written: bool) -> bool:
     if route is None:
         return False
     started, error = clock.monotonic(), ""

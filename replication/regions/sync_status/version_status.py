@@ -47,6 +47,7 @@ from replication.regions.sync_status.core.status_from_lanes import (
 )
 from rs3gw.common import clock, database, hlc, identity, process_state, shared_state
 from rs3gw.common.cache import Expiring, cached
+from rs3gw.common.live_columns import LiveColumns
 from rs3gw.storage.core.objects import Entry
 
 logger = logging.getLogger(__name__)
@@ -244,9 +245,8 @@ class _Reports:
             if stored == report or now - stored_at < STORE_INTERVAL_SECONDS:
                 return
             self._stored[disk] = (now, report)
-        ToldArrival.objects.update_or_create(
-            disk=disk, defaults={"regions": report_to_json(report), "told_at": clock.utcnow()}
-        )
+        # Another process may have stored the same.
+        _LIVE.save({"disk": disk}, {"regions": report_to_json(report), "told_at": clock.utcnow()})
 
     def _all(self) -> Mapping[int, Report]:
         by_disk, version = self._by_disk, _newest_version[0]
@@ -265,6 +265,7 @@ class _Reports:
             self._by_disk, self._stored = None, {}
 
 
+_LIVE = LiveColumns(ToldArrival, "told_at", subject=["disk"])
 # Gossip reaches one web process, but any process may serve a client.
 _newest: dict[int, Report] = process_state.resettable(shared_state.in_supervisor(__name__, {}))
 _newest_version = shared_state.shared_integers()
