@@ -105,7 +105,8 @@ class LiveColumns(Generic[M]):
         return ":".join([self._model._meta.label, *(str(getattr(row, n)) for n in self._subject)])
 
     def _version(self, stored: M) -> dict[str, object]:
-        return {"id": stored.pk, self._time_column: _to_json(getattr(stored, self._time_column))}
+        names = self._model._meta.pk.name, self._time_column
+        return {name: _to_json(getattr(stored, name)) for name in names}
 
     def _read_row(self, **key: object) -> M | None:
         return self._model._default_manager.filter(**key).first()

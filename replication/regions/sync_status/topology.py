@@ -34,6 +34,7 @@ from replication.regions.sync_status.core import rule_loops
 from replication.regions.sync_status.core.rule_loops import Edge, Place
 from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock, process_state, shared_state
+from rs3gw.common.commit_detection import cached_while_quiet
 
 logger = logging.getLogger(__name__)
 # The timeout for one node of a region, before the next one is tried.
@@ -45,6 +46,8 @@ RECEIVED_WAIT_SECONDS = 0.5
 _received: dict[str, tuple[float, tuple[str, ...]]] = process_state.resettable(
     shared_state.in_supervisor(__name__, {})
 )
+_buckets_offered_to = cached_while_quiet(allowed_buckets.buckets_offered_to)
+_save_offer = cached_while_quiet(allowed_buckets.save_offer)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,6 +79,7 @@ def local_edges() -> list[Edge]:
     ]
 
 
+@cached_while_quiet
 def _regions_visible_to(asking: str) -> frozenset[str]:
     """Return the regions that have a bucket in common with one; these two are among them."""
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
@@ -88,9 +92,14 @@ def _regions_visible_to(asking: str) -> frozenset[str]:
     return frozenset({settings.RS3GW_REGION, asking, *third})
 
 
-def _paired_regions() -> list[event_transport.Destination]:
+@cached_while_quiet
+def _paired_rows() -> list[ReplicationRegion]:
     paired = ReplicationRegion.objects.filter(is_enabled=True, kind=RegionKind.RS3GW)
-    return [region_routes.region_destination(row) for row in paired.exclude(sealed_pairing_key="")]
+    return list(paired.exclude(sealed_pairing_key=""))
+
+
+def _paired_regions() -> list[event_transport.Destination]:
+    return [region_routes.region_destination(row) for row in _paired_rows()]
 
 
 def _peer_group(region: event_transport.Destination) -> PeerGroup:
@@ -143,7 +152,7 @@ def links_response(asking: str) -> LinkList:
     return {
         "links": [report.to_json() for report in links],
         "nodes": (up, len(nodes)),
-        "read_through": allowed_buckets.buckets_offered_to(asking),
+        "read_through": _buckets_offered_to(asking),
     }
 
 
@@ -154,7 +163,7 @@ def refresh_link_reports() -> None:
         logger.info("%s does not report its links: %s", name, error)
     for name, (links, nodes, offered) in replies.answers.items():
         link_reports.save(DestinationKind.REGION, name, links, nodes)
-        allowed_buckets.save_offer(name, offered)
+        _save_offer(name, tuple(offered))
 
 
 def refresh_if_link_unhealthy() -> bool:
