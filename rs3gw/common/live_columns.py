@@ -42,8 +42,8 @@ def start_copying() -> None:
 
     def run() -> None:
         while True:
-            clock.sleep(COPY_SECONDS)
             _recent_copy.get()
+            clock.sleep(COPY_SECONDS)
 
     threading.Thread(target=run, name="live-columns", daemon=True).start()
 

@@ -148,8 +148,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     catch_up.start(is_serving=supervisor.pool_at_fork.is_node_ready)
     status_socket.serve()
     free_memory.release_after_bursts()
-    if number == 0:
-        live_columns.start_copying()
+    live_columns.start_copying()
     process_metrics.start_reporting(number)
     request_rates.set_process_number(number)
     if number == 0:
