@@ -16,6 +16,7 @@ from replication.log.writes import member_backlog
 from replication.models import Lane
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
+from rs3gw.common import cache
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 
@@ -118,6 +119,7 @@ def test_number_of_queries_does_not_grow_with_the_rows(
     monkeypatch.setattr(cluster_selectors, "SNAPSHOT_SECONDS", 3600)
     monkeypatch.setattr(throttling.cached_limits, "seconds", 3600)
     monkeypatch.setattr(member_backlog.cached, "seconds", 3600)
+    monkeypatch.setattr(cache, "FRESH_SECONDS", 3600)
     url = reverse(name)
     park(make_events(1))
     queries_of(console, url)
