@@ -24,6 +24,7 @@ from rs3gw.common import identity, process_state
 from rs3gw.common.build_info import commit
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import join_grant
+from rs3gw.common.slots import Slot
 
 CLUSTER_NAMESPACE = uuid.UUID("6f1c2f6e-5a0b-4a3e-9d1e-7f0f6f7f2b61")
 LOOPBACK_HOSTS = frozenset({"127.0.0.1", "localhost", "[::1]"})
@@ -104,10 +105,23 @@ def shared_settings() -> dict[str, str]:
     return {name: str(value).removesuffix(".0") for name, value in values.items()}
 
 
+WEIGHT_MAX = 999.0
+# The size of the node's disks.
+capacity_bytes: Slot[[], int] = Slot()
+
+
+def weight_label() -> str:
+    """Return the weight; `auto` is the capacity in TB, in two digits so that it rarely changes."""
+    weight = settings.RS3GW_NODE_WEIGHT
+    if weight is None:
+        weight = min(WEIGHT_MAX, float(f"{capacity_bytes() / 10**12:.2g}"))
+    return f"{weight:g}"
+
+
 def configured_labels() -> Mapping[str, str]:
     labels = {"zone": settings.RS3GW_ZONE} if settings.RS3GW_ZONE else {}
     if settings.RS3GW_NODE_WEIGHT != 1.0:
-        labels["weight"] = f"{settings.RS3GW_NODE_WEIGHT:g}"
+        labels["weight"] = weight_label()
     if settings.RS3GW_CLUSTER_TLS != "off":
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:

@@ -9,7 +9,7 @@ FROM python:3.14-slim-bookworm
 # The worker's private broker.
 RUN apt-get update && apt-get install -y --no-install-recommends redis-server && rm -rf /var/lib/apt/lists/*
 # Any user may run it: one that the image does not know is in group 0.
-RUN install -d -o 10001 -g 0 -m 770 /var/lib/rs3gw
+RUN install -d -o 10001 -g 0 -m 770 /var/lib/rs3gw $(seq -f /mnt/disk-%g 12)
 COPY --from=build /opt/rs3gw/venv /opt/rs3gw/venv
 COPY docker/health.py /opt/rs3gw/
 ENV PATH=/opt/rs3gw/venv/bin:/usr/local/bin:/usr/bin:/bin \

@@ -6,6 +6,7 @@ from datetime import timedelta
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
+from cluster.services import own_weight
 from replication.log import bucket_state, notification_hooks
 from replication.log.sending import clock_skew_retries, drain, lanes, large_transfers, link_breakers
 from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL
@@ -182,7 +183,7 @@ def run_disk_jobs(**_: object) -> bool:
 
 
 def _disk_round(_states: object) -> bool:
-    disk_jobs.disk_round()
+    run_steps(own_weight.announce_if_changed, disk_jobs.disk_round)
     return not disk_jobs.open_jobs().exists()
 
 

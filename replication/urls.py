@@ -17,7 +17,7 @@ from replication.regions.rules.api import preview_view, rule_views
 from replication.regions.standby import api as held_changes
 from replication.regions.sync_status import api as sync_status
 from replication.regions.tracing import api as trace
-from replication.repair.api import comparisons, evictions, healing
+from replication.repair.api import comparisons, disks, evictions, healing
 from rs3gw.common.rest.api_paths import api_path
 
 router = SimpleRouter()
@@ -34,6 +34,7 @@ router.register("jobs", jobs.CopyJobViewSet, basename="copy-job")
 router.register("imports", imports.ImportViewSet, basename="import")
 router.register("held-deletes", held_deletes.DeleteHoldViewSet, basename="delete-hold")
 router.register("conflicts", conflicts.ConflictViewSet, basename="conflict")
+router.register("disks", disks.DiskViewSet, basename="disk")
 router.register("cluster/healing/jobs", healing.HealingJobViewSet, basename="healing-job")
 router.register("cluster/healing/damaged", healing.DamagedViewSet, basename="damaged-body")
 urlpatterns = [

@@ -295,7 +295,12 @@ RS3GW_ZONE = envstr(
     pattern=r"[A-Za-z0-9._-]{1,63}",
     allowed="1 to 63 letters, digits, dots, hyphens and underscores",
 )
-RS3GW_NODE_WEIGHT = envfloat("RS3GW_NODE_WEIGHT", 1.0, minimum=0, maximum=999)
+# None follows the node's capacity.
+RS3GW_NODE_WEIGHT = (
+    None
+    if envstr("RS3GW_NODE_WEIGHT").strip().lower() == "auto"
+    else envfloat("RS3GW_NODE_WEIGHT", 1.0, minimum=0, maximum=999)
+)
 RS3GW_REBUILD_AFTER_SECONDS = envduration(
     "RS3GW_REBUILD_AFTER_SECONDS", 1800, minimum=1, maximum=30 * 86_400
 )

@@ -10,7 +10,7 @@ from functools import partial
 from django.db.models.signals import post_save
 from prometheus_client.core import Metric
 
-from cluster import transport
+from cluster import conf, transport
 from cluster.peer import auth, join_requests
 from cluster.peer.serving import PAIR_PREFIX
 from cluster.services import (
@@ -64,7 +64,7 @@ from replication.regions.standby import held_changes, outgoing_settings
 from replication.regions.sync_status import region_watch, version_status
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
-from replication.repair.healing import body_checks, disk_moves, leave_handover, scrub
+from replication.repair.healing import body_checks, disk_moves, disk_reports, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.monitoring import prometheus_metrics, task_list
 from rs3gw.notifications import (
@@ -103,6 +103,8 @@ def connect() -> None:
 
 
 def _connect_membership() -> None:
+    conf.capacity_bytes.connect(disk_reports.capacity_bytes)
+    disk_space.space_of_disks.connect(disk_reports.body_space)
     hooks.copy_from.connect(copy_on_join.copy_from)
     hooks.catch_up_from.connect(missing_events.fetch_missing)
     hooks.review_old_data.connect(returned_members.reconcile_after_eviction)
@@ -126,6 +128,7 @@ def _connect_gossip() -> None:
         removal.SECTION: hooks.stored_section(removal.gossip_section, removal.merge_gossip_section),
         reachability.SECTION: (reachability.gossip_section, reachability.merge_gossip_section),
         disk_space.SECTION: (disk_space.gossip_section, disk_space.merge_gossip_section),
+        disk_reports.SECTION: (disk_reports.gossip_section, disk_reports.save_from_gossip),
         join_tokens.SECTION: hooks.stored_section(
             join_tokens.gossip_section, join_tokens.merge_gossip_section
         ),

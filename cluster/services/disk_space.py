@@ -11,6 +11,7 @@ from django.conf import settings
 from cluster import selectors
 from cluster.models import Node
 from rs3gw.common import identity
+from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
 SECTION = "disk"
@@ -18,7 +19,16 @@ STORED_CHANGE_FRACTION_MIN = 0.005
 BYTES_MAX = 2**62
 
 
+# The free and total bytes of the node's disks; None if its bodies are in the data directory.
+space_of_disks: Slot[[], tuple[int, int] | None] = Slot()
+
+
 def measure() -> tuple[int, int]:
+    """Return the free and total bytes for large objects."""
+    return space_of_disks() or measure_data_directory()
+
+
+def measure_data_directory() -> tuple[int, int]:
     """Return free and total bytes; like `df`, leave out what is reserved for others."""
     usage = shutil.disk_usage(settings.RS3GW_DATA_DIR)
     return usage.free, usage.used + usage.free
@@ -26,6 +36,11 @@ def measure() -> tuple[int, int]:
 
 def used_fraction(free_bytes: int, total_bytes: int) -> float:
     return (total_bytes - free_bytes) / max(1, total_bytes)
+
+
+def fullest_fraction() -> float:
+    """Return how full the data directory is, or all disks together if they are fuller."""
+    return max(used_fraction(*measure()), used_fraction(*measure_data_directory()))
 
 
 def gossip_section() -> list[int] | None:

@@ -196,6 +196,20 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
           runbook: docs/alerts.md#rs3gwdiskfull
+      - alert: Rs3gwDiskFailed
+        expr: rs3gw_disk_failed > 0
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk {{ $labels.path }} of {{ $labels.instance }} has failed."
+          runbook: docs/alerts.md#rs3gwdiskfailed
+      - alert: Rs3gwDiskLimited
+        expr: rs3gw_disk_state{state=~"full|slow", use="in_use"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk {{ $labels.path }} of {{ $labels.instance }} is {{ $labels.state }}."
+          runbook: docs/alerts.md#rs3gwdisklimited
       - alert: Rs3gwChannelFails
         expr: rs3gw_alert_channels_failing > 0
         for: 1m

@@ -1,13 +1,13 @@
 """Handles requests of paired regions, and members' requests for traces and conflict strategies."""
 
 import hashlib
-import shutil
 from typing import Any
 from uuid import UUID
 
 from django.conf import settings
 
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
+from cluster.services import disk_space
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import CANARY, CANARY_PROBE_BYTES
 from replication.log.peer_views import UnknownBucket
@@ -104,7 +104,7 @@ def space(_: Caller, __: None) -> int | None:
     """Return the free space for bodies in bytes; None if they are at an S3 endpoint."""
     if settings.RS3GW_BODY_STORE == "s3":
         return None
-    return shutil.disk_usage(settings.RS3GW_DATA_DIR).free
+    return disk_space.measure()[0]
 
 
 @serve(CANARY)

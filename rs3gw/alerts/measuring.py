@@ -19,6 +19,7 @@ from replication.regions.failover import drills
 from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import ContactState
 from replication.repair.healing import body_health
+from replication.repair.healing.disk_reports import has_failed
 from rs3gw.alerts import mail
 from rs3gw.alerts.core.alert_rules import REGION_LOST_RULE, Rule
 from rs3gw.alerts.core.decisions import Key
@@ -42,6 +43,8 @@ from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.storage import quota_usage
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
+from rs3gw.storage.disks import disk_list
 
 RETENTION_SECONDS = 8 * 86_400
 EVENTS_READ_MAX = 10_000
@@ -83,6 +86,8 @@ def _measure_database() -> dict[Key, float]:
             "drill_failed",
             [r for r, drill in drills.latest().items() if drill.state == drills.FAILED],
         ),
+        ("disk_failed", [d.path or d.id for d in disk_list.all_disks() if has_failed(d)]),
+        ("disk_limited", [d.path for d in disk_list.all_disks() if _is_full_or_slow(d)]),
         ("class_fails", [name for (name,) in _failing_classes()]),
         ("channel_fails", failing_channels()),
     ):
@@ -113,6 +118,10 @@ def _lost_regions() -> list[str]:
     return lost
 
 
+def _is_full_or_slow(disk: Disk) -> bool:
+    return disk.use == DiskUse.IN_USE and disk.state in {DiskState.FULL, DiskState.SLOW}
+
+
 def _measure_links(down: Collection[str]) -> dict[Key, float]:
     """Return the problems of links. For a node that is down, its own alert is enough."""
     values: dict[Key, float] = defaultdict(float)
@@ -140,7 +149,7 @@ def _measure_machine() -> dict[Key, float]:
             0 < end < clock.now() + CERTIFICATE_WARNING_SECONDS for end in ends
         ),
         "scrub_age": clock.now() - scrubbed_at if scrubbed_at else 0.0,
-        "disk_used": 100.0 * disk_space.used_fraction(*disk_space.measure()),
+        "disk_used": 100.0 * disk_space.fullest_fraction(),
     }
     return {(name, ""): float(value) for name, value in values.items()}
 

@@ -94,6 +94,7 @@ SECTIONS = {
             "admin:nodes",
             "node",
             (
+                "admin:disks",
                 "admin:outage",
                 "admin:cluster_node_changelist",
                 "admin:cluster_nodetransition_changelist",

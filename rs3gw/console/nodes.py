@@ -38,6 +38,7 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
+from rs3gw.console.disk_findings import disks_button
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import node_facts
@@ -268,6 +269,8 @@ def _node_buttons(node: NodeInfo) -> list[Button]:
         for step in node_removal.available_steps(node)
     ]
     is_up = not node.is_self and node.liveness != Liveness.FAILED
+    if is_up or node.is_self:
+        buttons += disks_button(node, "Disks")
     if is_up and node.admin_url.startswith(("http://", "https://")):
         buttons.append(Button("Open its admin", url=f"{node.admin_url}nodes/"))
     return buttons

@@ -227,7 +227,13 @@ CHAPTERS = {
             "Nodes",
             "admin:nodes",
             "Add, drain and remove nodes.",
-            keywords="servers cluster drives disks pools decommission rebalance",
+            keywords="servers cluster pools decommission rebalance",
+        ),
+        Page(
+            "Disks",
+            "admin:disks",
+            "Add, drain and replace the disks of this node.",
+            keywords="drives volumes mount failed lost jbod raid",
         ),
         Page(
             "Running work",

@@ -28,6 +28,7 @@ from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resu
 from rs3gw.console import nodes
 from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import Finding, abbreviated_list, format_change_count
+from rs3gw.console.disk_findings import disk_findings
 from rs3gw.console.mirror_findings import incomplete_mirror_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
@@ -46,6 +47,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_mirror_offer_findings(),
         *incomplete_mirror_findings(),
         *_held_change_findings(),
+        *disk_findings(),
         *_redundancy_findings(),
         *_disk_and_quota_findings(),
         *_certificate_findings(),

@@ -27,7 +27,7 @@ from rs3gw.alerts.measuring import failing_channels
 from rs3gw.common import node_confirmation
 from rs3gw.common.slots import Slot
 from rs3gw.common.sqlite import lock_holds
-from rs3gw.monitoring import process_metrics, task_metrics
+from rs3gw.monitoring import disk_metrics, process_metrics, task_metrics
 from rs3gw.monitoring.link_and_node_states import link_facts
 from rs3gw.notifications import status as notifications
 from rs3gw.storage import quota_usage
@@ -54,6 +54,7 @@ class NodeCollector(Collector):
         yield from _conflict_metrics()
         yield from _maintenance_metrics(statuses)
         yield from _healing_metrics()
+        yield from disk_metrics.collect()
         yield from _storage_class_metrics()
         yield from _flow_control_metrics()
         yield from _bucket_metrics()
@@ -143,8 +144,8 @@ def _peer_metrics() -> Iterator[Metric]:
 def _cluster_metrics() -> Iterator[Metric]:
     yield _gauge(
         "rs3gw_disk_used_ratio",
-        "How full the disk of the data directory is, from 0 to 1.",
-        disk_space.used_fraction(*disk_space.measure()),
+        "How full the data directory is, or all disks together if they are fuller; from 0 to 1.",
+        disk_space.fullest_fraction(),
     )
     yield _gauge(
         "rs3gw_node_unconfirmed",

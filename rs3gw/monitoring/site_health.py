@@ -20,6 +20,7 @@ from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation, serializer_of
 from rs3gw.monitoring.health_checks import why_not_ready
 from rs3gw.storage import disk_reserve, selectors
+from rs3gw.storage.incoming_files import folders_for_writing
 from rs3gw.storage.models import Bucket
 
 REQUIREMENTS = frozenset({"fresh", "writable"})
@@ -47,6 +48,8 @@ class SiteHealth:
 def _bucket_health(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     lags = freshness.lags_by_bucket(bucket.name for bucket in buckets)
     full = [] if disk_reserve.has_free_space() else ["The disk of this node is full."]
+    if not folders_for_writing():
+        full.append("No disk of this node takes writes.")
     # It is not notified of a fail-over, so load balancers must not send it writes.
     unconfirmed = [] if node_confirmation.is_confirmed() else ["This node is unconfirmed."]
     healths = []

@@ -82,6 +82,29 @@ OPERATIONS: Sequence[Operation] = (
         columns="node_id state liveness version address last_seen",
         rows="nodes",
     ),
+    Operation(
+        "disks", "GET", "/api/disks/", "List the disks of the node.",
+        columns="id path use state free_bytes total_bytes objects_at_risk job_percent problem",
+    ),
+    Operation(
+        "disks add", "POST", "/api/disks/", "Use a mounted disk, and move objects to it.",
+        needs="path",
+        takes="limit=limit_bytes_per_second",
+    ),
+    Operation(
+        "disks drain", "POST", "/api/disks/{id}/drain/", "Move all objects to the other disks.",
+        takes="limit=limit_bytes_per_second",
+    ),
+    Operation(
+        "disks replace", "POST", "/api/disks/{id}/replace/", "Use a new disk in place of one.",
+        takes="path limit=limit_bytes_per_second",
+    ),
+    Operation("disks remove", "DELETE", "/api/disks/{id}/", "Give up a drained or failed disk."),
+    Operation(
+        "disks lost", "GET", "/api/disks/lost-objects/", "List the objects of failed disks.",
+        takes="after",
+        columns="bucket key version_id size_bytes has_other_copy",
+    ),
     Operation("confirmation", "GET", "/api/confirmation", "Show whether the node is confirmed."),
     Operation(
         "confirmation confirm", "POST", "/api/confirmation", "Confirm a restored or copied node.",
@@ -397,7 +420,7 @@ OPTIONS = frozenset({"--url", "--token", "--token-file", "--ca-file", "--timeout
 WITHOUT_OPERATION = frozenset({"api", "completion", "config", "login", "routes"})
 # These are management commands too: without an address they run on this machine's node.
 ALSO_LOCAL = frozenset(
-    {"alerts", "config", "conflicts", "drill", "failover", "jobs", "mirror", "trace"}
+    {"alerts", "config", "conflicts", "disks", "drill", "failover", "jobs", "mirror", "trace"}
 )
 COMMANDS = WITHOUT_OPERATION | {operation.command.split()[0] for operation in OPERATIONS}
 

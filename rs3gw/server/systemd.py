@@ -1,16 +1,21 @@
 """Generates and installs the systemd services of a node."""
 
+import json
 import os
 import pwd
 import secrets
 import shutil
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
+
+from django.conf import settings
 
 from rs3gw.common.environment.systemd_node import DATA_DIR, SETTINGS, USER
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import HOME, management_command_line
+from rs3gw.storage.disks import disk_list
 
 UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
 UNIT_DIR = Path("/etc/systemd/system")
@@ -36,7 +41,17 @@ def unit(name: str) -> str:
     """Return the text of a service that runs this installation."""
     text = (HOME / "docker" / "systemd" / name).read_text(encoding="utf-8")
     text = text.replace("/usr/local/bin/rs3gw", " ".join(management_command_line()))
+    text = text.replace("\nUMask=", f"\n{_writable_disks()}UMask=")
     return text.replace("/opt/rs3gw/docs", str(HOME / "docs"))
+
+
+def _writable_disks() -> str:
+    """Let the service write to each disk; with "-", it starts although one is missing."""
+    paths = dict.fromkeys(settings.RS3GW_BODY_DIRS)
+    with suppress(OSError):
+        paths |= {disk.path: None for disk in disk_list.all_disks() if disk.path}
+    quoted = (json.dumps(f"-{path}", ensure_ascii=False).replace("%", "%%") for path in paths)
+    return "".join(f"ReadWritePaths={path}\n" for path in quoted)
 
 
 def install() -> None:

@@ -4,7 +4,6 @@ They are asked only while somebody reads the overview.
 """
 
 import hashlib
-import os
 import socket
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -18,6 +17,7 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, json_of, start_calls
 from cluster.services import disk_space
 from rs3gw.common import clock, process_state, shared_state
+from rs3gw.storage.disks import disk_list
 from rs3gw.usage import request_rates
 
 REFRESH_SECONDS = 1.5
@@ -114,12 +114,13 @@ def local_figures() -> NodeFigures:
 
 
 def _disk_id() -> str:
-    """Identify the file system of the data; containers of one host have the same boot id."""
+    """Identify the file systems of the bodies; containers of one host have the same boot id."""
     try:
         machine = _BOOT_ID.read_text(encoding="ascii")
     except OSError:
         machine = socket.gethostname()
-    device = os.stat(settings.RS3GW_DATA_DIR).st_dev  # noqa: PTH116
+    devices = sorted({disk.device for disk in disk_list.all_disks() if disk.is_working})
+    device = ",".join(map(str, devices)) or Path(settings.RS3GW_DATA_DIR).stat().st_dev
     return hashlib.sha256(f"{machine}/{device}".encode()).hexdigest()[:16]
 
 

@@ -61,6 +61,7 @@ class Plan:
         is_hasty: Whether heartbeats, timeouts and sweeps are short, so that tests are; else they
             are the product's defaults.
         disk_mib: Room on every node.
+        body_disks: How many more disks of that size every node has, for large objects.
         regions: Names of the regions that the nodes are parted into, the first nodes first.
     """
 
@@ -71,6 +72,7 @@ class Plan:
     settings: tuple[tuple[str, str], ...] = ()
     is_hasty: bool = True
     disk_mib: int = 128
+    body_disks: int = 0
     regions: tuple[str, ...] = (REGION,)
 
 
@@ -87,6 +89,7 @@ class ChaosCluster:
         (self.directory / "owner").write_text(str(os.getpid()))
         self.network = Network(plan.nodes, self._tag)
         self.machines, self.disks, self.shims = [], [], []
+        self.body_disks = [[] for _ in self.all]
         self._secrets = {"cluster": os.urandom(32).hex(), "node": os.urandom(32).hex()}
         self._asking = None
         self._tokens = {}
@@ -103,10 +106,12 @@ class ChaosCluster:
         return self
 
     def __exit__(self, *_):
-        steps = [machine.destroy for machine in self.machines]
+        body_disks = [disk for disks in self.body_disks for disk in disks]
+        # A process that waits for a frozen disk cannot be killed.
+        steps = [disk.thaw for disk in body_disks] + [machine.destroy for machine in self.machines]
         if KEEP:
             steps += [partial(self._keep, node) for node in range(len(self.disks))]
-        steps += [disk.destroy for disk in self.disks]
+        steps += [disk.destroy for disk in self.disks + body_disks]
         steps += [shim.close for shim in self.shims]
         steps.append(self.network.down)
         for step in steps:
@@ -134,7 +139,16 @@ class ChaosCluster:
             self.disks.append(disk)
             disk.create()
             self.shims.append(Shim(home / "control", library))
+            for _ in range(self.plan.body_disks):
+                self.mount_body_disk(node)
             self._install(node)
+
+    def mount_body_disk(self, node):
+        """Give a node's machine another disk, and return it."""
+        path = self.directory / self.names[node] / f"disk-{len(self.body_disks[node]) + 1}"
+        self.body_disks[node].append(Disk(path.with_suffix(".img"), path, self.plan.disk_mib))
+        self.body_disks[node][-1].create()
+        return self.body_disks[node][-1]
 
     def region_of(self, node):
         """Return the name of a node's region."""
@@ -182,6 +196,8 @@ class ChaosCluster:
             "RS3GW_INIT_ADMIN_USER": ADMIN[0],
             "RS3GW_INIT_ADMIN_PASSWORD": ADMIN[1],
         }
+        if listed := self.body_disks[node][: self.plan.body_disks]:
+            env["RS3GW_BODY_DIRS"] = ",".join(str(disk.mount_point) for disk in listed)
         if self.plan.database == "postgres":
             env["RS3GW_DATABASE_URL"] = postgres.url(POSTGRES_PORT)
         return env | dict(self.plan.settings)
@@ -257,10 +273,13 @@ class ChaosCluster:
 
     def power_loss(self, node):
         """Cut the power: what was not synced is gone. The node is down afterwards."""
-        self.disks[node].cut_power()
+        disks = [self.disks[node], *self.body_disks[node]]
+        for disk in disks:
+            disk.cut_power()
         self.machines[node].kill()
-        self.disks[node].unmount()
-        self.disks[node].mount()
+        for disk in disks:
+            disk.unmount()
+            disk.mount()
 
     def replace_disk(self, node):
         """Give a node an empty disk; it is down afterwards and keeps its name and settings."""
@@ -314,8 +333,8 @@ class ChaosCluster:
         lines = [line.rpartition(" ") for line in text.splitlines() if line.startswith("rs3gw_")]
         return {name: float(value) for name, _, value in lines}
 
-    def api(self, node, path):
-        """Return what a node's REST API answers to a GET, None when there is no answer."""
+    def api(self, node, path, fields=None):
+        """Return what a node's REST API answers, None without an answer; `fields` are posted."""
         if node not in self._tokens:
             words = json.dumps({"username": ADMIN[0], "password": ADMIN[1]}).encode()
             headers = {"Content-Type": "application/json"}
@@ -324,10 +343,12 @@ class ChaosCluster:
                 return None
             self._tokens[node] = json.loads(text)["token"]
         headers = {"Authorization": f"Token {self._tokens[node]}"}
-        status, text = self.http(node, path, headers=headers)
+        headers["Content-Type"] = "application/json"
+        body = None if fields is None else json.dumps(fields).encode()
+        status, text = self.http(node, path, headers=headers, body=body, timeout_seconds=15.0)
         if status == 401:
             del self._tokens[node]
-        return json.loads(text) if status == 200 else None
+        return json.loads(text) if status in {200, 201} else None
 
     def liveness(self, node):
         """Return {node's number: liveness} as one node sees the others; {} when it is down."""

@@ -25,6 +25,7 @@ EXAMPLES = {
     "all": {
         "replicas": 5,
         "existingSecret": "mine",
+        "disks": {"count": 2, "className": "large"},
         "buckets": ["photos"],
         "settings": {"RS3GW_OUTBOX_MAX_EVENTS": 20_000_000, "RS3GW_NODE_WEIGHT": 0.5},
         "image": {"repository": "registry.example.com/rs3gw", "pullSecrets": [{"name": "pull"}]},
@@ -88,6 +89,16 @@ def test_private_ca_is_mounted_and_changing_it_restarts_pods():
     [volume] = [v for v in pod["volumes"] if v["name"] == mount["name"]]
     assert objects["ConfigMap", volume["configMap"]["name"]]["data"] == {path.name: pem}
     assert annotations(objects) != annotations(render({"caBundle": pem * 2}))
+
+
+def test_chart_mounts_a_volume_at_each_body_directory():
+    objects = render(EXAMPLES["all"])
+    [node] = pod_of(objects)["containers"]
+    [paths] = [one["value"] for one in node["env"] if one["name"] == "RS3GW_BODY_DIRS"]
+    mounts = {mount["mountPath"]: mount["name"] for mount in node["volumeMounts"]}
+    [spec] = [one["spec"] for (kind, _), one in objects.items() if kind == "StatefulSet"]
+    claims = {one["metadata"]["name"]: one["spec"] for one in spec["volumeClaimTemplates"]}
+    assert [claims[mounts[path]]["storageClassName"] for path in paths.split(",")] == ["large"] * 2
 
 
 def test_chart_passes_settings_unchanged():

@@ -36,6 +36,12 @@ storage:
   # The cluster's default when empty.
   className: ""
 
+# More volumes for each node, for objects above 16 KiB (docs/disks.md). Kubernetes lets you set them only at the installation.
+disks:
+  count: 0
+  size: 1Ti
+  className: ""
+
 # Where S3 clients and the admin connect.
 service:
   type: ClusterIP

@@ -30,6 +30,8 @@ class JobSerializer(ModelSerializer):
             "kind",
             "state",
             "reason",
+            "disk",
+            "limit_bytes_per_second",
             "total_bodies",
             "total_bytes",
             "done_bodies",

@@ -1,21 +1,73 @@
 """Lists the objects whose bodies were on a failed disk, and have not been copied again."""
 
+from collections.abc import Sequence
+from dataclasses import dataclass
+
 from django.db.models import Q, QuerySet
 
+from replication.repair.healing import body_requests
+from rs3gw.storage import rows
 from rs3gw.storage.disks import disk_list
-from rs3gw.storage.models import BodyLocation, ObjectState, ObjectVersion, PartReference
+from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersion, PartReference
+
+PAGE_ROWS = 200
 
 
-def failed_disk_ids() -> list[str]:
-    return [disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working]
+@dataclass(frozen=True, slots=True)
+class LostObject:
+    """A version of an object whose copy on this node was on a failed disk."""
+
+    bucket: str
+    key: str
+    version_id: str
+    size_bytes: int
+    has_other_copy: bool
 
 
-def versions_on(disk_ids: list[str]) -> QuerySet[ObjectVersion]:
+@dataclass(frozen=True, slots=True)
+class LostObjects:
+    """A page of the objects that were on failed disks."""
+
+    results: list[LostObject]
+    next_after: int | None
+
+
+def versions_on(disk_ids: Sequence[str]) -> QuerySet[ObjectVersion]:
     """Return the versions that have a body or a part on these disks, in the order of their rows."""
     names = BodyLocation.objects.filter(disk__in=disk_ids).values("sha256")
-    versions = ObjectVersion.objects.values("pk")
     # SQLite uses the partial index only if the query repeats its condition.
-    whole = versions.filter(sha256__in=names).exclude(sha256="")
+    whole = ObjectVersion.objects.filter(sha256__in=names).exclude(sha256="").values("pk")
     parted = PartReference.objects.filter(sha256__in=names).values("version")
     found = ObjectVersion.objects.filter(Q(pk__in=whole) | Q(pk__in=parted))
     return found.filter(state=ObjectState.LIVE).order_by("pk")
+
+
+def page(after: int = 0) -> LostObjects:
+    """Return the next objects, and ask the other nodes whether they have them."""
+    failed = [disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working]
+    listed = versions_on(failed).filter(pk__gt=after).values_list("pk", "bucket")
+    bucket_ids = dict(listed[:PAGE_ROWS])
+    entries = rows.intact_entries(rows.read_rows(list(bucket_ids)))
+    buckets = dict(Bucket.objects.filter(pk__in=bucket_ids.values()).values_list("pk", "name"))
+    missing = _without_other_copy(dict(body for e in entries for body in e.bodies()), failed)
+    results = [
+        LostObject(
+            bucket=buckets.get(bucket_ids[entry.row_id], ""),
+            key=entry.key,
+            version_id=entry.version_id,
+            size_bytes=entry.size_bytes,
+            has_other_copy=missing.isdisjoint(name for name, _ in entry.bodies()),
+        )
+        for entry in sorted(entries, key=lambda entry: entry.row_id)
+    ]
+    return LostObjects(results, max(bucket_ids) if len(bucket_ids) == PAGE_ROWS else None)
+
+
+def _without_other_copy(sizes: dict[str, int], disk_ids: Sequence[str]) -> set[str]:
+    names, on_failed = list(sizes), set[str]()
+    for start in range(0, len(names), PAGE_ROWS):
+        located = BodyLocation.objects.filter(sha256__in=names[start : start + PAGE_ROWS])
+        on_failed.update(located.filter(disk__in=disk_ids).values_list("sha256", flat=True))
+    wanted = [(name, sizes[name]) for name in on_failed]
+    answers = body_requests.fetch_inventories(body_requests.reachable_peers(), wanted)
+    return on_failed.difference(*(answer.present for answer in answers.values()))

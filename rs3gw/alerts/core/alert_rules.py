@@ -191,6 +191,14 @@ DEFAULTS = (
     _critical(
         "Rs3gwDiskFull", "A disk is nearly full", "disk_used", threshold=90.0, clears_at=85.0
     ),
+    Rule(
+        "Rs3gwDiskFailed",
+        "A disk has failed",
+        "disk_failed",
+        for_seconds=0.0,
+        severity=Severity.CRITICAL,
+    ),
+    Rule("Rs3gwDiskLimited", "A disk is full or slow", "disk_limited", for_seconds=5 * _MINUTE),
     Rule("Rs3gwChannelFails", "Alerts cannot be sent", "channel_fails", for_seconds=_MINUTE),
     Rule(
         "Rs3gwQuotaLow", "A quota is nearly used up", "quota_used", threshold=80.0, clears_at=78.0

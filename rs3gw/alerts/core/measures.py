@@ -179,6 +179,20 @@ _ALL = (
         sentence="The disk of {node} is {value} full",
     ),
     Measure(
+        name="disk_failed",
+        title="Disks that have failed",
+        unit=Unit.STATE,
+        sentence="The disk {about} of {node} has failed",
+        is_on_overview=True,
+    ),
+    Measure(
+        name="disk_limited",
+        title="Disks that are full or slow",
+        unit=Unit.STATE,
+        sentence="The disk {about} of {node} is full or slow",
+        is_on_overview=True,
+    ),
+    Measure(
         name="quota_used",
         title="Part of the quota of a bucket or account that is in use",
         unit=Unit.PERCENT,

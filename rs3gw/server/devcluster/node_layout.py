@@ -23,6 +23,7 @@ class Options:
     replication_factor: int
     database: str
     is_tls: bool = False
+    disks: int = 0
 
 
 def parse_topology(text: str) -> list[tuple[str, int]]:
@@ -78,8 +79,10 @@ def environment(
         "RS3GW_CLUSTER_TLS_DIR": str(secrets_dir / node["node_id"]),
         "RS3GW_REGION_CA": str(certificate.ca),
     }
+    disks = [f"{node['data_dir']}-disks/{number + 1}" for number in range(options.disks)]
     return {
         **(tls if node["is_tls"] else {}),
+        **({"RS3GW_BODY_DIRS": ",".join(disks)} if disks else {}),
         "RS3GW_DATA_DIR": node["data_dir"],
         "RS3GW_BIND_ADDR": f"{HOST}:{node['s3_port']}",
         "RS3GW_REGION": node["region"],

@@ -63,6 +63,19 @@ class Disk:
         finally:
             os.close(fd)
 
+    def pull(self):
+        """Take it out while it is in use: open files fail, and its folder is empty."""
+        self.cut_power()
+        sh("umount", "-l", str(self.mount_point))
+
+    def freeze(self):
+        """Let every write hang, in a way that no signal ends, until `thaw`."""
+        sh("fsfreeze", "--freeze", str(self.mount_point))
+
+    def thaw(self):
+        if os.path.ismount(self.mount_point):
+            sh("fsfreeze", "--unfreeze", str(self.mount_point), check=False)
+
     def fill(self):
         """Take all the room there is, without writing it."""
         end_bytes = 0

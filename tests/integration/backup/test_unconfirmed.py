@@ -58,6 +58,7 @@ def test_unconfirmed_node_runs_only_harmless_background_tasks(monkeypatch):
     assert {name for name, task in tasks.items() if task()} == {
         "cluster.tasks.gossip",
         "replication.tasks.sum_index",
+        "rs3gw.storage.tasks.check_disks",
         "rs3gw.storage.tasks.measure_buckets",
     }
     node_confirmation.confirm()

@@ -1,4 +1,6 @@
 {{- $name := include "rs3gw.name" . }}
+{{- $disks := list }}
+{{- range until (int .Values.disks.count) }}{{ $disks = append $disks (printf "disk-%d" (add1 .)) }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -61,6 +63,7 @@ spec:
                 "RS3GW_DRAIN_SECONDS" "10s"
                 "RS3GW_LOG_FORMAT" "json" }}
             {{- if .Values.caBundle }}{{ $_ := set $settings "RS3GW_CA_BUNDLE" "/etc/rs3gw-ca/ca.crt" }}{{ end }}
+            {{- if $disks }}{{ $_ := set $settings "RS3GW_BODY_DIRS" (printf "/mnt/%s" (join ",/mnt/" $disks)) }}{{ end }}
             {{- range $key, $value := merge (deepCopy .Values.settings) $settings }}
             {{- /* Helm reads whole numbers as floats, and writes large ones as 1e+07. */}}
             {{- if and (kindIs "float64" $value) (eq $value (floor $value)) }}{{ $value = int64 $value }}{{ end }}
@@ -92,6 +95,9 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/rs3gw }
+            {{- range $disks }}
+            - { name: {{ . }}, mountPath: /mnt/{{ . }} }
+            {{- end }}
             - { name: tmp, mountPath: /tmp }
             - { name: secrets, mountPath: /run/secrets/rs3gw, readOnly: true }
             {{- if .Values.caBundle }}
@@ -131,3 +137,12 @@ spec:
         storageClassName: {{ . }}
         {{- end }}
         resources: { requests: { storage: {{ .Values.storage.size }} } }
+    {{- range $disks }}
+    - metadata: { name: {{ . }} }
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.disks.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources: { requests: { storage: {{ $.Values.disks.size }} } }
+    {{- end }}

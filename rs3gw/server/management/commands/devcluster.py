@@ -43,6 +43,14 @@ class Command(ReportCommand):
         parser.add_argument("--mode", choices=["async", "quorum", "sync"], default="quorum")
         parser.add_argument("--replication-factor", type=int, default=3)
         parser.add_argument("--database", choices=["sqlite", "postgres"], default="sqlite")
+        parser.add_argument(
+            "--disks",
+            type=int,
+            choices=range(33),
+            default=0,
+            metavar="COUNT",
+            help="folders for large objects on each node, as stand-ins for disks",
+        )
         parser.add_argument("--tls", action="store_true", help="use TLS on all ports")
         parser.add_argument(
             "--no-wait", action="store_true", help="restart: do not wait for the node"
@@ -105,6 +113,7 @@ class Command(ReportCommand):
                 replication_factor=options["replication_factor"],
                 database=options["database"],
                 is_tls=options["tls"],
+                disks=options["disks"],
             )
             state = control.new_state(wanted, directory)
             save(directory, state)

@@ -107,12 +107,12 @@ def test_node_alone_lists_lost_objects_until_disk_returns(mounts):
     checked(mounts[0])
     for _ in range(2):
         disk_jobs.disk_round()
-    lost = lost_objects.versions_on(lost_objects.failed_disk_ids())
-    assert [version.key for version in lost] == affected
+    lost = lost_objects.page().results
+    assert [(one.key, one.has_other_copy) for one in lost] == [(key, False) for key in affected]
     assert f": {len(affected)}." in disk_jobs.open_jobs().get().last_error
     remount(mounts[0])
     run_jobs()
-    assert not lost_objects.failed_disk_ids() and read_all(written) == written
+    assert not lost_objects.page().results and read_all(written) == written
 
 
 def test_drain_moves_everything_and_disk_can_be_removed(mounts, settings):

@@ -1,0 +1,219 @@
+"""The page "Disks": their states, and adding, draining, replacing and removing them."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from django import forms
+from django.contrib import messages
+from django.contrib.auth.decorators import permission_required
+from django.core.exceptions import PermissionDenied
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import redirect
+
+from cluster.services import disk_space
+from replication.models import HealingJob
+from replication.repair.healing import disk_jobs, disk_reports, lost_objects
+from replication.repair.healing.disk_reports import DiskReport
+from rs3gw.common import identity
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.units import parse_count
+from rs3gw.common.web.buttons import Button
+from rs3gw.common.web.form_fields import RateField
+from rs3gw.common.web.pages import page, respond
+from rs3gw.people.core.roles import ADMIN_ONLY
+from rs3gw.storage.core.disk_states import DiskState, DiskUse
+from rs3gw.storage.disks import disk_changes
+from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder
+from rs3gw.storage.errors import NoSuchDisk
+
+MAY_DRAIN = "replication.change_healingjob"
+STATE_LABELS = {
+    DiskState.OK: ("Works", "ok"),
+    DiskState.FULL: ("Full", "warn"),
+    DiskState.SLOW: ("Slow", "warn"),
+    DiskState.READ_ONLY: ("Read-only", "bad"),
+    DiskState.FAILING: ("Has errors", "bad"),
+    DiskState.HANGING: ("Does not answer", "bad"),
+    DiskState.MISSING: ("Missing", "bad"),
+    DiskState.REFUSED: ("Refused", "bad"),
+}
+USE_LABELS = {
+    DiskUse.DRAINING: ("Draining", "info"),
+    DiskUse.DRAINED: ("Drained: can be taken out", "off"),
+    DiskUse.REPLACED: ("Given up", "bad"),
+}
+
+
+class LimitForm(forms.Form):
+    limit_bytes_per_second = RateField(
+        label="Speed limit",
+        required=False,
+        max_value=2**40,
+        help_text="Such as 50 MiB/s. Leave it empty for the limit of all repairs.",
+    )
+
+    def clean_limit_bytes_per_second(self) -> int:
+        return int(self.cleaned_data["limit_bytes_per_second"] or 0)
+
+
+class PathForm(LimitForm):
+    path = forms.CharField(
+        label="Folder", max_length=200, help_text="Where the new disk is mounted, such as /mnt/d."
+    )
+    field_order = ["path"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Step:
+    """Something to do with a disk; `{}` in the texts stands for the disk."""
+
+    title: str
+    intro: str
+    success: str
+    form: type[forms.Form]
+    permission: str
+    run: Callable[..., object]
+
+
+def _remove(name: str, **_: Any) -> None:
+    disk_changes.remove(disk_changes.named(name))
+
+
+STEPS = {
+    "add": Step(
+        title="Add a disk",
+        intro="Mount the disk first, and let the node's user write there. The node then moves "
+        "objects to it until all disks are equally full.",
+        success="Added the disk. Objects are moving to it.",
+        form=PathForm,
+        permission=ADMIN_ONLY,
+        run=lambda _, **values: disk_jobs.add(**values),
+    ),
+    "drain": Step(
+        title="Drain {}",
+        intro="It gets no new objects, and its objects move to the other disks of this node. "
+        "Applications can read them all the time. To undo it, cancel the job.",
+        success="Draining {}.",
+        form=LimitForm,
+        permission=MAY_DRAIN,
+        run=disk_jobs.drain,
+    ),
+    "replace": Step(
+        title="Replace {}",
+        intro="Do this only when the new disk is mounted: the node writes to this folder from now "
+        "on, and no longer waits for the old disk. Objects that were only there are lost.",
+        success="Replaced {}. Objects are moving to the new disk.",
+        form=PathForm,
+        permission=ADMIN_ONLY,
+        run=disk_jobs.replace,
+    ),
+    "remove": Step(
+        title="Remove {}",
+        intro="The node no longer uses the disk or waits for it. Its files are not deleted.",
+        success="Removed {}.",
+        form=forms.Form,
+        permission=ADMIN_ONLY,
+        run=_remove,
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DiskRow:
+    disk: DiskReport
+    label: str
+    tone: str
+    used_percent: int
+    job: HealingJob | None
+    buttons: list[Button]
+
+
+@page("disks/", "disks")
+@permission_required("cluster.view_node", raise_exception=True)
+def disks_page(request: HttpRequest) -> HttpResponse:
+    jobs = {job.disk: job for job in disk_jobs.open_jobs()}
+    rows = [_row(report, jobs.get(report.id)) for report in disk_reports.local_reports()]
+    free_bytes, total_bytes = disk_space.measure_data_directory()
+    can_drain = rows and DATA_DIRECTORY_ID not in jobs and any(data_folder().body_names())
+    context = {
+        "title": f"Disks of {identity.load().node_id}",
+        "rows": rows,
+        "add": _button("Add a disk", "add", "new"),
+        "data_directory": {
+            "path": data_folder().root,
+            "free_bytes": free_bytes,
+            "used_percent": int(100 * disk_space.used_fraction(free_bytes, total_bytes)),
+            "job": jobs.get(DATA_DIRECTORY_ID),
+            "buttons": [_button("Drain", "drain", DATA_DIRECTORY_ID)] if can_drain else [],
+        },
+    }
+    return respond(request, "replication/disks.html", context, live=("disks",))
+
+
+def _row(disk: DiskReport, job: HealingJob | None) -> DiskRow:
+    label, tone = STATE_LABELS[disk.state]
+    if disk.use in USE_LABELS and not (disk.use == DiskUse.DRAINING and disk.has_failed):
+        label, tone = USE_LABELS[disk.use]
+    if disk.use == DiskUse.REPLACED:
+        steps = []
+    elif disk.has_failed or disk.use == DiskUse.DRAINED:
+        steps = ["replace", "remove"]
+    else:
+        steps = ["drain"] if disk.use == DiskUse.IN_USE else []
+    return DiskRow(
+        disk=disk,
+        label=label,
+        tone=tone,
+        used_percent=int(100 * disk_space.used_fraction(disk.free_bytes, disk.total_bytes)),
+        job=job,
+        buttons=[_button(step.capitalize(), step, disk.id) for step in steps],
+    )
+
+
+def _button(label: str, step: str, disk_id: str) -> Button:
+    return Button(label, "admin:disk-step", args=(disk_id, step), permission=STEPS[step].permission)
+
+
+@page("disks/<str:disk_id>/<str:name>/", "disk-step")
+def disk_step_page(request: HttpRequest, disk_id: str, name: str) -> HttpResponse:
+    if name not in STEPS:
+        raise Http404("There is no such step.")
+    step = STEPS[name]
+    if not request.user.has_perm(step.permission):
+        raise PermissionDenied
+    path = "" if name == "add" else _path_of(disk_id)
+    form = step.form(request.POST if request.method == "POST" else None, initial={"path": path})
+    if form.is_valid():
+        try:
+            step.run(disk_id, **form.cleaned_data, author=request.user.get_username())
+        except Rs3gwError as error:
+            form.add_error(None, error.message)
+        else:
+            messages.success(request, step.success.format(path))
+            return redirect("admin:disks")
+    context = {
+        "title": step.title.format(path),
+        "intro": step.intro,
+        "form": form,
+        "button": name.capitalize(),
+        "cancel_page": "admin:disks",
+    }
+    return respond(request, "console/form.html", context)
+
+
+def _path_of(disk_id: str) -> str:
+    if disk_id == DATA_DIRECTORY_ID:
+        return data_folder().root
+    try:
+        return disk_changes.named(disk_id).path
+    except NoSuchDisk as error:
+        raise Http404(error.message) from None
+
+
+@page("disks/lost-objects/", "lost-objects")
+@permission_required("cluster.view_node", raise_exception=True)
+def lost_objects_page(request: HttpRequest) -> HttpResponse:
+    found = lost_objects.page(parse_count(request.GET.get("after", "")) or 0)
+    context = {"title": "Objects that were on failed disks", "found": found}
+    return respond(request, "replication/lost_objects.html", context)

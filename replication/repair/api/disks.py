@@ -1,0 +1,112 @@
+"""REST API of this node's disks."""
+
+from typing import Any
+
+from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_view
+from rest_framework import serializers, viewsets
+from rest_framework.decorators import action
+from rest_framework.request import Request
+
+from replication.models import HealingJob
+from replication.repair.api.healing import JobSerializer
+from replication.repair.healing import disk_jobs, disk_reports, lost_objects
+from replication.repair.healing.disk_reports import DiskReport
+from replication.repair.healing.lost_objects import LostObject, LostObjects
+from rs3gw.common.rest.api_access import Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.people.core.roles import ADMIN_ONLY
+from rs3gw.storage.disks import disk_changes
+
+DiskSerializer = serializer_of(
+    DiskReport,
+    "Disk",
+    path="Empty for a disk that was replaced or removed.",
+    has_failed="Whether its copies do not count, or it could not be set up.",
+    objects_at_risk="Objects that have one copy fewer because of it; an estimate above 2,000.",
+    job="The healing job that refills, drains or fills it.",
+)
+serializer_of(LostObject, has_other_copy="Whether a node that answers has its bytes.")
+LostObjectsSerializer = serializer_of(LostObjects, next_after="`after` of the next page.")
+_ID = extend_schema(parameters=[OpenApiParameter("id", str, OpenApiParameter.PATH)])
+
+
+class DiskListSerializer(Serializer):
+    """The disks of this node."""
+
+    results = DiskSerializer(many=True)
+
+
+class DiskJobSerializer(Serializer):
+    """How fast objects are moved."""
+
+    limit_bytes_per_second = serializers.IntegerField(
+        min_value=0,
+        max_value=2**40,
+        default=0,
+        help_text="0 for the limit of RS3GW_HEAL_BYTES_PER_SECOND.",
+    )
+
+
+class NewDiskSerializer(DiskJobSerializer):
+    """A disk to add."""
+
+    path = serializers.CharField(max_length=200, help_text="An existing folder, such as /mnt/d.")
+
+
+class ReplacementSerializer(DiskJobSerializer):
+    """The disk that replaces another."""
+
+    path = serializers.CharField(
+        max_length=200, default="", allow_blank=True, help_text="By default, that of the old disk."
+    )
+
+
+class LostQuerySerializer(Serializer):
+    after = serializers.IntegerField(min_value=0, max_value=2**62, default=0)
+
+
+@extend_schema_view(retrieve=_ID, destroy=_ID, drain=_ID, replace=_ID)
+class DiskViewSet(viewsets.ViewSet):
+    """The disks of this node."""
+
+    access = Access(read="cluster.view_node", change=ADMIN_ONLY)
+    lookup_field = "id"
+
+    @operation("disks_list", answer=DiskListSerializer)
+    def list(self, request: Request) -> dict[str, Any]:
+        """Return each disk with its state, its space and its job."""
+        return {"results": disk_reports.local_reports()}
+
+    @operation("disks_retrieve", answer=DiskSerializer)
+    def retrieve(self, request: Request, **path: str) -> DiskReport:
+        """Return one disk."""
+        disk_id = disk_changes.named(path["id"]).id
+        return next(report for report in disk_reports.local_reports() if report.id == disk_id)
+
+    @operation("disks_create", body=NewDiskSerializer, answer=JobSerializer, status=201)
+    def create(self, request: Request, data: Data) -> HealingJob:
+        """Add a disk, and start to move its share of the objects to it."""
+        return disk_jobs.add(**data, author=request.user.get_username())
+
+    @operation("disks_destroy", status=204)
+    def destroy(self, request: Request, **path: str) -> None:
+        """Give up a disk that was drained or has failed. Its files are not deleted."""
+        disk_changes.remove(disk_changes.named(path["id"]))
+
+    @operation("disks_drain", body=DiskJobSerializer, answer=JobSerializer, status=201)
+    @action(detail=True, methods=["post"], access=Access(change="replication.change_healingjob"))
+    def drain(self, request: Request, data: Data, **path: str) -> HealingJob:
+        """Start to move all objects to the other disks; the ID `data` is the data directory."""
+        return disk_jobs.drain(path["id"], **data, author=request.user.get_username())
+
+    @operation("disks_replace", body=ReplacementSerializer, answer=JobSerializer, status=201)
+    @action(detail=True, methods=["post"])
+    def replace(self, request: Request, data: Data, **path: str) -> HealingJob:
+        """Give up a failed or drained disk, and use the empty folder as the new one."""
+        return disk_jobs.replace(path["id"], **data, author=request.user.get_username())
+
+    @operation("disks_lost_objects", query=LostQuerySerializer, answer=LostObjectsSerializer)
+    @action(detail=False, url_path="lost-objects")
+    def lost(self, request: Request, data: Data) -> LostObjects:
+        """Return the objects whose copies were on failed disks, and are not restored yet."""
+        return lost_objects.page(data["after"])

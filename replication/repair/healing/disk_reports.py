@@ -1,0 +1,185 @@
+"""Describes this node's disks for people, and tells the other nodes by gossip what is wrong."""
+
+import logging
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import TypedDict
+
+from cluster import selectors as cluster
+from cluster.core.json_shapes import build_validator
+from cluster.models import Node
+from cluster.services import disk_space
+from replication.models import HealingJob, JobKind, JobState
+from replication.repair.healing import disk_jobs, lost_objects
+from rs3gw.common import identity
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, sharing_file_system, space_of
+from rs3gw.storage.disks import body_locations, disk_list
+
+logger = logging.getLogger(__name__)
+SECTION = "disk-problems"
+# A disk with more bodies gets an estimate of its objects: counting them would take long.
+EXACT_COUNT_MAX = 2000
+PROBLEMS_MAX = 64
+NEARLY_FULL_FRACTION = 0.9
+SHARED = "shared"
+DATA_DIRECTORY_FULL = "data_directory_full"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DiskReport:
+    """A disk of this node."""
+
+    id: str
+    path: str
+    use: DiskUse
+    state: DiskState
+    problem: str
+    total_bytes: int
+    free_bytes: int
+    has_failed: bool
+    objects_at_risk: int
+    same_file_system_as: list[str]
+    job: int | None
+    job_percent: int | None
+    seconds_left: float | None
+    job_problem: str
+
+
+class DiskProblem(TypedDict):
+    """What the other nodes learn about a disk. `kind` is its state, or another thing to mend."""
+
+    path: str
+    kind: str
+    has_failed: bool
+    problem: str
+    objects_at_risk: int
+    seconds_left: int | None
+    job_problem: str
+
+
+_parse_problems = build_validator(list[DiskProblem])
+
+
+def local_reports() -> list[DiskReport]:
+    disks = disk_list.all_disks()
+    jobs = {job.disk: job for job in disk_jobs.open_jobs()} if disks else {}
+    return [_report(disk, disks, jobs.get(disk.id)) for disk in disks]
+
+
+def _report(disk: Disk, disks: Sequence[Disk], job: HealingJob | None) -> DiskReport:
+    group = next((group for group in sharing_file_system(disks) if disk in group), [])
+    is_running = job is not None and job.state == JobState.RUNNING and not job.last_error
+    return DiskReport(
+        id=disk.id,
+        path=disk.path,
+        use=disk.use,
+        state=disk.state,
+        problem=disk.problem,
+        total_bytes=disk.total_bytes,
+        free_bytes=disk.free_bytes,
+        has_failed=has_failed(disk),
+        objects_at_risk=_objects_at_risk(disk, job),
+        same_file_system_as=[other.path for other in group if other != disk],
+        job=job.pk if job else None,
+        job_percent=job.percent if job else None,
+        seconds_left=job.seconds_left if job and is_running else None,
+        job_problem=job.last_error if job else "",
+    )
+
+
+def has_failed(disk: Disk) -> bool:
+    """Return whether a disk that should work does not; a drained one may be taken out."""
+    return not disk.is_working and disk.use != DiskUse.DRAINED
+
+
+def _objects_at_risk(disk: Disk, job: HealingJob | None) -> int:
+    if disk.is_working or not disk.has_marker:
+        return 0
+    if len(body_locations.bodies_on(disk.id, limit=EXACT_COUNT_MAX)) < EXACT_COUNT_MAX:
+        return lost_objects.versions_on([disk.id]).count()
+    if job is not None and job.kind == JobKind.REFILL:
+        return max(EXACT_COUNT_MAX, job.total_bodies - job.done_bodies)
+    return body_locations.contents_of(disk.id).bodies
+
+
+def body_space() -> tuple[int, int] | None:
+    """Return the free and total bytes of the working disks in use; None for a node without any."""
+    disks = disk_list.all_disks()
+    in_use = [disk for disk in disks if disk.is_working and disk.use == DiskUse.IN_USE]
+    return space_of(in_use) if disks else None
+
+
+def capacity_bytes() -> int:
+    """Return the size of the disks in use. A failed one counts, or its failure would move data."""
+    disks = disk_list.all_disks()
+    in_use = [disk for disk in disks if disk.use == DiskUse.IN_USE]
+    return (space_of(in_use) if disks else disk_space.measure_data_directory())[1]
+
+
+def local_problems() -> list[DiskProblem]:
+    """Return what is wrong with the disks. While none has failed, it uses no database."""
+    disks = disk_list.all_disks()
+    problems = list(_warnings(disks)) if disks else []
+    if any(map(has_failed, disks)):
+        problems[:0] = [_failure(report) for report in local_reports() if report.has_failed]
+    return problems[:PROBLEMS_MAX]
+
+
+def _failure(report: DiskReport) -> DiskProblem:
+    left = report.seconds_left
+    return DiskProblem(
+        path=report.path or report.id,
+        kind=report.use if report.use == DiskUse.REPLACED else report.state,
+        has_failed=True,
+        problem=report.problem,
+        objects_at_risk=report.objects_at_risk,
+        seconds_left=None if left is None else round(left),
+        job_problem=report.job_problem,
+    )
+
+
+def _warnings(disks: Sequence[Disk]) -> Iterator[DiskProblem]:
+    for disk in disks:
+        if disk.is_working and disk.use == DiskUse.IN_USE and disk.state != DiskState.OK:
+            yield _warning(disk.path, disk.state, disk.problem)
+    for group in sharing_file_system(disks):
+        yield _warning(", ".join(disk.path for disk in group), SHARED)
+    if disk_space.used_fraction(*disk_space.measure_data_directory()) > NEARLY_FULL_FRACTION:
+        yield _warning("", DATA_DIRECTORY_FULL)
+
+
+def _warning(path: str, kind: str, problem: str = "") -> DiskProblem:
+    return DiskProblem(
+        path=path,
+        kind=str(kind),
+        has_failed=False,
+        problem=problem,
+        objects_at_risk=0,
+        seconds_left=None,
+        job_problem="",
+    )
+
+
+def problems_by_node() -> dict[str, list[DiskProblem]]:
+    """Return the problems of this node's disks now, and those that the others last reported."""
+    rows = cluster.snapshot().rows
+    peers = [node.node_id for node in cluster.registered_members() if not node.is_self]
+    found = {node_id: rows[node_id].disk_problems or [] for node_id in peers if node_id in rows}
+    return {identity.load().node_id: local_problems(), **found}
+
+
+def gossip_section() -> list[DiskProblem]:
+    return local_problems()
+
+
+def save_from_gossip(node_id: str, section: object) -> None:
+    row = cluster.snapshot().rows.get(node_id)
+    if row is None or (row.disk_problems or []) == (section or []):
+        return
+    try:
+        problems = _parse_problems(section or [])[:PROBLEMS_MAX]
+    except ValueError:
+        logger.warning("%s sent a malformed report about its disks", node_id)
+        return
+    Node.objects.filter(pk=row.pk).update(disk_problems=problems)
+    cluster.invalidate_cache()

@@ -1,0 +1,65 @@
+"""The overview's findings about the disks of all nodes."""
+
+from collections.abc import Iterator
+
+from cluster import selectors as cluster
+from cluster.core.node import NodeInfo
+from replication.repair.healing import disk_reports
+from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED, DiskProblem
+from rs3gw.common import identity
+from rs3gw.common.units import format_duration
+from rs3gw.common.web.buttons import Button
+from rs3gw.console.core.headline_and_findings import Finding
+
+_STATES = {
+    "full": "is full",
+    "slow": "is slow",
+    "read_only": "is read-only",
+    "failing": "has errors",
+    "hanging": "does not answer",
+    "missing": "is missing",
+    "refused": "is refused",
+    "replaced": "was given up",
+}
+
+
+def disks_button(node: NodeInfo | None, label: str) -> list[Button]:
+    """Return the link to a node's disks, which only its own admin shows; None is this node."""
+    if node is None or node.is_self:
+        return [Button(label, "admin:disks")]
+    has_admin = node.admin_url.startswith(("http://", "https://"))
+    return [Button(label, url=f"{node.admin_url}disks/")] if has_admin else []
+
+
+def disk_findings() -> Iterator[Finding]:
+    own = identity.load().node_id
+    for node_id, problems in disk_reports.problems_by_node().items():
+        for problem in problems:
+            node = None if node_id == own else cluster.member(node_id)
+            yield Finding(*_describe(node_id, problem), disks_button(node, "Open disks"))
+
+
+def _describe(node_id: str, disk: DiskProblem) -> tuple[str, str, str]:
+    if disk["kind"] == SHARED:
+        detail = f"{disk['path']} fail and fill together. Check that each disk is mounted."
+        return "warn", f"Disks of {node_id} are on one file system", detail
+    if disk["kind"] == DATA_DIRECTORY_FULL:
+        detail = "It holds the index and small objects. Delete objects, or enlarge it."
+        return "bad", f"The data directory of {node_id} is more than 90 % full", detail
+    headline = f"The disk {disk['path']} of {node_id} {_STATES.get(disk['kind'], 'has failed')}"
+    if not disk["has_failed"]:
+        return "warn", headline, f"{disk['problem']} New objects go to the other disks."
+    count = disk["objects_at_risk"]
+    if not count:
+        return "warn", headline, f"{disk['problem']} No object lacks a copy because of it."
+    objects = "1 object has" if count == 1 else f"{count:,} objects have"
+    return "bad", f"{headline}: {objects} fewer copies", f"{disk['problem']} {_repair_text(disk)}"
+
+
+def _repair_text(disk: DiskProblem) -> str:
+    if disk["job_problem"]:
+        return disk["job_problem"]
+    if disk["seconds_left"] is None:
+        return "The node copies them to its other disks; the time is not known yet."
+    left = format_duration(max(1, disk["seconds_left"]))
+    return f"The node copies them to its other disks, which takes about {left} more."

@@ -1,0 +1,146 @@
+"""REST, the admin, the command, the overview and the metrics agree about disks."""
+
+import io
+import json
+
+import pytest
+from django.contrib.auth import get_user_model
+from django.core.management import call_command
+from django.test import Client
+
+from cluster import conf
+from cluster import selectors as cluster
+from cluster.services import joining, own_weight
+from replication.models import HealingJob
+from replication.repair.healing import disk_reports
+from rs3gw.alerts import measuring
+from rs3gw.monitoring.prometheus_metrics import render_metrics
+from rs3gw.people import services as people
+from rs3gw.people.core.roles import Role
+from rs3gw.storage.disks import disk_list
+from tests.integration.replication.repair.healing.region import create_row
+from tests.integration.storage.disks.disk_helpers import (
+    checked,
+    keys_on,
+    put_many,
+    read_all,
+    run_jobs,
+    unmount,
+)
+from tests.servers import free_port
+
+
+def logged_in(role):
+    person = get_user_model().objects.create_user(role, is_staff=True)
+    people.set_role(person, Role(role))
+    client = Client(headers={"Authorization": f"Token {people.make_token(person)[1]}"})
+    client.force_login(person)
+    return client
+
+
+@pytest.fixture
+def admin(mounts):
+    return logged_in("admin")
+
+
+def command(*words):
+    out = io.StringIO()
+    call_command("disks", *words, stdout=out)
+    return out.getvalue()
+
+
+def test_failed_disk_is_shown_everywhere(mounts, admin):
+    affected = keys_on(mounts[0], put_many(30))
+    unmount(mounts[0])
+    disk, count = checked(mounts[0]), len(affected)
+
+    overview = admin.get("/api/overview").json()
+    assert overview["level"] == "critical"
+    assert str(mounts[0]) in overview["headline"] and f"{count} objects" in overview["headline"]
+    shown = admin.get(f"/api/disks/{disk.id}/").json()
+    assert (shown["state"], shown["objects_at_risk"]) == ("missing", count)
+    assert json.loads(command("--json"))["results"] == admin.get("/api/disks").json()["results"]
+    labels = f'{{disk="{disk.id}",path="{mounts[0]}"}}'
+    assert f"rs3gw_disk_objects_at_risk{labels} {count}.0" in render_metrics().decode()
+    assert measuring.measure_all()["disk_failed", str(mounts[0])] == 1
+    assert f"{count} objects have one copy fewer" in admin.get("/admin/disks/").text
+
+    lost = admin.get("/api/disks/lost-objects/").json()["results"]
+    assert [one["key"] for one in lost] == affected
+    assert [line.split()[-1] for line in command("lost").splitlines()[1:]] == affected
+    assert f"photos/{affected[0]}" in admin.get("/admin/disks/lost-objects/").text
+
+
+def test_other_nodes_learn_of_failed_disk_and_of_its_repair(mounts, admin, settings):
+    put_many(30)
+    unmount(mounts[0])
+    checked(mounts[0])
+    section = json.loads(json.dumps(disk_reports.gossip_section()))
+    settings.RS3GW_CLUSTER_ENABLED = True
+    peer = create_row("node-2")
+    peer.address = f"127.0.0.1:{free_port()}"
+    peer.save()
+    cluster.invalidate_cache()
+    for sent, is_shown in ((section, True), ("malformed", True), ([], False)):
+        disk_reports.save_from_gossip("node-2", sent)
+        assert (f"{mounts[0]} of node-2 is missing" in admin.get("/api/overview").text) == is_shown
+
+
+@pytest.mark.parametrize("way", ["rest", "admin", "command"])
+def test_disks_are_added_drained_and_replaced(mounts, admin, tmp_path, way):
+    def step(name, disk="new", **fields):
+        if way == "command":
+            path = [fields["path"]] if name == "add" else [disk]
+            return command(name, *path, "--limit", "100MiB/s")
+        fields["limit_bytes_per_second"] = "100 MiB/s"
+        if way == "admin":
+            assert admin.get(f"/admin/disks/{disk}/{name}/").status_code == 200
+            assert admin.post(f"/admin/disks/{disk}/{name}/", fields).status_code == 302
+            return None
+        url = "/api/disks/" if name == "add" else f"/api/disks/{disk}/{name}/"
+        assert admin.post(url, fields, "application/json").status_code == 201
+        return None
+
+    written, first = put_many(12), checked(mounts[0]).id
+    (tmp_path / "d").mkdir()
+    step("add", path=str(tmp_path / "d"))
+    step("drain", first)
+    run_jobs()
+    unmount(mounts[0])
+    assert not any(problem["has_failed"] for problem in disk_reports.local_problems())
+    step("replace", first, path=str(mounts[0]))
+    run_jobs()
+    assert [disk.takes_writes for disk in disk_list.all_disks()] == [True] * 4
+    assert set(HealingJob.objects.values_list("limit_bytes_per_second", flat=True)) == {100 << 20}
+    assert read_all(written) == written
+
+
+@pytest.mark.parametrize(
+    ("path", "message"),
+    [("mnt/d", "absolute path"), ("/nowhere/d", "does not exist"), ("/dev/null", "cannot be used")],
+)
+def test_unusable_path_is_refused_with_reason(admin, path, message):
+    answer = admin.post("/api/disks/", {"path": path}, "application/json")
+    assert answer.status_code == 400 and message in answer.json()["message"]
+    assert len(disk_list.all_disks()) == 3
+
+
+def test_operator_may_drain_but_not_name_paths(mounts, tmp_path):
+    operator, disk = logged_in("operator"), checked(mounts[0]).id
+    assert operator.post("/api/disks/", {"path": str(tmp_path)}).status_code == 403
+    assert operator.post(f"/admin/disks/{disk}/replace/", {"path": "/a"}).status_code == 403
+    assert logged_in("viewer").post(f"/api/disks/{disk}/drain/").status_code == 403
+    assert operator.post(f"/api/disks/{disk}/drain/").status_code == 201
+
+
+def test_automatic_weight_follows_capacity(mounts, settings):
+    settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_CLUSTER_SEED_NODES = True, []
+    settings.RS3GW_NODE_WEIGHT = None
+    joining.start()
+    for number, disk in enumerate(disk_list.all_disks()):
+        disk_list.update_disk(disk.id, device=number, total_bytes=4 * 10**12)
+    own_weight.announce_if_changed()
+    assert cluster.read_fresh_snapshot().own.metadata["weight"] == "12"
+    unmount(mounts[0])
+    disk_list.update_disk(disk_list.all_disks()[0].id, state="missing")
+    assert conf.weight_label() == "12"
