@@ -43,7 +43,7 @@ from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.storage import quota_usage
-from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
+from rs3gw.storage.core.disk_states import DiskState, DiskUse
 from rs3gw.storage.disks import disk_list
 
 RETENTION_SECONDS = 8 * 86_400
@@ -70,7 +70,7 @@ _LIVE = LiveColumns(Reading, "until", subject=["measure", "about"])
 
 def measure_all() -> dict[Key, float]:
     """Return all values that are not 0, as they are now."""
-    values = _cached_database_values() | _measure_machine() | measure_tasks()
+    values = _cached_database_values() | _measure_machine() | _measure_disks() | measure_tasks()
     values |= {("region_lost", name): 1.0 for name in _lost_regions()}
     values = {key: round_down(MEASURES[key[0]], value) for key, value in values.items()}
     return {key: value for key, value in values.items() if value}
@@ -86,8 +86,6 @@ def _measure_database() -> dict[Key, float]:
             "drill_failed",
             [r for r, drill in drills.latest().items() if drill.state == drills.FAILED],
         ),
-        ("disk_failed", [d.path or d.id for d in disk_list.all_disks() if has_failed(d)]),
-        ("disk_limited", [d.path for d in disk_list.all_disks() if _is_full_or_slow(d)]),
         ("class_fails", [name for (name,) in _failing_classes()]),
         ("channel_fails", failing_channels()),
     ):
@@ -118,8 +116,14 @@ def _lost_regions() -> list[str]:
     return lost
 
 
-def _is_full_or_slow(disk: Disk) -> bool:
-    return disk.use == DiskUse.IN_USE and disk.state in {DiskState.FULL, DiskState.SLOW}
+def _measure_disks() -> dict[Key, float]:
+    values = {}
+    for disk in disk_list.all_disks():
+        if has_failed(disk):
+            values["disk_failed", disk.path or disk.id] = 1.0
+        elif disk.use == DiskUse.IN_USE and disk.state != DiskState.OK:
+            values["disk_limited", disk.path] = 1.0
+    return values
 
 
 def _measure_links(down: Collection[str]) -> dict[Key, float]:
