@@ -5,6 +5,10 @@ from dataclasses import dataclass
 # Shares of one core. A process that shares its cores with others gets far less than a whole one.
 OVERLOADED_SHARE = 0.25
 WORKING_SHARE = 0.08
+# Requests that wait for a disk or for other nodes take little processor time.
+WORKING_CONNECTIONS = 4
+# With this many active connections, a smaller share is overload.
+MANY_CONNECTIONS, OVERLOADED_SHARE_OF_MANY = 8, 0.1
 # The share of a shorter time says nothing: one heartbeat would look like load.
 SHORT_SECONDS = 0.1
 LONG_SECONDS = 1.0
@@ -48,12 +52,14 @@ class ProcessLoad:
         if sample.client_requests != self._short.client_requests:
             self.used_at = sample.at
         self.is_overloaded = sample.is_crowded
+        connections = 0
         if sample.at - self._short.at >= SHORT_SECONDS:
-            is_parallel = min(sample.active_connections, self._short.active_connections) > 1
-            if is_parallel and sample.share_since(self._short) >= OVERLOADED_SHARE:
+            connections = min(sample.active_connections, self._short.active_connections)
+            limit = OVERLOADED_SHARE if connections < MANY_CONNECTIONS else OVERLOADED_SHARE_OF_MANY
+            if connections > 1 and sample.share_since(self._short) >= limit:
                 self.is_overloaded = True
             self._short = sample
-        is_working = self.is_overloaded
+        is_working = self.is_overloaded or connections >= WORKING_CONNECTIONS
         if sample.at - self._long.at >= LONG_SECONDS:
             is_working = is_working or sample.share_since(self._long) >= WORKING_SHARE
             self._long = sample

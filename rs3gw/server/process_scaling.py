@@ -110,6 +110,7 @@ class ProcessScaler:
             # Long requests cannot move, so one spare process is enough for them.
             if has_room and not busiest.has_unused_process:
                 supervisor.pool.add_process(is_node_ready=not catch_up.not_ready_reason())
+        if now - self._load.worked_at < 2 * LONG_SECONDS:
             for listener in listeners:
                 listener.spread_connections()
         return self._end_if_quiet(now)

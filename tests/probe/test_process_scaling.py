@@ -45,6 +45,8 @@ def node(tmp_path):
     settings = {
         "RS3GW_WEB_PROCESSES": "2",
         "RS3GW_WEB_PROCESSES_MIN": "1",
+        # Four requests at once are load, however little of a core this machine can spare.
+        "RS3GW_HTTP_THREADS": "8",
         "RS3GW_WEB_QUIET": "1s",
         "RS3GW_METRICS_TOKEN": TOKEN,
         "RS3GW_INIT_BUCKETS": BUCKET,

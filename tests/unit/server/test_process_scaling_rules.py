@@ -62,7 +62,8 @@ def test_replacements_get_rarer_while_the_process_keeps_growing_again():
 
 
 @pytest.mark.parametrize(
-    ("share", "connections", "is_overloaded"), [(0.9, 16, True), (0.9, 1, False), (0.05, 16, False)]
+    ("share", "connections", "is_overloaded"),
+    [(0.9, 2, True), (0.15, 16, True), (0.15, 2, False), (0.9, 1, False), (0.05, 16, False)],
 )
 def test_overload_needs_processor_time_and_several_connections(share, connections, is_overloaded):
     assert load_after(1, share=share, active_connections=connections).is_overloaded is is_overloaded
@@ -70,6 +71,10 @@ def test_overload_needs_processor_time_and_several_connections(share, connection
 
 def test_many_slow_requests_are_overload_without_processor_time():
     assert load_after(1, share=0.0, is_crowded=True).is_overloaded
+
+
+def test_requests_that_wait_are_work():
+    assert load_after(5, share=0.01, active_connections=4).worked_at == 5.0
 
 
 def test_heartbeats_are_no_work():
