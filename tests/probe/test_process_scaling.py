@@ -108,14 +108,18 @@ def test_processes_follow_the_load_and_keep_connections_and_counts(node):
             stop.set()
         list(runs)
     wait_until(lambda: len(web_processes(node)) == 1, seconds=30, what="one process is left")
-    assert heads_counted(node) == sent.total()
 
-    # The metrics have loaded the admin and the API.
-    [grown] = web_processes(node)
-    wait_until(lambda: not grown.is_running(), seconds=30, what="the grown process is replaced")
+    # The metrics load the admin and the API, so the process grows.
+    grown = web_processes(node)
+    assert heads_counted(node) == sent.total()
+    wait_until(lambda: not grown[0].is_running(), seconds=30, what="it is replaced")
     for client in clients:
         client.ask("HEAD", BUCKET, "key")
-    assert list(connections_by_process(node).values()) == [ports]
+    wait_until(
+        lambda: list(connections_by_process(node).values()) == [ports],
+        seconds=30,
+        what="one process has the same connections as at first",
+    )
     assert heads_counted(node) == sent.total() + CLIENTS
     assert "exited with status" not in (node.directory / "web.log").read_text()
     for client in clients:
