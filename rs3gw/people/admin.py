@@ -1,6 +1,7 @@
 """Admin pages of people, with a role instead of individual permissions."""
 
 from collections.abc import Iterator, Mapping
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from allauth.account.models import EmailAddress
@@ -222,10 +223,15 @@ class ApiTokenAdmin(ReadOnlyModelAdmin):
     """Tokens can be viewed and deleted here; the REST API creates them."""
 
     list_title = "API tokens"
-    list_display = ["__str__", "user", "role", "created_at", "expires_at", "last_used_at"]
+    list_display = ["__str__", "user", "role", "created_at", "expires_at", "last_use"]
     list_select_related = ["user"]
     search_fields = ["name", "user__username"]
-    exclude = ["digest"]
+    exclude = ["digest", "last_used_at"]
+    readonly_fields = ["last_use"]
+
+    @admin.display(description="last used at", ordering="last_used_at")
+    def last_use(self, token: ApiToken) -> datetime | None:
+        return services.token_last_used_at(token)
 
     def has_delete_permission(self, request: HttpRequest, obj: Model | None = None) -> bool:
         """Admins may delete any token, others their own."""

@@ -2,7 +2,7 @@
 
 import hashlib
 import secrets
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from allauth.account.adapter import get_adapter
@@ -16,6 +16,7 @@ from django.http import HttpRequest
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.slots import Slot
 from rs3gw.people.core.roles import Role, permissions_of
@@ -25,7 +26,9 @@ from rs3gw.people.one_time_codes import AuthenticateForm
 TOKEN_BYTES = 32
 TOKENS_MAX = 100
 # Only people read the time of the last use, so one write a minute is enough.
-LAST_USED_INTERVAL_SECONDS = 60
+# Later uses stay in memory, so that monitoring with a token does not keep the disk awake.
+LAST_USED_INTERVAL_SECONDS = 86_400
+_LAST_USE = LiveColumns(ApiToken, "last_used_at", subject=["id"])
 OWN_PERSON_REFUSAL = (
     "This person belongs to this region alone, and your login is shared with another region. "
     "Ask one of this region's own admins."
@@ -225,7 +228,13 @@ def find_valid_token(text: str) -> ApiToken | None:
     used_at = row.last_used_at
     if used_at is None or (now - used_at).total_seconds() > LAST_USED_INTERVAL_SECONDS:
         ApiToken.objects.filter(pk=row.pk).update(last_used_at=now)
+    else:
+        _LAST_USE.remember(row, last_used_at=now)
     return row
+
+
+def token_last_used_at(token: ApiToken) -> datetime | None:
+    return _LAST_USE.current(token).last_used_at
 
 
 def _digest(text: str) -> str:

@@ -72,6 +72,10 @@ class TokenSerializer(serializers.ModelSerializer[ApiToken]):
         fields = ["id", "name", "role", "created_at", "expires_at", "last_used_at"]
         read_only_fields = fields
 
+    def to_representation(self, instance: ApiToken) -> dict[str, Any]:
+        instance.last_used_at = services.token_last_used_at(instance)
+        return super().to_representation(instance)
+
 
 def _new_token(user: User, data: Data) -> dict[str, str]:
     days = data.get("lifetime_days")
