@@ -73,7 +73,6 @@ def free_disk_space(**_: object) -> None:
     "rs3gw.storage.tasks.check_data_directory",
     Every(5.0, "check-data-directory"),
     hangs_after_seconds=60,
-    runs_unconfirmed=True,
 )
 def check_data_directory(**_: object) -> None:
     """Check that the data directory is there and writable, without writing to it."""

@@ -1,6 +1,7 @@
 """Gives nodes one of everything that works in the background, and measures them from outside."""
 
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -77,15 +78,12 @@ def measure(cluster, seconds, *, is_scraped=False):
         time.sleep(min(left, SCRAPE_SECONDS))
     usage = {}
     for node, (counters, files) in zip(nodes, before, strict=True):
-        now, zero = _counters(node), (0, 0, 0.0)
-        read, written, busy = (
-            sum(now[pid][n] - counters.get(pid, zero)[n] for pid in now) for n in range(3)
-        )
+        read, written, busy = (b - a for a, b in zip(counters, _counters(node), strict=True))
         usage[node["node_id"]] = Usage(
             read_bytes=read,
             written_bytes=written,
             core_share=busy / (time.monotonic() - started),
-            memory_mib=sum(one.memory_full_info().pss for one in _processes(node)) / 2**20,
+            memory_mib=_memory_mib(node),
             changed_files=sorted({name for name, _ in _files(node).items() ^ files.items()}),
         )
     return usage
@@ -103,11 +101,25 @@ def _processes(node):
 
 
 def _counters(node):
-    counters = {}
+    """Return bytes read, bytes written and processor time, also of children that have ended."""
+    read, written, busy = 0, 0, 0.0
     for process in _processes(node):
-        io = process.io_counters()
-        counters[process.pid] = io.read_bytes, io.write_bytes, sum(process.cpu_times()[:2])
-    return counters
+        with suppress(psutil.NoSuchProcess):
+            io, times = process.io_counters(), process.cpu_times()
+            read, written, busy = (
+                read + io.read_bytes,
+                written + io.write_bytes,
+                busy + sum(times[:4]),
+            )
+    return read, written, busy
+
+
+def _memory_mib(node):
+    total = 0
+    for process in _processes(node):
+        with suppress(psutil.NoSuchProcess):
+            total += process.memory_full_info().pss
+    return total / 2**20
 
 
 def _files(node):
