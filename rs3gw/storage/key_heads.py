@@ -14,7 +14,7 @@ from typing import NamedTuple
 from rs3gw.common.database import Row, fetch_all, fetch_for_each, fetch_one, fetch_where_in
 from rs3gw.common.vector_clock import EMPTY_CLOCK
 from rs3gw.storage import rows
-from rs3gw.storage.core.copy_wanted import STAND_IN
+from rs3gw.storage.core.copy_wanted import HERE, STAND_IN
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import NULL_VERSION, Dot, Sibling
 
@@ -54,6 +54,18 @@ _WITH_DOT = (
 _EXISTING_KEYS = (
     "SELECT k.column1 FROM {keys} k WHERE EXISTS "
     "(SELECT 1 FROM storage_objectversion v WHERE v.bucket_id = %s AND v.key = k.column1)"
+)
+# One value of each key, and whether deleting its row leaves nothing of the key.
+_ONE_VALUE_OF_KEYS = (
+    f"SELECT {rows.SIBLING_COLUMNS}, k.column1, "  # noqa: S608  (our own columns)
+    "NOT EXISTS (SELECT 1 FROM storage_objectversion o "
+    "WHERE o.bucket_id = v.bucket_id AND o.key = v.key AND o.id <> v.id) "
+    "AND NOT EXISTS (SELECT 1 FROM storage_partreference p WHERE p.version_id = v.id) "
+    "AND NOT EXISTS (SELECT 1 FROM storage_versionattribute a "
+    "WHERE a.actor = v.actor AND a.seq = v.seq) "
+    "FROM {keys} k JOIN storage_objectversion v ON v.id = (SELECT f.id FROM "
+    "storage_objectversion f WHERE f.bucket_id = %s AND f.key = k.column1 "
+    "ORDER BY f.version_id LIMIT 1)"
 )
 _VERSION_IDS = "SELECT version_id FROM storage_objectversion WHERE id IN"
 
@@ -186,6 +198,20 @@ def has_values(bucket_id: int, key: str) -> bool:
 def existing_keys(bucket_id: int, keys: Sequence[str]) -> set[str]:
     """Return which of these keys, at most a few hundred, have any value."""
     return {key for (key,) in fetch_for_each(_EXISTING_KEYS, keys, (bucket_id,))}
+
+
+def only_values(bucket_id: int, keys: Sequence[str]) -> dict[str, Sibling | None]:
+    """Return the only value of each of these keys that exists, for at most a few hundred.
+
+    It is None if the key has several, or one with parts, changed attributes or another place.
+    """
+    found: dict[str, Sibling | None] = {}
+    for row in fetch_for_each(_ONE_VALUE_OF_KEYS, keys, (bucket_id,)):
+        placing, key, is_alone = row[8], *row[-2:]
+        if key not in found:
+            is_plain = is_alone and placing == HERE
+            found[key] = rows.to_siblings(bucket_id, key, [row])[0] if is_plain else None
+    return found
 
 
 def newest_entries_of_key(bucket_id: int, key: str, limit: int) -> list[Entry]:

@@ -48,6 +48,7 @@ from rs3gw.storage.models import (
 # Picks some of the values of one version.
 Choose = Callable[[Sequence[Sibling]], Sequence[Sibling]]
 Key = tuple[int, str]
+_DELETE_ROW = "DELETE FROM storage_objectversion WHERE id = %s"
 _PLACE = (
     'SELECT bucket_id, key, version_id, "placing", origin_region FROM storage_objectversion '
     "WHERE actor = %s AND seq = %s"
@@ -311,21 +312,44 @@ def keys_without_versions(wanted: Sequence[Key]) -> frozenset[Key]:
     return frozenset(free)
 
 
-def write_new_keys(found: Collection[Entry], inline: Mapping[str, bytes]) -> frozenset[Dot]:
-    """Store versions of `keys_without_versions` and their small bodies; return their dots.
+def merge_in_bulk(
+    found: Collection[Entry], inline: Mapping[str, bytes], *, may_replace: bool
+) -> frozenset[Dot]:
+    """Store the simple ones of a few hundred entries, with their small bodies; return their dots.
 
-    It skips entries that have parts, resolve a conflict, were moved by a rule or have changed
-    attributes: those need `merge_entry`. The caller's transaction must have locked the keys before
-    it found them empty.
+    An entry is simple if its key is new or, with `may_replace`, has only the value that the entry
+    overwrote. Entries that share a key, have parts, resolve a conflict, were moved by a rule or
+    have changed attributes need `merge_entry`. The caller's transaction must have locked the keys.
     """
-    plain = [e for e in found if not e.parts and e.settles is None and e.placing == HERE]
-    changed = version_attributes.dots_with_attributes([(entry.actor, entry.seq) for entry in plain])
-    new = [entry for entry in plain if (entry.actor, entry.seq) not in changed]
+    counts = Counter([(entry.bucket_id, entry.key) for entry in found])
+    by_bucket: dict[int, list[Entry]] = defaultdict(list)
+    for entry in found:
+        is_plain = not entry.parts and entry.settles is None and entry.placing == HERE
+        if is_plain and counts[entry.bucket_id, entry.key] == 1:
+            by_bucket[entry.bucket_id].append(entry)
+    changed = version_attributes.dots_with_attributes([(entry.actor, entry.seq) for entry in found])
+    simple, replaced = [], []
+    for bucket_id, entries in by_bucket.items():
+        keys = [entry.key for entry in entries]
+        values: Mapping[str, Sibling | None] = (
+            key_heads.only_values(bucket_id, keys)
+            if may_replace
+            else dict.fromkeys(key_heads.existing_keys(bucket_id, keys))
+        )
+        for entry in entries:
+            if (entry.actor, entry.seq) in changed:
+                continue
+            if entry.key not in values:
+                simple.append(entry)
+            elif (old := values[entry.key]) and _supersedes_all_siblings(entry, [old]):
+                simple.append(entry)
+                replaced.append((old.row_id,))
     now = clock.utcnow()
-    bodies = {entry.sha256: inline[entry.sha256] for entry in new if entry.sha256 in inline}
+    bodies = {entry.sha256: inline[entry.sha256] for entry in simple if entry.sha256 in inline}
+    execute_many(_DELETE_ROW, replaced)
     execute_many(rows.INSERT_INLINE, [(sha256, data, now) for sha256, data in bodies.items()])
-    execute_many(rows.INSERT_ENTRY, [rows.entry_values(entry, is_latest=True) for entry in new])
-    return frozenset((entry.actor, entry.seq) for entry in new)
+    execute_many(rows.INSERT_ENTRY, [rows.entry_values(entry, is_latest=True) for entry in simple])
+    return frozenset([(entry.actor, entry.seq) for entry in simple])
 
 
 def merge_replica(entry: Entry, *, may_be_elsewhere: bool = False) -> MergeResult:

@@ -299,7 +299,7 @@ def _apply_all(
         state.logged = event_log.logged_dots((event.actor, event.seq) for event in events)
         state.may_be_elsewhere = stand_ins.candidate_dots(events, state.places)
     if len(events) > 1 and not has_savepoints:
-        state.written = _bulk_write_new_keys(events, ranges, state)
+        state.written = _write_in_bulk(events, ranges, state)
     for event in events:
         is_copy = entry_conversion.is_copy(event)
         is_known = event.seq in new[event.actor] or ranges[event.actor].contains(event.seq)
@@ -364,14 +364,17 @@ def _apply_unless_protected(
     return _item_result(event, code, newer=state.newer.get(dot)), shard
 
 
-def _bulk_write_new_keys(
+def _write_in_bulk(
     events: Sequence[ReplicationEvent], ranges: Mapping[int, AppliedRanges], state: _BatchState
 ) -> frozenset[Dot]:
-    """Bulk-insert the objects whose keys have no versions on this node."""
+    """Store the new objects of a batch together, and the simple overwrites of a member."""
     new = [e for e in events if entry_conversion.is_copy(e) or not ranges[e.actor].contains(e.seq)]
     new = [e for e in new if (e.actor, e.seq) not in state.may_be_elsewhere]
     try:
-        return write_new_keys(new, state.places, state.batch.inline_bodies)
+        # The gate must see what an event of another region replaces.
+        return merge_in_bulk(
+            new, state.places, state.batch.inline_bodies, may_replace=state.is_member
+        )
     except Exception as error:
         raise _ApplyError from error
 
@@ -564,10 +567,14 @@ def observe_clocks(events: Sequence[ReplicationEvent]) -> None:
         rows.observe_clock(shard, newest[shard])
 
 
-def write_new_keys(
-    events: Sequence[ReplicationEvent], places: BucketResolver, inline: Mapping[str, bytes]
+def merge_in_bulk(
+    events: Sequence[ReplicationEvent],
+    places: BucketResolver,
+    inline: Mapping[str, bytes],
+    *,
+    may_replace: bool = False,
 ) -> frozenset[Dot]:
-    """Insert the objects whose keys have no versions here, in the caller's transaction.
+    """Store the objects that `versions.merge_in_bulk` accepts, in the caller's transaction.
 
     `events` are at most a few hundred, of any kind; `inline` has their small bodies by hash.
     Return the dots of what was written: the other events have to be merged one by one.
@@ -578,19 +585,19 @@ def write_new_keys(
     for event in {event.bucket_incarnation: event for event in wanted}.values():
         # Creating one bucket may move the content of another one of this batch.
         places.find(event)
-    placed = []
+    # The other events of a key, such as a change of its tags, must keep their order.
+    mixed = {
+        e.key
+        for e in events
+        if e.kind not in entry_conversion.OBJECT_KINDS or "changes" in e.payload
+    }
+    entries = []
     for event in wanted:
         place = places.find(event)
         # In such a place, each object may change whether its bucket is served.
-        if place is not None and not place.depends_on_objects():
-            placed.append((event, place.bucket))
-    free = versions.keys_without_versions([(bucket.pk, event.key) for event, bucket in placed])
-    new_entries = [
-        entry_conversion.entry_from_event(event, bucket)
-        for event, bucket in placed
-        if (bucket.pk, event.key) in free
-    ]
-    return versions.write_new_keys(new_entries, inline) if new_entries else frozenset()
+        if place is not None and not place.depends_on_objects() and event.key not in mixed:
+            entries.append(entry_conversion.entry_from_event(event, place.bucket))
+    return versions.merge_in_bulk(entries, inline, may_replace=may_replace)
 
 
 def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:

@@ -212,7 +212,7 @@ def merge_page(batch: Batch) -> None:
     """Merge a page of entries into this node's own, in the caller's transaction."""
     places = BucketResolver(batch.bucket_records)
     applier.observe_clocks(batch.events)
-    written = applier.write_new_keys(batch.events, places, batch.inline_bodies)
+    written = applier.merge_in_bulk(batch.events, places, batch.inline_bodies)
     for event in batch.events:
         place = None if (event.actor, event.seq) in written else places.find(event)
         if place is None:

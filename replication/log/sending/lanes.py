@@ -47,6 +47,7 @@ _WAITING = (
     "(SELECT 1 FROM replication_lane l LEFT JOIN storage_clockshard c ON c.shard = l.shard "
     "WHERE l.lease_token <> '' OR (l.state = 'running' AND l.cursor < c.position))"
 )
+_ANY_REGION_LANE = "SELECT 1 FROM replication_lane WHERE destination_kind <> 'member' LIMIT 1"
 _LOG_END_AND_LEASE = (
     "SELECT c.position, l.lease_until FROM storage_clockshard c LEFT JOIN replication_lane l "
     "ON l.id = %s AND l.lease_token = %s AND l.state = 'running' WHERE c.shard = %s"
@@ -141,6 +142,10 @@ def has_pending_events() -> bool:
     """Return whether any event is pending or in flight to a destination."""
     row = database.fetch_one(_WAITING, ())
     return row is not None and bool(row[0])
+
+
+def has_region_lanes() -> bool:
+    return database.fetch_one(_ANY_REGION_LANE, ()) is not None
 
 
 def due_lane_ids() -> list[int]:

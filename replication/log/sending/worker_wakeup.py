@@ -32,6 +32,8 @@ logger = logging.getLogger(__name__)
 PAUSE_SECONDS = 0.02
 FAILURE_PAUSE_SECONDS = 1.0
 EXPIRES_SECONDS = 5
+# How long it is believed that no lane leads to another region. The sweep starts a new one.
+NO_REGIONS_SECONDS = 0.25
 # A worker on another machine is not woken, and sees new events after this time.
 POLL_SECONDS = 0.1
 
@@ -46,6 +48,7 @@ class WorkerNotifier:
         self._lock = threading.Lock()
         self._thread: threading.Thread | None = None
         self._is_failing = False
+        self._no_regions_until = 0.0
 
     def notify(self, shard: int, *, regions_only: bool = False) -> None:
         """Announce that a shard of the log has new events; return at once.
@@ -53,6 +56,8 @@ class WorkerNotifier:
         Args:
             regions_only: The members have the events already.
         """
+        if regions_only and clock.monotonic() < self._no_regions_until:
+            return
         wake_workers(shard)
         with self._lock:
             if shard in self._shards and (regions_only or self._for_members):
@@ -77,6 +82,9 @@ class WorkerNotifier:
 
     def _send(self, shards: list[int], *, for_members: bool) -> None:
         try:
+            if not for_members and not lanes.has_region_lanes():
+                self._no_regions_until = clock.monotonic() + NO_REGIONS_SECONDS
+                return
             for lane_id in lanes.waiting_lane_ids(shards, for_members=for_members):
                 current_app.send_task(
                     TASK_DRAIN_LANE,
