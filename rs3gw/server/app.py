@@ -10,6 +10,7 @@ import logging
 import re
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
+from http import HTTPStatus
 from types import SimpleNamespace
 from typing import Any
 from urllib.parse import unquote
@@ -40,6 +41,7 @@ _is_health_check = re.compile(rf"/healthz/(live|ready)/?\Z|{_MINIO_HEALTH}").mat
 HEALTH_URLS = "rs3gw.monitoring.health_urls"
 PEER_PREFIX = "/_cluster/"
 WAIT_SECONDS_MAX = 5.0
+_STATUS_LINES = {status.value: f"{status.value} {status.phrase}" for status in HTTPStatus}
 View = Callable[..., HttpResponseBase]
 
 
@@ -95,8 +97,11 @@ class LeanHandler:
             body.close()
             return _disk_failure_response(start_response)
         try:
-            status = f"{response.status_code} {response.reason_phrase}"
-            start_response(status, list(response.items()))
+            code = response.status_code
+            start_response(
+                _STATUS_LINES.get(code) or f"{code} {response.reason_phrase}",
+                list(response.items()),
+            )
         except BaseException:
             body.close()
             raise

@@ -37,7 +37,8 @@ class PlainResponse(HttpResponse):
         self, content: bytes = b"", status: int = 200, headers: Mapping[str, str] | None = None
     ) -> None:
         # A test compares these attributes with those that Django's constructors set.
-        self.headers = Headers({})
+        self.headers = Headers.__new__(Headers)
+        self.headers._store = {}
         self.status_code = status
         self.cookies = _NO_COOKIES
         self.closed = False
