@@ -24,7 +24,7 @@ from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import body_locations, disk_list
-from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder
+from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable, EntityTooLarge, StorageFull
 from rs3gw.storage.incoming_files import IncomingFile, OnWrite, folders_for_writing, no_disk_error
@@ -241,15 +241,6 @@ def move_into_place(folder: Folder, temporary: Path, sha256: str) -> int:
 def file_path(sha256: str) -> Path:
     """Return where the file of a body is, if this node has it."""
     return body_locations.locate(sha256).file_path(sha256)
-
-
-def trash_path(sha256: str) -> Path:
-    return body_locations.locate(sha256).trash_path(sha256)
-
-
-def incoming_directory() -> Path:
-    data_folder().make_directory(data_folder().incoming)
-    return data_folder().incoming
 
 
 def open_checked(

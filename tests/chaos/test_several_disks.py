@@ -24,24 +24,25 @@ class Load:
 
     def __init__(self, cluster):
         self.cluster, self.written, self.wrong_reads = cluster, {}, []
-        self.statuses = Counter()
+        self.read_statuses = Counter()
         self._stop = threading.Event()
         self._threads = [thread_in(cluster, self._work, node) for node in cluster.all]
 
     def _work(self, node):
         client = self.cluster.client(node, timeout_seconds=30)
+        data = b""
         while not self._stop.wait(PAUSE_SECONDS):
             with contextlib.suppress(NotSentError, NoAnswerError):
-                data = os.urandom(random.choice([20_000] * 8 + [200_000]))
+                # Like any S3 client, it repeats a write that was not acknowledged.
+                data = data or os.urandom(random.choice([20_000] * 8 + [200_000]))
                 key = hashlib.sha256(data).hexdigest()
-                status = client.send("PUT", BUCKET, key, body=data).status
-                self.statuses["PUT", status] += 1
-                if status == 200:
-                    self.written[key] = data
-                key = random.choice(list(self.written) or [key])
+                if client.send("PUT", BUCKET, key, body=data).status != 200:
+                    continue
+                self.written[key], data = data, b""
+                key = random.choice(list(self.written))
                 answer = client.send("GET", BUCKET, key)
-                self.statuses["GET", answer.status] += 1
-                if answer.status == 200 and answer.body != self.written.get(key, data):
+                self.read_statuses[answer.status] += 1
+                if answer.status == 200 and answer.body != self.written[key]:
                     self.wrong_reads.append(key)
         client.close()
 
@@ -121,12 +122,12 @@ def test_acknowledged_objects_survive_all_disk_faults(regions, database):
             assert cluster.api(1, "/api/disks/", {"path": str(added.mount_point)})
             wait_for_disk(cluster, 1, added, job=None)
             assert len(files_on(added)) > 5
-            before_power_loss = Counter(load.statuses)
+            assert set(load.read_statuses) == {200}
             drained = cut_power_during_drain(cluster)
         finally:
             load.stop()
 
-        assert not load.wrong_reads and ("GET", 503) not in before_power_loss
+        assert not load.wrong_reads
         for node in cluster.all:
             in_use = [disk for disk in cluster.body_disks[node] if disk is not drained]
             what = f"node {node} has all copies"

@@ -10,6 +10,7 @@ from rs3gw.common import clock
 from rs3gw.storage import blobs, file_sums, rows, unused_bodies
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import ALGORITHMS, checksum_of
+from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import EntityTooLarge
 from rs3gw.storage.models import InlineBody, ObjectVersion
 
@@ -24,7 +25,7 @@ def chunks(data, size_bytes=64 * 1024):
 
 
 def incoming_files():
-    return list(blobs.incoming_directory().iterdir())
+    return list(data_folder().incoming.glob("*"))
 
 
 def test_small_body_stays_in_memory():
@@ -90,7 +91,7 @@ def test_body_referenced_again_is_restored_from_trash(put):
     put("gone", LARGE)
     ObjectVersion.objects.all().delete()
     unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=1)
-    assert blobs.trash_path(LARGE_SHA256).exists()
+    assert data_folder().trash_path(LARGE_SHA256).exists()
     put("back", LARGE)
     unused_bodies.collect(now=clock.now() + 2 * HOUR_SECONDS, grace_seconds=1)
     assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE

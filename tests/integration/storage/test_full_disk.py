@@ -10,6 +10,7 @@ from django.db import connection
 
 from rs3gw.common import clock
 from rs3gw.storage import blobs, disk_reserve, unused_bodies
+from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import StorageFull
 
 
@@ -37,4 +38,4 @@ def test_uploads_leave_disk_reserve_for_deletes(db, monkeypatch, request, size_b
     is_elsewhere = size_bytes == 1 and connection.vendor != "sqlite"
     with nullcontext() if is_elsewhere else pytest.raises(StorageFull, match="within 3 minutes"):
         blobs.stage([bytes(size_bytes)])
-    assert list(blobs.incoming_directory().iterdir()) == []
+    assert list(data_folder().incoming.glob("*")) == []

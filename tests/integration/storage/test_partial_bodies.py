@@ -6,6 +6,7 @@ import os
 import pytest
 
 from rs3gw.storage import blobs, file_sums, partial_bodies, unused_bodies
+from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyBusy, BodyMismatch
 
 BODY = bytes(range(256)) * 4096
@@ -80,7 +81,7 @@ def test_concurrent_transfer_of_same_body_is_refused():
 
 @pytest.mark.usefixtures("db", "half")
 def test_abandoned_partial_body_is_collected():
-    path = next(blobs.incoming_directory().iterdir())
+    path = next(data_folder().incoming.glob("*"))
     now = path.stat().st_mtime + 100
     unused_bodies.collect(now=now, grace_seconds=200)
     assert partial_bodies.received_bytes(SHA256) == HALF

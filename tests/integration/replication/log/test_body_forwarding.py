@@ -27,6 +27,7 @@ from rs3gw.common import identity
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.request_body import receive_body
 from rs3gw.storage import blobs
+from rs3gw.storage.disks.body_folders import data_folder
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.replication.member_nodes import node
 from tests.servers import wait_until
@@ -180,7 +181,7 @@ def test_body_is_not_forwarded(bucket, holders, data, settings, monkeypatch, cas
 
 @pytest.mark.parametrize("fault", ["disconnect", "wrong md5", "wrong sha256"])
 def test_broken_upload_leaves_nothing_here_or_on_the_holder(bucket, holders, data, fault):
-    holder, before = holders["east-2"], set(blobs.incoming_directory().iterdir())
+    holder, before = holders["east-2"], set(data_folder().incoming.glob("*"))
 
     def midway():
         eventually(lambda: holder.received_bytes)
@@ -194,7 +195,7 @@ def test_broken_upload_leaves_nothing_here_or_on_the_holder(bucket, holders, dat
 
     eventually(lambda: not holder.open_streams)
     assert not holder.bodies
-    assert set(blobs.incoming_directory().iterdir()) == before
+    assert set(data_folder().incoming.glob("*")) == before
     assert "hash" not in [thread.name for thread in threading.enumerate()]
 
 
@@ -250,11 +251,11 @@ def test_holder_discards_a_stream_that_is_cut_off(caller):
     def disconnect():
         raise ConnectionResetError
 
-    data, before = os.urandom(4 * MIB), set(blobs.incoming_directory().iterdir())
+    data, before = os.urandom(4 * MIB), set(data_folder().incoming.glob("*"))
 
     assert forward(caller, Upload(data, disconnect)).status_code == 400
     assert not blobs.has_file(name_of(data[: 3 * MIB]))
-    assert set(blobs.incoming_directory().iterdir()) == before
+    assert set(data_folder().incoming.glob("*")) == before
 
 
 def test_holder_keeps_most_threads_free_of_forwarded_bodies(caller, settings):
@@ -275,7 +276,7 @@ def test_holder_wants_a_part_again_that_it_is_about_to_delete(caller):
     offer = {"bodies": [[name, MIB]], "take": [name]}
     assert caller.post("blobs/wanted", offer).json()["wanted"] == []
 
-    trashed = blobs.trash_path(name)
+    trashed = data_folder().trash_path(name)
     trashed.parent.mkdir(exist_ok=True)
     blobs.file_path(name).replace(trashed)
 

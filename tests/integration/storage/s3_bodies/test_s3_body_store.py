@@ -35,6 +35,7 @@ from rs3gw.storage import (
 )
 from rs3gw.storage.blobs import open_local
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.models import ObjectVersion
 from tests.answers import watch_s3
@@ -103,7 +104,7 @@ def sweep(hours):
 
 
 def incoming_files():
-    return list(blobs.incoming_directory().iterdir())
+    return list(data_folder().incoming.glob("*"))
 
 
 # --- what holds in either place ---------------------------------------------------------------

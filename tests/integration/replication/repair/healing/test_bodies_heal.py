@@ -19,6 +19,7 @@ from replication.repair.healing import (
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, multipart_parts, rows
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyLost, BodyMissing
 from rs3gw.storage.models import InlineBody, MultipartUpload
 from tests.integration.replication.repair.healing.region import Member
@@ -90,7 +91,7 @@ def test_body_with_wrong_hash_is_never_installed(region, put, monkeypatch):
     HealingItem.objects.update(next_attempt_at=clock.utcnow())
     run_time_slice(HealingJob.objects.get())
     assert blobs.file_path(sha256).read_bytes() == data
-    assert list(blobs.incoming_directory().iterdir()) == []
+    assert list(data_folder().incoming.glob("*")) == []
 
 
 def test_least_replicated_body_is_fetched_first(region, put, monkeypatch):
