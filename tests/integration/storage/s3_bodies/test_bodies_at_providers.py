@@ -11,7 +11,6 @@ from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import blobs, checks, endpoint_features, s3_bodies, s3_body_client
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyStoreRefused
 from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS, StandIn
 
@@ -77,12 +76,12 @@ def test_bodies_of_any_size_are_stored_at_every_provider(keep, monkeypatch, name
 
 
 @pytest.mark.parametrize("size_bytes", [300_000, 11 * MIB])
-def test_corrupt_file_is_not_uploaded(keep, monkeypatch, size_bytes):
+def test_corrupt_file_is_not_uploaded(keep, monkeypatch, tmp_path, size_bytes):
     server = keep("B2")
     monkeypatch.setattr(s3_body_client, "PART_BYTES", 5 * MIB)
     data = os.urandom(size_bytes)
     sha256 = hashlib.sha256(data).hexdigest()
-    rotten = data_folder().incoming / "rotten"
+    rotten = tmp_path / "rotten"
     rotten.write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
     with pytest.raises(BodyStoreRefused):
         s3_bodies.upload(sha256, rotten)
