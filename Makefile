@@ -151,6 +151,9 @@ bench-throttle: setup ## measure how exactly bandwidth limits are kept; writes i
 bench-regions: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.region_bench --write-docs
 
+bench-growth: setup ## how each request's cost grows with ten times the versions, buckets and more; writes into docs/benchmarks.md
+	$(BIN)/python -m tests.bench.growth_bench --write-docs
+
 bench-overview: setup ## how long the overview of a large node takes; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.overview_bench --write-docs
 
