@@ -7,7 +7,7 @@ from typing import Any
 from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.writes import register_writes, write_modes
-from replication.models import Register
+from replication.models import Register, RegisterRevision
 from replication.regions.core.shares import TARGET_SCOPE
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
@@ -25,8 +25,10 @@ from rs3gw.notifications.core.event_messages import test_message
 from rs3gw.notifications.core.minio_messages import minio_test_message
 from rs3gw.notifications.core.target_settings import TARGETS_MAX, BadTarget
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
+from rs3gw.storage import short_transactions
 from rs3gw.storage.core.siblings import Stamp
 
+DELETED_AT_ONCE_MAX = 2000
 SCOPE = TARGET_SCOPE
 FORMATS_FEATURE = "notification_formats"
 _TOKEN = "token_secret"  # noqa: S105  (the name of a field)
@@ -149,12 +151,26 @@ def revoke_deleted_accounts() -> None:
             revoke_account(account, author=author)
 
 
+def delete_abandoned_queues() -> None:
+    """Delete the events that were still waiting for removed targets."""
+    removed = Register.objects.filter(scope=SCOPE, is_deleted=True)
+    for name, removed_hlc in list(removed.values_list("name", "hlc")):
+        short_transactions.delete_in_batches(queue.pending_rows(name).filter(hlc__lte=removed_hlc))
+
+
 def apply_register(name: str, value: registers.Value) -> None:
     """Update the row of a target from its register."""
     if value is None:
         NotificationTarget.objects.filter(name=name).delete()
-        queue.pending_rows(name).delete()
+        # A long queue would hold the write lock; `delete_abandoned_queues` deletes the rest.
+        newest = queue.pending_rows(name).order_by("-hlc").values("pk")[:DELETED_AT_ONCE_MAX]
+        queue.pending_rows(name).filter(pk__in=newest).delete()
         return
+    if not NotificationTarget.objects.filter(name=name).exists():
+        # A new target must not get the events of a removed one with its name.
+        earlier = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=name)
+        if removed := earlier.filter(is_deleted=True).order_by("-hlc").first():
+            queue.pending_rows(name).filter(hlc__lte=removed.hlc).delete()
     fields = {
         field: value.get(field, default) for field, default in target_settings.DEFAULTS.items()
     }

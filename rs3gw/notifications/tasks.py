@@ -13,3 +13,12 @@ def remove_deleted_accounts(**_: object) -> bool:
     """Remove accounts that another region has deleted from notification targets."""
     targets.revoke_deleted_accounts()
     return True
+
+
+@background_task(
+    "rs3gw.notifications.tasks.delete_abandoned_queues", Every(60.0, "delete-abandoned-queues")
+)
+def delete_abandoned_queues(**_: object) -> bool:
+    """Delete the events that were still waiting for removed notification targets."""
+    targets.delete_abandoned_queues()
+    return True

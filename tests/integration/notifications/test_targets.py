@@ -6,7 +6,7 @@ from django.contrib.auth import get_user_model
 from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
-from rs3gw.notifications import status, targets
+from rs3gw.notifications import queue, status, targets
 from rs3gw.notifications.webhook_and_broker_clients import TargetFailed
 from rs3gw.people import services as people
 from tests.webhooks import rule, subscribe
@@ -87,3 +87,18 @@ def test_target_is_pruned_together_with_its_bucket(s3, hook):
     plan = config.plan({"buckets": {}, "notification_targets": {}}, is_pruning=True)
     config.apply(plan, secret_of=str, author="")
     assert status.all_target_statuses() == []
+
+
+@pytest.mark.parametrize("is_added_again", [False, True])
+def test_long_queue_of_a_removed_target_is_deleted(hook, admin_client, monkeypatch, is_added_again):
+    monkeypatch.setattr(targets, "DELETED_AT_ONCE_MAX", 1)
+    fields = {"endpoint": hook.url, "accounts": ["*"]}
+    assert admin_client.put(f"{API}second/", fields, JSON).status_code < 300
+    queue.add("second", [queue.Item(number, "s", number, "", "{}") for number in (1, 2, 3)])
+    assert admin_client.delete(f"{API}second/").status_code == 204
+    assert queue.pending_rows("second").count() == 2
+    if is_added_again:
+        admin_client.put(f"{API}second/", fields, JSON)
+    else:
+        targets.delete_abandoned_queues()
+    assert not queue.pending_rows("second").exists()

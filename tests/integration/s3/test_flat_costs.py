@@ -16,6 +16,8 @@ from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.base import WriterLock
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.s3 import quota_checks
+from rs3gw.s3.lifecycle.core.expiry_decisions import Expiration, LifecycleRule
+from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.models import S3User
 from rs3gw.storage import (
     clock_shards,
@@ -30,7 +32,7 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.version_at_time import History
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 from tests.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
 from tests.integration.s3.in_process import client_of_views
 from tests.large_data import add_buckets, add_objects, add_versions, sqlite_steps
@@ -189,3 +191,40 @@ def test_holds_of_the_write_lock_are_counted_across_connections(tmp_path):
     assert sum(counts) == 3
     assert counts[lock_holds.BOUNDS_SECONDS.index(5.0)] >= 1
     assert seconds >= 2
+
+
+def test_lifecycle_reads_only_the_keys_and_rules_of_its_prefixes(s3, monkeypatch):
+    s3.create_bucket(Bucket="photos")
+    bucket = selectors.get_bucket("photos")
+    add_objects(bucket, [f"{folder}/{number}" for folder in (1, 7, "z") for number in range(50)])
+    add_versions(bucket, "1/state", 1500)
+    rules = [
+        LifecycleRule(rule_id=str(number), prefix=f"{number}/", expiration=Expiration(days=1))
+        for number in range(200)
+    ]
+    asked, key_prefix = [], LifecycleRule.key_prefix
+    monkeypatch.setattr(LifecycleRule, "key_prefix", lambda r: asked.append(r) or key_prefix(r))
+    due = preview(bucket, rules)
+    assert (due.objects, due.examined) == (101, 100 + listing.PAGE_ROWS)
+    assert len(asked) == len(rules)
+
+
+def test_page_of_parts_does_not_grow_with_the_upload(s3):
+    s3.create_bucket(Bucket="photos")
+    costs = []
+    for count in (20, 500):
+        at = {"Bucket": "photos", "Key": "video"}
+        at["UploadId"] = s3.create_multipart_upload(**at)["UploadId"]
+        upload = MultipartUpload.objects.get(upload_id=at["UploadId"])
+        UploadPart.objects.bulk_create(
+            UploadPart(upload=upload, number=n + 1, size_bytes=1, uploaded_at=clock.utcnow())
+            for n in range(count)
+        )
+        with sqlite_steps() as steps:
+            page = s3.list_parts(**at, PartNumberMarker=3, MaxParts=2)
+        assert ([part["PartNumber"] for part in page["Parts"]], page["IsTruncated"]) == (
+            [4, 5],
+            True,
+        )
+        costs.append(steps.count)
+    assert costs[1] <= 1.4 * costs[0]
