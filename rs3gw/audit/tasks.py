@@ -1,6 +1,6 @@
 """Deletes audit entries when their retention has ended."""
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from django.conf import settings
 from django.db import transaction
@@ -10,6 +10,8 @@ from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.audit.services import are_chain_ends_intact, ends_code, key_of
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
+
+BATCH_ROWS = 2000
 
 
 @background_task("rs3gw.audit.tasks.trim", Every(3600.0, "trim-audit-log", is_check=True))
@@ -22,11 +24,21 @@ def trim() -> int:
     if not settings.RS3GW_AUDIT_RETENTION_SECONDS:
         return 0
     before = clock.utcnow() - timedelta(seconds=settings.RS3GW_AUDIT_RETENTION_SECONDS)
-    if not AuditEntry.objects.filter(at__lt=before).exists():
+    deleted = 0
+    while count := _trim_oldest(before):
+        deleted += count
+    return deleted
+
+
+def _trim_oldest(before: datetime) -> int:
+    """Delete a batch of old entries, and move the start of the chain past them."""
+    old = AuditEntry.objects.filter(at__lt=before).order_by("at")
+    numbers = list(old.values_list("number", flat=True)[:BATCH_ROWS])
+    if not numbers:
         return 0
     with transaction.atomic():
         AuditChain.objects.filter(pk=1).update(count=F("count"))
-        last = AuditEntry.objects.filter(at__lt=before).first()
+        last = AuditEntry.objects.filter(number=max(numbers)).first()
         if last is None:
             return 0
         chain = AuditChain.objects.get(pk=1)

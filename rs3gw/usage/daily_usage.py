@@ -17,12 +17,20 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of, query_of
-from rs3gw.common import check_hours, clock, commit_detection, identity, process_state
-from rs3gw.storage import commit, selectors
+from rs3gw.common import check_hours, clock, commit_detection, database, identity, process_state
+from rs3gw.storage import commit, selectors, short_transactions
 from rs3gw.usage import spool
 from rs3gw.usage.models import KEY_FIELDS, SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, PeerCursor, UsageDay
 
 RETENTION_DAYS = 800
+_READ_TRAFFIC = (
+    "SELECT id, requests, bytes_in, bytes_out FROM usage_usageday "
+    'WHERE day = %s AND source = %s AND bucket = %s AND "user" = %s'
+)
+_INSERT_TRAFFIC = (
+    'INSERT INTO usage_usageday (day, source, bucket, "user", requests, bytes_in, bytes_out, '
+    "object_count, size_bytes, growth_bytes) VALUES (%s, %s, %s, %s, %s, %s, %s, 0, 0, 0)"
+)
 PAGE_ROWS = 1000
 FETCH_SECONDS_MAX = 5.0
 _FIELDS = (*KEY_FIELDS, *TRAFFIC_FIELDS, *SIZE_FIELDS)
@@ -69,8 +77,7 @@ def update() -> None:
         for row in _changed_sizes(today):
             commit.run(partial(_replace_row, row))
         old = UsageDay.objects.filter(day__lt=today - timedelta(RETENTION_DAYS))
-        if old.exists():
-            commit.run(old.delete)
+        short_transactions.delete_in_batches(old)
     _recorded.clear()
     _recorded[today] = mark
 
@@ -95,10 +102,12 @@ def _add_traffic(counts: list[Any]) -> None:
     for day, bucket, user, *numbers in counts:
         added = dict(zip(TRAFFIC_FIELDS, numbers, strict=True))
         sums[day, identity.load().actor, bucket, user].update(added)
+    # One transaction, so that nothing is counted twice. The ORM would take seconds for thousands.
     for key, traffic in sums.items():
-        row = dict(zip(KEY_FIELDS, key, strict=True))
-        traffic.update(_matching_local_rows(row).values(*TRAFFIC_FIELDS).first())
-        _replace_row({**row, **traffic})
+        if before := database.fetch_one(_READ_TRAFFIC, key):
+            traffic.update(dict(zip(TRAFFIC_FIELDS, before[1:], strict=True)))
+            database.execute("DELETE FROM usage_usageday WHERE id = %s", before[:1])
+        database.execute(_INSERT_TRAFFIC, (*key, *(traffic[name] for name in TRAFFIC_FIELDS)))
 
 
 def _changed_sizes(today: date) -> list[dict[str, Any]]:

@@ -3,6 +3,7 @@
 import pytest
 from django.contrib.auth import get_user_model
 
+from replication.log.writes import register_writes
 from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
@@ -95,7 +96,8 @@ def test_long_queue_of_a_removed_target_is_deleted(hook, admin_client, monkeypat
     fields = {"endpoint": hook.url, "accounts": ["*"]}
     assert admin_client.put(f"{API}second/", fields, JSON).status_code < 300
     queue.add("second", [queue.Item(number, "s", number, "", "{}") for number in (1, 2, 3)])
-    assert admin_client.delete(f"{API}second/").status_code == 204
+    # As when another node has removed it.
+    register_writes.delete_register(scope=targets.SCOPE, name="second", author="")
     assert queue.pending_rows("second").count() == 2
     if is_added_again:
         admin_client.put(f"{API}second/", fields, JSON)
