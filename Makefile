@@ -149,7 +149,7 @@ bench-throttle: setup ## measure how exactly bandwidth limits are kept; writes i
 	$(BIN)/python -m tests.bench.throttle_bench
 
 bench-regions: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/benchmarks.md
-	$(BIN)/python -m tests.bench.region_bench --write-docs
+	$(BIN)/python -m tests.bench.region_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
 
 bench-growth: setup ## how each request's cost grows with ten times the versions, buckets and more; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.growth_bench --write-docs

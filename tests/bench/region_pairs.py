@@ -16,8 +16,9 @@ from tests.integration.replication.regions.s3_endpoints.servers import (
     SeaweedServer,
     client_of,
 )
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import MANAGE, DevCluster, wait_until
 from tests.probe.objects import read
+from tests.probe.released_code import code_of
 from tests.servers import ENDS_WITH_US
 
 REGIONS = ("us-east-1", "eu-west-1")
@@ -35,6 +36,9 @@ s3 =
 class NodePair:
     """Two regions of one node each, with a rule in both directions; a context manager.
 
+    Args:
+        commit: Run the code of this commit instead of the working tree.
+
     Attributes:
         sides: An S3 client of each region.
     """
@@ -42,15 +46,20 @@ class NodePair:
     bucket = "both"
     is_two_way = True
 
-    def __init__(self):
+    def __init__(self, commit=""):
+        self._commit = commit
         self._open = contextlib.ExitStack()
         self.clusters = []
         self.sides = []
 
     def __enter__(self):
         with self._open:
+            manage = MANAGE
+            if self._commit:
+                code = self._open.enter_context(tempfile.TemporaryDirectory(prefix="rs3gw-bench-"))
+                manage = code_of(self._commit, Path(code))
             for region in REGIONS:
-                cluster = DevCluster(topology=f"{region}:1", mode="async")
+                cluster = DevCluster(topology=f"{region}:1", mode="async", manage=manage)
                 self.clusters.append(self._open.enter_context(cluster))
                 [node] = cluster.nodes
                 self.sides.append(cluster.s3(node, signature_version="s3v4"))
