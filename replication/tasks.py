@@ -3,13 +3,14 @@
 import random
 from datetime import timedelta
 
+from celery.signals import worker_init
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from cluster.services import own_weight
 from replication.log import bucket_state, notification_hooks
 from replication.log.sending import clock_skew_retries, drain, lanes, large_transfers, link_breakers
-from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL
+from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL, notifier
 from replication.log.status import member_progress
 from replication.log.writes import multipart_uploads
 from replication.repair import eviction, log_and_tombstone_cleanup
@@ -26,6 +27,11 @@ from rs3gw.storage.disks import disk_list
 
 HEAL_PAUSE_SECONDS = 2.0
 TRIM_SECONDS = settings.RS3GW_TRIM_INTERVAL_SECONDS
+
+
+@worker_init.connect
+def _start_relay(**_: object) -> None:
+    notifier.start_relay()
 
 
 # A second copy takes a lane over when the first one hangs and its lease has expired.

@@ -4,6 +4,10 @@ After a commit, the notifier queues a task for each lane with new events. It sen
 thread, so a slow or dead broker never delays a write. Messages may be lost: the sweep finds every
 lane with waiting events.
 
+A web process may have been forked a moment ago, and its first message to the broker would cost it
+200 ms of imports. So it writes the ids of the lanes to a named pipe, and a thread of the worker,
+the relay, queues the tasks. Without a worker on this machine it queues them itself.
+
 Workers that already wait at a lane hold a named pipe open for reading. When a writer opens and
 closes it, the kernel wakes all of them. Nothing is written to it, so nobody can block.
 """
@@ -12,8 +16,9 @@ import contextlib
 import logging
 import os
 import select
+import struct
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from pathlib import Path
 
@@ -36,6 +41,8 @@ EXPIRES_SECONDS = 5
 NO_REGIONS_SECONDS = 0.25
 # A worker on another machine is not woken, and sees new events after this time.
 POLL_SECONDS = 0.1
+_LANE_ID = struct.Struct("q")
+RELAY_READ_BYTES = 512 * _LANE_ID.size
 
 
 class WorkerNotifier:
@@ -49,6 +56,7 @@ class WorkerNotifier:
         self._thread: threading.Thread | None = None
         self._is_failing = False
         self._no_regions_until = 0.0
+        self._has_relay = False
 
     def notify(self, shard: int, *, regions_only: bool = False) -> None:
         """Announce that a shard of the log has new events; return at once.
@@ -81,19 +89,38 @@ class WorkerNotifier:
             clock.sleep(FAILURE_PAUSE_SECONDS if self._is_failing else PAUSE_SECONDS)
 
     def _send(self, shards: list[int], *, for_members: bool) -> None:
-        try:
+        with self._logging_failure():
             if not for_members and not lanes.has_region_lanes():
                 self._no_regions_until = clock.monotonic() + NO_REGIONS_SECONDS
                 return
-            for lane_id in lanes.waiting_lane_ids(shards, for_members=for_members):
-                current_app.send_task(
-                    TASK_DRAIN_LANE,
-                    kwargs={"lane_id": lane_id},
-                    queue=Queue.REPLICATE.value,
-                    expires=EXPIRES_SECONDS,
-                    ignore_result=True,
-                    retry=False,
-                )
+            lane_ids = lanes.waiting_lane_ids(shards, for_members=for_members)
+            if lane_ids and not _write_to_relay(lane_ids):
+                _queue_drain_tasks(lane_ids)
+
+    def start_relay(self) -> None:
+        """Queue the tasks for the other processes of this node from now on; for a worker."""
+        with self._lock:
+            if self._has_relay:
+                return
+            # Open for writing too: otherwise the pipe would report its end after each sender.
+            pipe = _open_fifo(_relay_path(), os.O_RDWR)
+            self._has_relay = pipe is not None
+        if pipe is not None:
+            threading.Thread(target=self._relay, args=[pipe], name="relay", daemon=True).start()
+
+    def _relay(self, pipe: int) -> None:
+        while True:
+            # Each write is one id, so a read never ends in the middle of one.
+            data = os.read(pipe, RELAY_READ_BYTES)
+            with self._logging_failure():
+                _queue_drain_tasks({lane_id for (lane_id,) in _LANE_ID.iter_unpack(data)})
+            if self._is_failing:
+                clock.sleep(FAILURE_PAUSE_SECONDS)
+
+    @contextlib.contextmanager
+    def _logging_failure(self) -> Iterator[None]:
+        try:
+            yield
         except Exception as error:  # noqa: BLE001  (the broker may be down in many ways)
             if not self._is_failing:
                 logger.warning(
@@ -105,6 +132,36 @@ class WorkerNotifier:
             self._is_failing = False
         finally:
             release_connections()
+
+
+def _queue_drain_tasks(lane_ids: Iterable[int]) -> None:
+    for lane_id in lane_ids:
+        current_app.send_task(
+            TASK_DRAIN_LANE,
+            kwargs={"lane_id": lane_id},
+            queue=Queue.REPLICATE.value,
+            expires=EXPIRES_SECONDS,
+            ignore_result=True,
+            retry=False,
+        )
+
+
+def _relay_path() -> str:
+    return f"{settings.RS3GW_DATA_DIR}/run/waiting-lanes"
+
+
+def _write_to_relay(lane_ids: Iterable[int]) -> bool:
+    """Pass lanes to a worker on this machine; return False if none runs or its pipe is full."""
+    try:
+        pipe = os.open(_relay_path(), os.O_WRONLY | os.O_NONBLOCK)
+        try:
+            for lane_id in lane_ids:
+                os.write(pipe, _LANE_ID.pack(lane_id))
+        finally:
+            os.close(pipe)
+    except OSError:
+        return False
+    return True
 
 
 notifier = WorkerNotifier()
@@ -127,7 +184,7 @@ def wait_for_log_growth(has_grown: Callable[[], bool], shard: int, seconds_max: 
     path, ends_at = f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", clock.monotonic() + seconds_max
     while clock.monotonic() < ends_at:
         # The pipe is opened before the log is checked, so no change falls in between.
-        pipe = _open_fifo(path)
+        pipe = _open_fifo(path, os.O_RDONLY | os.O_NONBLOCK)
         try:
             if has_grown():
                 return True
@@ -141,10 +198,10 @@ def wait_for_log_growth(has_grown: Callable[[], bool], shard: int, seconds_max: 
     return False
 
 
-def _open_fifo(path: str) -> int | None:
+def _open_fifo(path: str, flags: int) -> int | None:
     with contextlib.suppress(OSError):
         if not Path(path).is_fifo():
             Path(path).parent.mkdir(mode=0o700, exist_ok=True)
             os.mkfifo(path, 0o600)
-        return os.open(path, os.O_RDONLY | os.O_NONBLOCK)
+        return os.open(path, flags)
     return None

@@ -1,9 +1,14 @@
 """Workers that wait for the log are woken immediately, and fall back to polling."""
 
+import os
+import queue
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
-from replication.log.sending import worker_wakeup
+import pytest
+
+from replication.log.sending import lanes, worker_wakeup
 
 
 def test_wakeup_signal_reaches_all_waiting_workers(settings, tmp_path, monkeypatch):
@@ -32,3 +37,30 @@ def test_workers_poll_the_log_when_wakeup_pipe_is_unavailable(settings, tmp_path
     worker_wakeup.wake_workers(0)
     assert worker_wakeup.wait_for_log_growth([True, False].pop, 0, 30)
     assert not worker_wakeup.wait_for_log_growth(bool, 0, 0.01)
+
+
+@pytest.fixture
+def queued(settings, tmp_path, monkeypatch):
+    """Lanes 7 and 8 wait; return a queue of the lane and the thread of each task that is sent."""
+    settings.RS3GW_DATA_DIR = tmp_path
+    tasks = queue.SimpleQueue()
+
+    def send_task(_, *, kwargs, **__):
+        tasks.put((kwargs["lane_id"], threading.current_thread().name))
+
+    monkeypatch.setattr(lanes, "waiting_lane_ids", lambda *_, **__: [7, 8])
+    monkeypatch.setattr(worker_wakeup, "current_app", SimpleNamespace(send_task=send_task))
+    return tasks
+
+
+def test_local_worker_queues_the_tasks_of_other_processes(queued):
+    worker_wakeup.WorkerNotifier().start_relay()
+    worker_wakeup.WorkerNotifier().notify(0)
+    assert {queued.get(timeout=30) for _ in range(2)} == {(7, "relay"), (8, "relay")}
+
+
+def test_process_queues_its_own_tasks_when_the_worker_has_ended(queued, tmp_path):
+    (tmp_path / "run").mkdir()
+    os.mkfifo(tmp_path / "run" / "waiting-lanes")
+    worker_wakeup.WorkerNotifier().notify(0)
+    assert {queued.get(timeout=30) for _ in range(2)} == {(7, "doorbell"), (8, "doorbell")}
