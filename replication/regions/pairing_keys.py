@@ -6,7 +6,7 @@ that this region offers to share. The `partner` register holds the other region'
 
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
-from functools import partial
+from functools import lru_cache, partial
 
 from django.conf import settings
 
@@ -42,11 +42,16 @@ def load_keys(region_name: str) -> PairingKeys:
     if row is None or not row[0]:
         return PairingKeys("")
     sealed, sealed_next, next_from_ms = row
-    current = secretbox.unseal(sealed, purpose=PURPOSE).decode()
+    current = _unseal_key(sealed, tuple(secretbox.node_secrets()))
     if not sealed_next:
         return PairingKeys(current)
-    following = secretbox.unseal(sealed_next, purpose=PURPOSE).decode()
+    following = _unseal_key(sealed_next, tuple(secretbox.node_secrets()))
     return PairingKeys(current, following, next_from_ms)
+
+
+@lru_cache(maxsize=256)
+def _unseal_key(sealed: str, node_secrets: tuple[str, ...]) -> str:
+    return secretbox.unseal_with_any(node_secrets, sealed, purpose=PURPOSE).decode()
 
 
 def signing_secret(region_name: str) -> str:

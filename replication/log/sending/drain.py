@@ -25,7 +25,6 @@ from functools import partial
 
 from django.conf import settings
 from django.db import connection
-from django.db.models import F
 
 from cluster import transport as cluster_transport
 from cluster.services import LeaveProgress
@@ -157,7 +156,7 @@ class LeasedLane:
         self._saved_at = clock.monotonic()
         return {
             "cursor": self.lane.cursor,
-            "events_delivered": F("events_delivered") + events,
+            "events_delivered": lane_counters.Increment(events),
             "attempts": 0,
             "next_attempt_at": None,
             "last_error": "",
@@ -237,14 +236,27 @@ class BatchPipeline:
                     deliveries.record_success(self._leased.link)
                 else:
                     self._send(batch)
-                if batch is None or batch.is_last:
+                    if self._must_wait_for_limits():
+                        return False
+                if batch is None or (batch.is_last and not self._has_grown_since(batch)):
                     # Events that are too young yet are found by the sweep.
                     return not self._route.head_start_seconds
-                if self._must_wait_for_limits():
-                    return False
+                if batch.is_last:
+                    # The outcome is recorded once the next batch is on its way.
+                    self._prepare_next(batch)
         finally:
             self._flush_pending_outcome()
         return True
+
+    def _has_grown_since(self, batch: Batch) -> bool:
+        """Return whether changes for a region came during a batch, and may follow it at once."""
+        if not self._is_to_region:
+            return False
+        log_end, is_leased = lanes.log_end_and_lease(self._lane)
+        return log_end > batch.end and is_leased and self.is_current()
+
+    def _prepare_next(self, batch: Batch) -> None:
+        self._next = self._prepare(batch.end, {delivery.pk for delivery, _ in batch.retries})
 
     def _prepare(self, after: int, in_flight: Collection[int] = ()) -> Batch | None:
         """Return the batch that follows the log position `after`, None if there is nothing.
@@ -341,7 +353,7 @@ class BatchPipeline:
         """Work ahead until the response arrives; may be called more than once for a batch."""
         self._flush_pending_outcome()
         if not batch.is_last and self._next is None:
-            self._next = self._prepare(batch.end, {delivery.pk for delivery, _ in batch.retries})
+            self._prepare_next(batch)
 
     def _record_outcome(self, batch: Batch, results: Sequence[ItemResult], started: float) -> None:
         acked, oldest_seconds = deliveries.record_results(

@@ -15,6 +15,7 @@ from replication.core.failure_causes import Cause
 from replication.log import event_log, region_hooks
 from replication.log.core.batch_results import LANE_BACK_OFF_CAP_SECONDS
 from replication.log.status import member_progress
+from replication.log.status.lane_counters import Increment
 from replication.models import (
     BucketReplicationConfig,
     Delivery,
@@ -51,6 +52,11 @@ _ANY_REGION_LANE = "SELECT 1 FROM replication_lane WHERE destination_kind <> 'me
 _LOG_END_AND_LEASE = (
     "SELECT c.position, l.lease_until FROM storage_clockshard c LEFT JOIN replication_lane l "
     "ON l.id = %s AND l.lease_token = %s AND l.state = 'running' WHERE c.shard = %s"
+)
+# As `_available_filter`.
+_IS_AVAILABLE = (
+    "state = 'running' AND (next_attempt_at IS NULL OR next_attempt_at <= %s OR "
+    "next_attempt_at > %s) AND (lease_until IS NULL OR lease_until <= %s OR lease_until > %s)"
 )
 all_lanes = prepared(Lane.objects.all())
 _first_retry = prepared(Delivery.objects.filter(state=DeliveryState.RETRY).values_list("pk")[:1])
@@ -190,10 +196,10 @@ def take_lease(lane_id: int, now: datetime) -> Lane | None:
     """Lease a lane and return it; None if another worker has it or it must not be sent now."""
     token = _PROCESS + uuid4().hex[len(_PROCESS) :]
     _in_use.add(token)
-    taken = Lane.objects.filter(_available_filter(now), pk=lane_id, state=LaneState.RUNNING).update(
-        lease_token=token, lease_until=now + timedelta(seconds=LEASE_SECONDS)
-    )
-    if not taken:
+    backoff_end, lease_end = _max_backoff_and_lease_end(now)
+    lease = {"lease_token": token, "lease_until": now + timedelta(seconds=LEASE_SECONDS)}
+    times = [now, backoff_end, now, lease_end]
+    if not _update_where(f"id = %s AND {_IS_AVAILABLE}", [lane_id, *times], lease):
         _in_use.discard(token)
         return None
     return Lane.objects.get(pk=lane_id)
@@ -201,7 +207,33 @@ def take_lease(lane_id: int, now: datetime) -> Lane | None:
 
 def update_leased(lane: Lane, **fields: object) -> bool:
     """Change a leased lane; return False if the lease was lost."""
-    return Lane.objects.filter(pk=lane.pk, lease_token=lane.lease_token).update(**fields) == 1
+    return _update_where("id = %s AND lease_token = %s", [lane.pk, lane.lease_token], fields)
+
+
+def update(lane: Lane, **fields: object) -> None:
+    """Change a lane's row, whoever has leased it."""
+    _update_where("id = %s", [lane.pk], fields)
+
+
+def _update_where(condition: str, parameters: Sequence[Any], fields: Mapping[str, Any]) -> bool:
+    """Set or increment columns of a lane; return whether one matched.
+
+    All writers wait while a lane is saved, and the ORM takes ten times as long as the statement.
+    """
+    connection = database.thread_connection()
+    columns, values = [], []
+    for name, value in fields.items():
+        is_added = isinstance(value, Increment)
+        columns.append(f'"{name}" = "{name}" + %s' if is_added else f'"{name}" = %s')
+        values.append(value.amount if is_added else value)
+    adapted = [
+        connection.ops.adapt_datetimefield_value(value) if isinstance(value, datetime) else value
+        for value in (*values, *parameters)
+    ]
+    statement = f'UPDATE "replication_lane" SET {", ".join(columns)} WHERE {condition}'  # noqa: S608
+    with connection.cursor() as cursor:
+        cursor.execute(statement, adapted)
+        return bool(cursor.rowcount == 1)
 
 
 def log_end_and_lease(lane: Lane) -> tuple[int, bool]:

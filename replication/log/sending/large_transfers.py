@@ -12,7 +12,6 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import timedelta
 
 from celery import current_app
-from django.db.models import F
 
 from cluster import transport as cluster_transport
 from replication.core.events import EventKind
@@ -22,7 +21,7 @@ from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.bandwidth_shares import Traffic
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.senders import OutgoingEvent, Retries, Route, Sender
-from replication.log.sending import deliveries, link_breakers, throttling
+from replication.log.sending import deliveries, lanes, link_breakers, throttling
 from replication.log.sending.lane_routes import route_of
 from replication.log.sending.throttling import meter
 from replication.log.sending.worker_wakeup import TASK_CARRY
@@ -274,8 +273,9 @@ class _StreamTurn:
         _, results = flow.send(lambda: sender.send(parcels))
         acked, _ = deliveries.record_results(lane, parcels, results, self._portion, started)
         _delete_rows({row.pk for row, parcel in self._portion if parcel.entry.position in acked})
-        Lane.objects.filter(pk=lane.pk).update(
-            events_delivered=F("events_delivered") + len(acked),
+        lanes.update(
+            lane,
+            events_delivered=lane_counters.Increment(len(acked)),
             last_success_at=clock.utcnow(),
             **lane_counters.take_row_updates(lane),
         )

@@ -28,7 +28,7 @@ from replication.log.core.bandwidth_shares import (
     Traffic,
 )
 from replication.log.senders import OutgoingEvent
-from replication.log.sending import throttle_state
+from replication.log.sending import lanes, throttle_state
 from replication.log.sending.throttle_state import Store
 from replication.log.status import lane_counters
 from replication.models import (
@@ -291,9 +291,8 @@ class Flow:
         """Once a second, save the progress and stop if an operator has paused the transfer."""
         if lane_counters.is_flush_due(self.lane.pk):
             # A large body may take hours, but the destination is answering.
-            Lane.objects.filter(pk=self.lane.pk).update(
-                last_success_at=clock.utcnow(), **lane_counters.take_row_updates(self.lane)
-            )
+            counters = lane_counters.take_row_updates(self.lane)
+            lanes.update(self.lane, last_success_at=clock.utcnow(), **counters)
             if self._is_stopped():
                 raise TransferInterrupted
 

@@ -3,9 +3,8 @@
 import threading
 from collections import defaultdict
 from collections.abc import Iterable
+from dataclasses import dataclass
 from typing import Any
-
-from django.db.models import F
 
 from replication.core.link_figures import AgeHistogram
 from replication.log.core.token_bucket import BandwidthTracker
@@ -13,6 +12,13 @@ from replication.models import Lane
 from rs3gw.common import clock, process_state
 
 WRITE_INTERVAL_SECONDS = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class Increment:
+    """A value for `lanes.update` that is added to a column."""
+
+    amount: float
 
 
 class _LaneCounters:
@@ -71,9 +77,9 @@ def take_row_updates(lane: Lane) -> dict[str, Any]:
         saved_bytes, count.saved_bytes = count.saved_bytes, 0
         throttled_seconds, count.throttled_seconds = count.throttled_seconds, 0.0
         return {
-            "bytes_delivered": F("bytes_delivered") + sent_bytes,
-            "bytes_saved": F("bytes_saved") + saved_bytes,
-            "throttled_seconds": F("throttled_seconds") + throttled_seconds,
+            "bytes_delivered": Increment(sent_bytes),
+            "bytes_saved": Increment(saved_bytes),
+            "throttled_seconds": Increment(throttled_seconds),
             "rate_bytes_per_second": count.tracker.current_rate(now),
             "peak_bytes_per_second": max(lane.peak_bytes_per_second, count.tracker.peak_rate()),
         }

@@ -12,6 +12,7 @@ from replication.models import Refusal, RefusalCause
 from replication.regions.refusals import core, refusal_registers
 from rs3gw.common import cache, clock, process_state
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 SCOPE = "refusal"
@@ -19,6 +20,11 @@ _UNSTORED_MAX = 1000
 # Changes that this process has refused since it last stored their refusal.
 _unstored: dict[tuple[str, int], int] = process_state.resettable({})
 _clearings = process_state.resettable(core.ClearRateLimiter())
+_denials = prepared(
+    Refusal.objects.filter(cause=RefusalCause.NOT_ALLOWED).values_list(
+        "region", "bucket", "account"
+    )
+)
 
 
 def define_registers() -> None:
@@ -79,8 +85,7 @@ def dismiss_all(region: str, *, author: str, **fields: str) -> int:
 
 @cache.cached
 def _denied_bucket_accounts(region: str) -> frozenset[tuple[str, str]]:
-    rows = Refusal.objects.filter(region=region, cause=RefusalCause.NOT_ALLOWED)
-    return frozenset(rows.values_list("bucket", "account"))
+    return frozenset((bucket, account) for by, bucket, account in _denials() if by == region)
 
 
 def _record(

@@ -189,7 +189,7 @@ def find(bucket: Bucket, kind: str) -> HeldChange | None:
 
 @cache.cached
 def _stored_values(_: str) -> Mapping[str, Mapping[str, Any]]:
-    return registers.read_all([SCOPE])
+    return registers.read_all([SCOPE]) if _any_held_change() else {}
 
 
 def is_original_deleted(bucket: Bucket) -> bool:

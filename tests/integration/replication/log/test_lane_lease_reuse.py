@@ -2,6 +2,7 @@
 
 import threading
 from dataclasses import replace
+from functools import partial
 
 import pytest
 from django.db import connection
@@ -9,9 +10,9 @@ from django.test.utils import CaptureQueriesContext
 
 from cluster import transport as cluster_transport
 from replication.log.core.batch_encoding import EVENTS_MAX, ItemResult
-from replication.log.sending import drain, lanes, link_breakers, worker_wakeup
+from replication.log.sending import drain, lanes, link_breakers, throttling, worker_wakeup
 from replication.log.sending.event_transport import PeerSender
-from replication.models import BucketReplicationConfig, Lane, LaneState
+from replication.models import BandwidthLimit, BucketReplicationConfig, Lane, LaneState
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
 from replication.regions.sending import region_routes
@@ -80,6 +81,49 @@ def test_consecutive_changes_do_not_each_update_lane_row(region, bucket, taker, 
     assert len(told) == 2
     assert (lane().events_delivered, lane().lease_token) == (4, "")
     assert lanes.due_lane_ids() == []
+
+
+def test_changes_written_during_a_batch_follow_it_in_order(region, bucket, taker, monkeypatch):
+    send, later = taker.send, ["two", "three"]
+
+    def write_meanwhile(parcels):
+        if later:
+            region.put(bucket, later.pop(0))
+        return send(parcels)
+
+    monkeypatch.setattr(taker, "send", write_meanwhile)
+    region.put(bucket, "one")
+    assert drain.drain(lane().pk) == 4
+    assert taker.keys == ["one", "two", "three"]
+    assert (lane().events_delivered, lanes.due_lane_ids()) == (4, [])
+
+
+def test_lane_paused_during_a_batch_sends_no_further_one(region, bucket, taker, monkeypatch):
+    send = taker.send
+
+    def pause_meanwhile(parcels):
+        Lane.objects.update(state=LaneState.PAUSED)
+        region.put(bucket, "two")
+        return send(parcels)
+
+    monkeypatch.setattr(taker, "send", pause_meanwhile)
+    region.put(bucket, "one")
+    drain_and_stay()
+    assert taker.keys == ["one"]
+
+
+def test_region_limit_holds_for_changes_that_are_sent_one_by_one(
+    region, bucket, taker, meanwhile, monkeypatch
+):
+    BandwidthLimit.objects.create(scope="region", name="eu", bytes_per_second=20_000)
+    throttling.clear_limit_cache()
+    send = taker.send
+    monkeypatch.setattr(taker, "send", lambda parcels: (16_000, send(parcels)[1]))
+    region.put(bucket, "first")
+    meanwhile += [partial(region.put, bucket, f"k{number}") for number in range(10)]
+    drain_and_stay()
+    assert len(taker.keys) < 5
+    assert lane().next_attempt_at > clock.utcnow()
 
 
 def test_region_connection_is_reused_until_rules_change(
