@@ -96,7 +96,7 @@ def measure_dimension(dimension, rounds, word):
         for each, size in USUAL.items():
             node.grow(each, size)
         meter = Meter()
-        calls = {name: call for name, call in node.calls().items() if word in name}
+        calls = node.calls(word)
         node.count_buckets()
         usual = {name: meter.measure(call, rounds) for name, call in calls.items()}
         for each in USUAL if dimension == ALL else [dimension]:
@@ -152,7 +152,10 @@ def main():
         with ProcessPoolExecutor(1, get_context("spawn")) as pool:
             measured = pool.submit(measure_dimension, dimension, options.rounds, options.calls)
             found[dimension] = measured.result()
-    report.publish("growth", tables(found, shows_all=options.all), options.write_docs)
+    text = tables(found, shows_all=options.all)
+    if options.calls:
+        text = f"This run measured only the calls with `{options.calls}` in their name.\n\n{text}"
+    report.publish("growth", text, options.write_docs)
 
 
 if __name__ == "__main__":

@@ -176,9 +176,12 @@ class GrowingNode:
             SkipDestinationValidation=True,
         )
 
-    def calls(self):
-        """Return, by name, functions that prepare a call and return it."""
-        return self.s3_calls() | self.job_calls() | self.rest_calls() | self.page_calls()
+    def calls(self, word):
+        """Return functions that prepare a call and return it, for the names with this word."""
+        found = self.s3_calls() | self.job_calls()
+        if not word.startswith(("S3", "job")):
+            found |= self.rest_calls() | self.page_calls()
+        return {name: call for name, call in found.items() if word in name}
 
     def s3_calls(self):
         def call(name, make_arguments):
@@ -278,7 +281,7 @@ class GrowingNode:
         return {
             "S3 create_bucket, a deleted one": recreation,
             "job: apply 500 writes of a member": self.batch_of_member,
-            "job: forget 400 deletes": purge,
+            "job: check all tombstones": purge,
             "job: lifecycle rules": lambda: lifecycle,
             "job: update the index sums": lambda: index_sums.update,
             "job: trim the log": lambda: lambda: cleanup.trim_log(before=clock.utcnow()),
