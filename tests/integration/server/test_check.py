@@ -71,13 +71,13 @@ def test_unknown_variable_is_reported_with_closest_setting(monkeypatch, capsys):
 
 
 def test_upgrade_check_lists_pending_migrations_and_their_size(region, capsys):
-    MigrationRecorder(connection).record_unapplied("cluster", "0007_rotated_secrets")
-    MigrationRecorder(connection).record_unapplied("cluster", "0006_disks")
+    applied = MigrationRecorder(connection).migration_qs.filter(app="cluster")
+    later = applied.filter(name__gte="0006").delete()[0]
 
     status, checks = upgrade_check(capsys)
 
     assert status == 0
-    assert "the data is from 0.1.0, 2 migrations will run" in checks["Release"]["found"]
+    assert f"the data is from 0.1.0, {later} migrations will run" in checks["Release"]["found"]
     assert "(2 rows, at most" in checks["Migration cluster.0006_disks"]["found"]
     applied = MigrationRecorder(connection).applied_migrations()
     assert ("cluster", "0006_disks") not in applied
