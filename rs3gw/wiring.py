@@ -283,7 +283,7 @@ def _define_jobs() -> None:
         JobKind.SCRUB: JobHandler(work=scrub.run_scrub),
         JobKind.REFILL: JobHandler(work=disk_moves.refill, is_due=disk_moves.is_due),
         JobKind.UNLOAD: JobHandler(work=disk_moves.unload, is_due=disk_moves.is_due),
-        JobKind.SPREAD: JobHandler(work=disk_moves.spread),
+        JobKind.SPREAD: JobHandler(work=disk_moves.spread, is_due=disk_moves.is_due),
         JobKind.TIERS: JobHandler(work=transition_job.work),
         Comparison.kind: JobHandler(work=comparison_jobs.compare, ends_on_error=True),
     }

@@ -124,7 +124,12 @@ def _body_names() -> Iterator[str]:
     folder = data_folder()
     for prefix in PREFIXES:
         here = folder.list_names(f"blobs/{prefix}")
-        on_disks = filter(unused_bodies.is_referenced, body_locations.all_names(prefix))
+        # An object that is deleted meanwhile is in the backup's tables, and needs its body.
+        on_disks = [
+            name
+            for name, disk in body_locations.all_with_prefix(prefix)
+            if disk.is_working or unused_bodies.is_referenced(name)
+        ]
         yield from sorted({*here, *on_disks})
     # A body in the trash may have been referenced again.
     yield from filter(unused_bodies.is_referenced, folder.list_names("trash"))

@@ -7,10 +7,11 @@ before the commit.
 """
 
 import contextlib
+import errno
 import hashlib
 import os
 import secrets
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -25,7 +26,6 @@ from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
-from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable, EntityTooLarge, StorageFull
 from rs3gw.storage.incoming_files import IncomingFile, OnWrite, folders_for_writing, no_disk_error
 
@@ -54,9 +54,13 @@ class StagedBody:
     temporary: Path | None = None
     plain_sha256_hex: str = ""
     folder: Folder | None = None
+    _unrecorded_bytes: int = field(default=0, init=False)
 
-    def install(self) -> None:
+    def install(self, *, records_later: bool = False) -> None:
         """Move the body into place; call this before a row refers to it.
+
+        Args:
+            records_later: The caller saves a commit, and calls `record_disk` in its transaction.
 
         Raises:
             StorageFull: The disk is full or fails. The body is thrown away.
@@ -65,14 +69,23 @@ class StagedBody:
         if self.temporary is None or self.folder is None:
             return
         try:
-            install_file(self.folder, self.temporary, self.sha256_hex)
-        except BodyStoreDown:
+            if records_later and _is_first_copy(self.folder, self.sha256_hex):
+                size_bytes = move_into_place(self.folder, self.temporary, self.sha256_hex)
+                self._unrecorded_bytes = size_bytes
+            else:
+                install_file(self.folder, self.temporary, self.sha256_hex)
+        except (BodyStoreDown, StorageFull):
             self.discard()
             raise
         except OSError as error:
             self.discard()
             raise StorageFull.because("The body cannot be moved into place", error) from error
         self.temporary = None
+
+    def record_disk(self) -> None:
+        """Record the disk of the body, if `install` has left that to the caller's transaction."""
+        if self._unrecorded_bytes and self.folder is not None:
+            body_locations.record_first(self.folder, self.sha256_hex, self._unrecorded_bytes)
 
     def discard(self) -> None:
         """Delete the staged body; does nothing once it was installed."""
@@ -192,6 +205,16 @@ def _stage_file(
     return StagedBody(*digests.finish(), temporary=temporary, folder=folder)
 
 
+def _is_first_copy(folder: Folder, sha256: str) -> bool:
+    """Return whether a body stays on this disk, and no other folder of this node has it."""
+    if folder.disk is None or settings.RS3GW_BODY_STORE == "s3":
+        return False
+    disk, before = disk_list.find(folder.id), body_locations.locate(sha256)
+    if disk is None or not disk.takes_writes or before.disk is not None:
+        return False
+    return not os.access(before.file_name(sha256), os.F_OK)
+
+
 def install_file(folder: Folder, temporary: Path, sha256: str) -> None:
     """Move a synced file to where the body with this hash belongs.
 
@@ -210,12 +233,54 @@ def install_on_disk(folder: Folder, temporary: Path, sha256: str) -> None:
         move_into_place(folder, temporary, sha256)
         return
     disk = disk_list.find(folder.id)
-    if disk is None or disk.use == DiskUse.DRAINED or not disk.is_working:
+    if disk is None or not disk.is_readable:
         raise no_disk_error()
+    if disk.use == DiskUse.DRAINED or not disk.is_working:
+        # The disk was drained, or has failed, while the body arrived.
+        source, arrived = folder, temporary
+        file = source.run(partial(BodyFile, source, arrived))
+        folder, temporary = copy_file(file, sha256, folders_for_writing())
+        source.run_later(arrived.unlink)
     with body_locations.BodyLock(folder, sha256):
         before = body_locations.record(folder, sha256, move_into_place(folder, temporary, sha256))
     if before.id != folder.id and (before.disk or before.file_path(sha256).exists()):
         body_locations.delete_spare_copy(before, sha256)
+
+
+def copy_file(
+    file: BodyFile,
+    sha256: str,
+    folders: Sequence[Folder],
+    paced: Callable[[Iterator[bytes]], Iterable[bytes]] = iter,
+) -> tuple[Folder, Path]:
+    """Copy the open file of a body to one of these folders, and close it; return the synced copy.
+
+    Raises:
+        OSError: The file is damaged or cannot be read.
+        StorageFull: None of the folders takes it.
+    """
+    with file:
+        size_bytes = file.run(partial(os.fstat, file.fileno())).st_size
+        if not size_bytes:
+            raise OSError(errno.EIO, "it is empty")
+        copy = IncomingFile(folders, size_bytes)
+        try:
+            for chunk in paced(file_sums.read_range(file, sha256, 0, size_bytes)):
+                with _write_errors_as_full():
+                    copy.write(chunk)
+            with _write_errors_as_full():
+                return copy.finish()
+        except BaseException:
+            copy.discard()
+            raise
+
+
+@contextlib.contextmanager
+def _write_errors_as_full() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise StorageFull(f"No other disk takes it: {error.strerror}.") from error
 
 
 def move_into_place(folder: Folder, temporary: Path, sha256: str) -> int:
@@ -311,7 +376,7 @@ def _open_checked(
 
 def _open_file(folder: Folder, sha256: str, wait: Wait) -> BodyFile | None:
     """A body in the trash is still whole, and the collector may be about to put it back."""
-    for path_of in (folder.file_path, folder.trash_path):
+    for path_of in (folder.file_name, folder.trash_path):
         try:
             return BodyFile(folder, path_of(sha256), wait=wait)
         except FileNotFoundError:
@@ -356,7 +421,7 @@ def reset_age(sha256: str) -> None:
     """Reset the age of a body, so that the collector keeps it for another grace period."""
     folder = body_locations.locate(sha256)
     if folder.is_working:
-        with contextlib.suppress(FileNotFoundError, DiskTimeout):
+        with contextlib.suppress(FileNotFoundError if folder.disk is None else OSError):
             folder.run(partial(os.utime, folder.file_path(sha256)), wait=Wait.BRIEFLY)
     s3_bodies.reset_age(sha256)
 

@@ -4,7 +4,7 @@ import hashlib
 import heapq
 import itertools
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -101,10 +101,12 @@ def verify_in_folder(folder: Folder, sha256: str) -> CheckResult | None:
         with folder.run(partial(BodyFile, folder, folder.file_path(sha256))) as file:
             inode = file.run(partial(os.fstat, file.fileno())).st_ino
             read = partial(file.run, partial(file.read, file_sums.READ_BYTES))
-            return _verify(iter(read, b""), sha256, inode)
+            on_error = partial(folder.report_read_error, sha256)
+            return _verify(iter(read, b""), sha256, inode, on_error)
     except (FileNotFoundError, DiskTimeout):
         return None
     except OSError as error:
+        folder.report_read_error(sha256, error)
         problem = f"it cannot be opened: {error.strerror}"
         return CheckResult(0, problem, _inode(folder, sha256), is_certain=False)
 
@@ -115,7 +117,12 @@ def verify_inline(sha256: str) -> CheckResult | None:
     return None if data is None else _verify([data], sha256, inode=0)
 
 
-def _verify(chunks: Iterable[bytes], sha256: str, inode: int) -> CheckResult:
+def _verify(
+    chunks: Iterable[bytes],
+    sha256: str,
+    inode: int,
+    on_error: Callable[[OSError], None] = lambda _: None,
+) -> CheckResult:
     digest, size_bytes = hashlib.sha256(), 0
     try:
         for chunk in chunks:
@@ -124,6 +131,7 @@ def _verify(chunks: Iterable[bytes], sha256: str, inode: int) -> CheckResult:
     except DiskTimeout:
         raise
     except OSError as error:
+        on_error(error)
         return CheckResult(
             size_bytes, f"it cannot be read: {error.strerror}", inode, is_certain=False
         )

@@ -13,6 +13,7 @@ from pathlib import Path
 from rs3gw.storage import disk_reserve, file_sums, writeback
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums
 from rs3gw.storage.core.disk_choice import order_for_writing
+from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
@@ -32,13 +33,13 @@ def folders_for_writing(name: str = "") -> list[Folder]:
     if not disks:
         return [data_folder()]
     ordered = order_for_writing(disks, name or secrets.token_hex(8))
-    if ordered and threads_of(ordered[0].path).late_seconds() > BUSY_SECONDS:
-        ordered.sort(key=lambda disk: threads_of(disk.path).late_seconds() > BUSY_SECONDS)
+    if ordered and threads_of(ordered[0].id).late_seconds() > BUSY_SECONDS:
+        ordered.sort(key=lambda disk: threads_of(disk.id).late_seconds() > BUSY_SECONDS)
     return list(map(disk_folder, ordered))
 
 
 def no_disk_error() -> OSError:
-    if any(disk.is_working and not disk.takes_writes for disk in disk_list.all_disks()):
+    if any(disk.state == DiskState.FULL for disk in disk_list.all_disks()):
         return disk_reserve.disk_full_error()
     return OSError(errno.ENODEV, "no disk of this node takes writes")
 

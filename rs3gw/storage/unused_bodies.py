@@ -160,7 +160,7 @@ def _keep_one_copy(folder: Folder, sha256: str) -> None:
 def _is_recorded_copy_intact(sha256: str) -> bool:
     status = blobs.file_status(sha256)
     with suppress(DiskUnavailable):
-        if status is not None:
+        if status is not None and status.st_size:
             file, _ = blobs.open_checked(sha256, None, verify_bytes=status.st_size, wait=Wait.FULLY)
             if file is not None:
                 file.close()

@@ -30,7 +30,7 @@ class Load:
 
     def _work(self, node):
         client = self.cluster.client(node, timeout_seconds=30)
-        data = b""
+        data, seen = b"", set()
         while not self._stop.wait(PAUSE_SECONDS):
             with contextlib.suppress(NotSentError, NoAnswerError):
                 # Like any S3 client, it repeats a write that was not acknowledged.
@@ -39,9 +39,14 @@ class Load:
                 if client.send("PUT", BUCKET, key, body=data).status != 200:
                     continue
                 self.written[key], data = data, b""
+                seen.add(key)
                 key = random.choice(list(self.written))
                 answer = client.send("GET", BUCKET, key)
-                self.read_statuses[answer.status] += 1
+                # Reads are local, and a write of another node may not have arrived yet.
+                if answer.status != 404 or key in seen:
+                    self.read_statuses[answer.status] += 1
+                if answer.status == 200:
+                    seen.add(key)
                 if answer.status == 200 and answer.body != self.written[key]:
                     self.wrong_reads.append(key)
         client.close()

@@ -19,7 +19,7 @@ def row_before_body():
     install, put = blobs.StagedBody.install, object_writes.put_object
     thread = threading.local()
 
-    def install_later(body):
+    def install_later(body, **_):
         if not getattr(thread, "is_putting", False):
             install(body)
 

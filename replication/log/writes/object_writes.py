@@ -78,7 +78,7 @@ def put_object(
         NoSuchBucket: The bucket was deleted in the meantime.
         WriteIndeterminate: Stored here, but too few nodes confirmed it in time.
     """
-    body.install()
+    body.install(records_later=True)
     entry = _new_entry(
         bucket,
         key,
@@ -91,7 +91,12 @@ def put_object(
     )
     make = partial(_new_version, entry, condition)
     return _write_and_replicate(
-        bucket, key, make, inline=body.inline, is_exclusive=condition is not None
+        bucket,
+        key,
+        make,
+        inline=body.inline,
+        also=None if body.folder is None else lambda _: body.record_disk(),
+        is_exclusive=condition is not None,
     )
 
 

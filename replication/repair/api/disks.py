@@ -95,18 +95,18 @@ class DiskViewSet(viewsets.ViewSet):
 
     @operation("disks_drain", body=DiskJobSerializer, answer=JobSerializer, status=201)
     @action(detail=True, methods=["post"], access=Access(change="replication.change_healingjob"))
-    def drain(self, request: Request, data: Data, **path: str) -> HealingJob:
+    def drain(self, request: Request, data: Data, **path: str) -> Any:
         """Start to move all objects to the other disks; the ID `data` is the data directory."""
         return disk_jobs.drain(path["id"], **data, author=request.user.get_username())
 
     @operation("disks_replace", body=ReplacementSerializer, answer=JobSerializer, status=201)
     @action(detail=True, methods=["post"])
-    def replace(self, request: Request, data: Data, **path: str) -> HealingJob:
+    def replace(self, request: Request, data: Data, **path: str) -> Any:
         """Give up a failed or drained disk, and use the empty folder as the new one."""
         return disk_jobs.replace(path["id"], **data, author=request.user.get_username())
 
     @operation("disks_lost_objects", query=LostQuerySerializer, answer=LostObjectsSerializer)
     @action(detail=False, url_path="lost-objects")
-    def lost(self, request: Request, data: Data) -> LostObjects:
+    def lost(self, request: Request, data: Data) -> Any:
         """Return the objects whose copies were on failed disks, and are not restored yet."""
         return lost_objects.page(data["after"])

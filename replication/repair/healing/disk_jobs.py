@@ -1,13 +1,17 @@
 """Starts the jobs of a node's disks: when a disk fails, and when a person adds or drains one."""
 
+import dataclasses
+
 from django.db.models import QuerySet
 
+from replication.core.failure_causes import Cause
 from replication.jobs import controls
 from replication.jobs.turns import run_jobs
-from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
+from replication.log.sending import operator_actions
+from replication.models import OPEN_STATES, Delivery, DeliveryState, HealingJob, JobKind, JobState
 from rs3gw.common import clock
 from rs3gw.storage import body_upkeep
-from rs3gw.storage.core.disk_states import Disk, DiskUse
+from rs3gw.storage.core.disk_states import Disk, DiskUse, space_of
 from rs3gw.storage.disks import body_locations, disk_changes, disk_list
 from rs3gw.storage.disks.body_folders import DATA_DIRECTORY_ID, data_folder, disk_folder
 from rs3gw.storage.errors import DiskError
@@ -57,7 +61,9 @@ def drain(name: str, *, limit_bytes_per_second: int = 0, author: str = "") -> He
     if not others:
         raise DiskError(f"{label} cannot be drained: no other disk takes writes. Add one first.")
     contents = body_upkeep.contents_of(folder)
-    if contents.size_bytes > sum(disk.free_bytes for disk in others):
+    # A move within one file system frees what it takes.
+    is_shared = folder.disk and any(disk.device == folder.disk.device for disk in others)
+    if not is_shared and contents.size_bytes > space_of(others)[0]:
         raise DiskError(f"{label} cannot be drained: the other disks have too little room.")
     fields = {
         "disk": folder.id,
@@ -66,8 +72,20 @@ def drain(name: str, *, limit_bytes_per_second: int = 0, author: str = "") -> He
         "total_bytes": contents.size_bytes,
     }
     job = controls.start_local(JobKind.UNLOAD, f"{label} is drained", author=author, fields=fields)
-    disk_list.update_disk(folder.id, use=DiskUse.DRAINING)
+    _mark_draining(folder.id)
     return job
+
+
+def _mark_draining(disk_id: str) -> None:
+    """The worker may have drained an empty disk already."""
+    disk_list.update(
+        lambda disks: [
+            dataclasses.replace(disk, use=DiskUse.DRAINING)
+            if (disk.id, disk.use) == (disk_id, DiskUse.IN_USE)
+            else disk
+            for disk in disks
+        ]
+    )
 
 
 def disk_round() -> None:
@@ -75,7 +93,23 @@ def disk_round() -> None:
     body_locations.index_new_disks()
     _start_refills()
     _update_uses()
-    run_jobs(sorted(open_jobs(), key=lambda job: job.kind != JobKind.REFILL))
+    _retry_events_without_body()
+    for job in sorted(open_jobs(), key=lambda job: job.kind != JobKind.REFILL):
+        run_jobs([job])
+        # If a disk has failed meanwhile, the other jobs wait for its refill.
+        _start_refills()
+
+
+def _retry_events_without_body() -> None:
+    """Send the events that were parked for a missing body again, once a disk has returned."""
+    returns_ms = [disk.since_ms for disk in disk_list.all_disks() if disk.is_working]
+    parked = Delivery.objects.filter(
+        state=DeliveryState.PARKED,
+        cause=Cause.BODY_MISSING.value,
+        settled_at__lt=clock.from_ms(min(clock.now_ms(), max(returns_ms, default=0))),
+    )
+    if parked.exists():
+        operator_actions.retry_all(parked)
 
 
 def _start_refills() -> None:
@@ -83,9 +117,9 @@ def _start_refills() -> None:
     for disk in disk_list.all_disks():
         if not disk.has_marker or disk.is_working or not body_locations.bodies_on(disk.id, limit=1):
             continue
-        last = HealingJob.objects.filter(kind=JobKind.REFILL, disk=disk.id).order_by("-id").first()
-        is_cancelled = last is not None and last.state == JobState.CANCELLED
-        if last and (last.is_open or (is_cancelled and _has_ended_since(last, disk.since_ms))):
+        if open_jobs().filter(kind=JobKind.REFILL, disk=disk.id).exists():
+            continue
+        if is_refill_cancelled(disk):
             continue
         contents = body_locations.contents_of(disk.id)
         fields = {
@@ -97,16 +131,23 @@ def _start_refills() -> None:
         controls.start_local(JobKind.REFILL, reason[:255], fields=fields)
 
 
-def _has_ended_since(job: HealingJob, since_ms: int) -> bool:
-    return job.finished_at is not None and job.finished_at >= clock.from_ms(since_ms)
+def is_refill_cancelled(disk: Disk) -> bool:
+    """Return whether a person has cancelled the refill of a disk since its state last changed."""
+    jobs = HealingJob.objects.filter(kind=JobKind.REFILL, disk=disk.id, state=JobState.CANCELLED)
+    return jobs.filter(finished_at__gte=clock.from_ms(disk.since_ms)).exists()
 
 
 def _update_uses() -> None:
     """Use a disk again if its drain was cancelled, and forget one that is no longer needed."""
-    for disk in disk_list.all_disks():
+    # In this order, a disk that is marked as draining just now has its job.
+    disks = disk_list.all_disks()
+    draining = set(open_jobs().filter(kind=JobKind.UNLOAD).values_list("disk", flat=True))
+    for disk in disks:
+        is_draining = disk.id in draining
+        if disk.use == DiskUse.IN_USE and is_draining:
+            _mark_draining(disk.id)
         if disk.use in {DiskUse.IN_USE, DiskUse.NEW, DiskUse.UNUSED}:
             continue
-        is_draining = open_jobs().filter(kind=JobKind.UNLOAD, disk=disk.id).exists()
         is_empty = not body_locations.bodies_on(disk.id, limit=1)
         if disk.use == DiskUse.DRAINING and not is_draining:
             disk_list.update_disk(disk.id, use=DiskUse.IN_USE)

@@ -6,22 +6,21 @@ stop at any moment. Threads copy side by side; only the job's own thread uses th
 
 import itertools
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
-from typing import TypeVar
 
 from replication.jobs.job_throttling import RateLimiter
 from replication.jobs.turns import POLL_SECONDS, Turn
 from replication.log import bodies
 from replication.log.sending.throttling import TransferInterrupted
-from replication.models import HealingJob, ItemKind, StorageClass
+from replication.models import HealingJob, ItemKind, JobKind, JobState, StorageClass
 from replication.repair.healing import body_requests, fetch_and_rebalance
 from replication.repair.healing.body_requests import Body
 from rs3gw.common import clock
-from rs3gw.storage import blobs, file_sums, unused_bodies
+from rs3gw.storage import blobs, rows, s3_bodies, unused_bodies
 from rs3gw.storage.core.disk_choice import bytes_to_move
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import body_locations, disk_list
@@ -34,9 +33,8 @@ from rs3gw.storage.disks.body_folders import (
 )
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import StorageFull
-from rs3gw.storage.incoming_files import IncomingFile, folders_for_writing
+from rs3gw.storage.incoming_files import folders_for_writing
 
-T = TypeVar("T")
 BATCH_BODIES = 64
 THREADS = 4
 RETRY_SECONDS = 30.0
@@ -46,12 +44,24 @@ Move = tuple[Folder, Body]
 
 
 def is_due(job: HealingJob) -> bool:
-    """Return False while a job waits to try again, unless its disk has changed its state."""
+    """Return False while a job waits for a refill, or to try again with an unchanged disk."""
+    if job.kind != JobKind.REFILL and _is_refill_urgent():
+        return False
     if job.phase < PASSES_WITHOUT_PAUSE or job.cursor or job.worked_at is None:
         return True
     disk = disk_list.find(job.disk)
     has_changed = disk is not None and clock.from_ms(disk.since_ms) > job.worked_at
     return has_changed or clock.utcnow() >= job.worked_at + timedelta(seconds=RETRY_SECONDS)
+
+
+def _is_refill_urgent() -> bool:
+    """Return whether a refill is in its first pass; later ones only retry what has failed."""
+    refills = HealingJob.objects.filter(kind=JobKind.REFILL, phase=0)
+    return refills.filter(state__in=[JobState.WAITING, JobState.RUNNING]).exists()
+
+
+def _failed_disks() -> set[str]:
+    return {disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working}
 
 
 def refill(turn: Turn[HealingJob]) -> None:
@@ -64,15 +74,16 @@ def refill(turn: Turn[HealingJob]) -> None:
             return
         batch = body_locations.bodies_on(job.disk, job.cursor, BATCH_BODIES)
         if disk is None or not batch:
-            _end_pass(turn, "Objects that no reachable node has, or that no disk has room for")
+            _end_pass(turn, "Files that no reachable node has, or that no disk has room for")
             return
         unused = {name for name, _ in batch if not unused_bodies.is_referenced(name)}
         body_locations.forget(job.disk, sorted(unused))
         needed = [body for body in batch if body[0] not in unused]
         _fetch_from_others(turn, needed)
+        left = _still_on(job.disk, batch)
+        _count_done(turn, set(batch).difference(left))
         if disk.is_readable:
-            _move_all(turn, [(disk_folder(disk), body) for body in _still_on(job.disk, needed)])
-        _count_done(turn, set(batch).difference(_still_on(job.disk, batch)))
+            _move_all(turn, [(disk_folder(disk), body) for body in left])
         if turn.should_continue():
             job.cursor = batch[-1][0]
 
@@ -88,15 +99,15 @@ def _fetch_from_others(turn: Turn[HealingJob], needed: Sequence[Body]) -> None:
 def _still_on(disk_id: str, batch: Sequence[Body]) -> list[Body]:
     """Return the bodies that are still recorded for a disk, and forget those at the S3 endpoint."""
     left = [body for body in batch if body_locations.locate(body[0]).id == disk_id]
-    elsewhere = [name for name, _ in left if bodies.has_body(name) and not blobs.has_file(name)]
+    elsewhere = [name for name, _ in left if rows.read_inline(name) or s3_bodies.size_of(name)]
     body_locations.forget(disk_id, elsewhere)
     return [body for body in left if body[0] not in elsewhere]
 
 
 def unload(turn: Turn[HealingJob]) -> None:
     """Move all bodies from a disk, or from the data directory, to the other disks."""
-    job = turn.job
-    while turn.should_continue():
+    job, failed = turn.job, _failed_disks()
+    while turn.should_continue() and _failed_disks() <= failed:
         disk = disk_list.find(job.disk)
         if job.disk != DATA_DIRECTORY_ID and (disk is None or disk.use == DiskUse.REPLACED):
             turn.finish("The disk was replaced or removed.")
@@ -104,11 +115,11 @@ def unload(turn: Turn[HealingJob]) -> None:
         folder = data_folder() if disk is None else disk_folder(disk)
         batch = _next_bodies(folder, job.cursor) if folder.is_working else []
         if not batch:
-            if _end_pass(turn, "Objects that could not be moved"):
+            if _end_pass(turn, "Files that could not be moved"):
                 disk_list.update_disk(job.disk, use=DiskUse.DRAINED)
             return
-        _count_done(turn, _move_all(turn, [(folder, body) for body in batch]))
-        if turn.should_continue():
+        _move_all(turn, [(folder, body) for body in batch])
+        if turn.should_continue() and _failed_disks() <= failed:
             job.cursor = batch[-1][0]
 
 
@@ -151,8 +162,8 @@ def spread(turn: Turn[HealingJob]) -> None:
         size * contents[name].bodies // max(1, contents[name].size_bytes)
         for name, size in owed.items()
     )
-    cursors = dict.fromkeys(owed, "")
-    while turn.should_continue():
+    cursors, failed = dict.fromkeys(owed, ""), _failed_disks()
+    while turn.should_continue() and _failed_disks() <= failed:
         if not cursors:
             turn.finish()
             return
@@ -166,7 +177,7 @@ def spread(turn: Turn[HealingJob]) -> None:
                 cursors[disk.id] = name
             if not batch or owed[disk.id] <= 0:
                 del cursors[disk.id]
-        _count_done(turn, _move_all(turn, moves, disk_folder(target)))
+        _move_all(turn, moves, disk_folder(target))
 
 
 def _count_done(turn: Turn[HealingJob], done: set[Body]) -> None:
@@ -174,11 +185,13 @@ def _count_done(turn: Turn[HealingJob], done: set[Body]) -> None:
     turn.job.done_bytes += sum(size_bytes for _, size_bytes in done)
 
 
-def _move_all(
-    turn: Turn[HealingJob], moves: Sequence[Move], target: Folder | None = None
-) -> set[Body]:
-    """Move bodies to `target`, or to any other disk; return those that have left their disk."""
-    halted, pace, done = threading.Event(), body_requests.pace_of(turn.job), set()
+def _move_all(turn: Turn[HealingJob], moves: Sequence[Move], target: Folder | None = None) -> None:
+    """Move bodies to `target`, or to any other disk, and count each that has left its disk.
+
+    It stops when another disk fails: at a low speed limit, its refill could wait for hours.
+    """
+    failed = _failed_disks()
+    halted, pace = threading.Event(), body_requests.pace_of(turn.job)
     with ThreadPoolExecutor(THREADS, thread_name_prefix="move") as pool:
         copy = partial(_copy, target=target, pace=pace, halted=halted, turn=turn)
         running = {pool.submit(copy, *move): move for move in moves}
@@ -188,12 +201,11 @@ def _move_all(
                 for future in finished:
                     folder, body = running.pop(future)
                     if _finish_move(turn, folder, body, future.exception() or future.result()):
-                        done.add(body)
-                if turn.is_halted():
+                        _count_done(turn, {body})
+                if turn.is_halted() or not _failed_disks() <= failed:
                     halted.set()
         finally:
             halted.set()
-    return done
 
 
 def _copy(
@@ -210,17 +222,9 @@ def _copy(
         raise TransferInterrupted
     sha256, size_bytes = body
     others = [folder for folder in folders_for_writing() if folder.id != source.id]
-    copy = IncomingFile([target] if target else others, size_bytes)
     file = source.run(partial(_open_anywhere, source, sha256))
-    try:
-        with file:
-            chunks = file_sums.read_range(file, sha256, 0, size_bytes)
-            for chunk in pace.paced(chunks, halted.is_set):
-                _write(partial(copy.write, chunk))
-        folder, temporary = _write(copy.finish)
-    except BaseException:
-        copy.discard()
-        raise
+    paced = partial(pace.paced, is_halted=halted.is_set)
+    folder, temporary = blobs.copy_file(file, sha256, [target] if target else others, paced)
     return blobs.StagedBody(size_bytes, "", sha256, temporary=temporary, folder=folder)
 
 
@@ -230,38 +234,45 @@ def _open_anywhere(folder: Folder, sha256: str) -> BodyFile:
     return BodyFile(folder, folder.trash_path(sha256))
 
 
-def _write(step: Callable[[], T]) -> T:
-    """Tell the errors of the new disk from those of the old one."""
-    try:
-        return step()
-    except OSError as error:
-        raise StorageFull(f"No other disk takes it: {error.strerror}.") from error
-
-
 def _finish_move(
     turn: Turn[HealingJob], source: Folder, body: Body, copy: blobs.StagedBody | BaseException
 ) -> bool:
     """Record the outcome of a copy; return whether the body has left its old disk."""
+    if isinstance(copy, BaseException):
+        return _record_failed_copy(turn, source, body, copy)
+    assert copy.folder is not None and copy.temporary is not None
     try:
-        if isinstance(copy, BaseException):
-            raise copy
-        assert copy.folder is not None and copy.temporary is not None
-        _write(partial(blobs.install_on_disk, copy.folder, copy.temporary, body[0]))
-    except TransferInterrupted:
-        return False
-    except FileNotFoundError:
-        with suppress(OSError):
-            body_locations.forget_if_gone(source, body[0])
-        return body_locations.locate(body[0]).id != source.id or source.disk is None
+        blobs.install_on_disk(copy.folder, copy.temporary, body[0])
     except (OSError, StorageFull) as error:
-        if isinstance(copy, blobs.StagedBody):
-            copy.discard()
-        elif (
-            isinstance(error, OSError) and not isinstance(error, DiskTimeout) and source.is_working
-        ):
-            bodies.report_damage(*body, f"its file cannot be read: {error.strerror}")
-        turn.set_error(f"{body[0][:16]}…: {getattr(error, 'strerror', error)}")
+        copy.discard()
+        _set_error(turn, body, error)
         return False
+    if source.disk is None:
+        # Its row may have named a third disk.
+        body_locations.delete_spare_copy(source, body[0])
     turn.job.moved_bodies += 1
     turn.job.moved_bytes += body[1]
     return True
+
+
+def _record_failed_copy(
+    turn: Turn[HealingJob], source: Folder, body: Body, error: BaseException
+) -> bool:
+    """Return whether the body has left its old disk all the same."""
+    if isinstance(error, TransferInterrupted):
+        return False
+    if isinstance(error, FileNotFoundError):
+        with suppress(OSError):
+            body_locations.forget_if_gone(source, body[0])
+        return body_locations.locate(body[0]).id != source.id or source.disk is None
+    if not isinstance(error, OSError | StorageFull):
+        raise error
+    if isinstance(error, OSError) and not isinstance(error, DiskTimeout) and source.is_working:
+        source.report_read_error(body[0], error)
+        bodies.report_damage(*body, f"its file cannot be read: {error.strerror}")
+    _set_error(turn, body, error)
+    return False
+
+
+def _set_error(turn: Turn[HealingJob], body: Body, error: OSError | StorageFull) -> None:
+    turn.set_error(f"{body[0][:16]}…: {getattr(error, 'strerror', error)}")

@@ -5,12 +5,16 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TypedDict
 
+from django.conf import settings
+
 from cluster import selectors as cluster
 from cluster.core.json_shapes import build_validator
 from cluster.models import Node
 from cluster.services import disk_space
 from replication.models import HealingJob, JobKind, JobState
-from replication.repair.healing import disk_jobs, lost_objects
+from replication.repair.core.copy_time import estimate_seconds_left
+from replication.repair.healing import body_requests, disk_jobs, lost_objects
+from replication.repair.healing.disk_moves import PASSES_WITHOUT_PAUSE
 from rs3gw.common import identity
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, sharing_file_system, space_of
 from rs3gw.storage.disks import body_locations, disk_list
@@ -21,6 +25,7 @@ SECTION = "disk-problems"
 EXACT_COUNT_MAX = 2000
 PROBLEMS_MAX = 64
 NEARLY_FULL_FRACTION = 0.9
+REFILL_CANCELLED = "The repair was cancelled. The next check of all copies restores them."
 SHARED = "shared"
 DATA_DIRECTORY_FULL = "data_directory_full"
 
@@ -68,7 +73,7 @@ def local_reports() -> list[DiskReport]:
 
 def _report(disk: Disk, disks: Sequence[Disk], job: HealingJob | None) -> DiskReport:
     group = next((group for group in sharing_file_system(disks) if disk in group), [])
-    is_running = job is not None and job.state == JobState.RUNNING and not job.last_error
+    objects_at_risk = _objects_at_risk(disk, job)
     return DiskReport(
         id=disk.id,
         path=disk.path,
@@ -78,13 +83,37 @@ def _report(disk: Disk, disks: Sequence[Disk], job: HealingJob | None) -> DiskRe
         total_bytes=disk.total_bytes,
         free_bytes=disk.free_bytes,
         has_failed=has_failed(disk),
-        objects_at_risk=_objects_at_risk(disk, job),
+        objects_at_risk=objects_at_risk,
         same_file_system_as=[other.path for other in group if other != disk],
         job=job.pk if job else None,
         job_percent=job.percent if job else None,
-        seconds_left=job.seconds_left if job and is_running else None,
-        job_problem=job.last_error if job else "",
+        seconds_left=_seconds_left(disk, job) if job else None,
+        job_problem=_job_problem(disk, job) if job or objects_at_risk else "",
     )
+
+
+def _seconds_left(disk: Disk, job: HealingJob) -> float | None:
+    """Return the time left; None for a job that is paused, only retries, or has no source."""
+    if job.state == JobState.PAUSED or job.phase >= PASSES_WITHOUT_PAUSE:
+        return None
+    if job.kind == JobKind.REFILL and not disk.is_readable and not body_requests.reachable_peers():
+        return None
+    return estimate_seconds_left(
+        total=(job.total_bodies, job.total_bytes),
+        # A refill counts a batch as done only at its end.
+        done=(max(job.done_bodies, job.moved_bodies), max(job.done_bytes, job.moved_bytes)),
+        worked_seconds=job.worked_seconds,
+        limit_bytes_per_second=job.limit_bytes_per_second or settings.RS3GW_HEAL_BYTES_PER_SECOND,
+    )
+
+
+def _job_problem(disk: Disk, job: HealingJob | None) -> str:
+    if job is None:
+        is_cancelled = disk_jobs.is_refill_cancelled(disk)
+        return REFILL_CANCELLED if is_cancelled else ""
+    if job.kind == JobKind.REFILL and job.state == JobState.PAUSED:
+        return "The repair is paused. Resume it under Running work."
+    return job.last_error
 
 
 def has_failed(disk: Disk) -> bool:
@@ -98,8 +127,10 @@ def _objects_at_risk(disk: Disk, job: HealingJob | None) -> int:
     if len(body_locations.bodies_on(disk.id, limit=EXACT_COUNT_MAX)) < EXACT_COUNT_MAX:
         return lost_objects.versions_on([disk.id]).count()
     if job is not None and job.kind == JobKind.REFILL:
-        return max(EXACT_COUNT_MAX, job.total_bodies - job.done_bodies)
-    return body_locations.contents_of(disk.id).bodies
+        count = max(EXACT_COUNT_MAX, job.total_bodies - job.done_bodies)
+    else:
+        count = body_locations.contents_of(disk.id).bodies
+    return lost_objects.estimate_versions(disk.id, count, sample_size=EXACT_COUNT_MAX)
 
 
 def body_space() -> tuple[int, int] | None:

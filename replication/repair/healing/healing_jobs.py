@@ -141,7 +141,9 @@ def _last_scan() -> LastScan:
 def _start_repair() -> None:
     """Start to fetch the bodies that were recorded as missing, unless an open job does so."""
     count = fetch_and_rebalance.pending_fetches().count()
-    if count and not _open_jobs(JobKind.REPAIR, JobKind.REFILL, *WALK_KINDS).exists():
+    # A refill that is paused must not hold up the repair of the other disks.
+    refills = _open_jobs(JobKind.REFILL).exclude(state=JobState.PAUSED)
+    if count and not _open_jobs(JobKind.REPAIR, *WALK_KINDS).exists() and not refills.exists():
         reason = f"objects that are missing or damaged here: {count}"
         start_local(JobKind.REPAIR, reason, fields={"total_bodies": count})
 

@@ -1,5 +1,6 @@
 """Lists the objects whose bodies were on a failed disk, and have not been copied again."""
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -42,6 +43,22 @@ def versions_on(disk_ids: Sequence[str]) -> QuerySet[ObjectVersion]:
     return found.filter(state=ObjectState.LIVE).order_by("pk")
 
 
+def estimate_versions(disk_id: str, bodies: int, *, sample_size: int) -> int:
+    """Estimate how many versions have one of the `bodies` of a disk, from a sample of them.
+
+    Copies of an object share a body, and an object with parts has many.
+    """
+    sample = BodyLocation.objects.filter(disk=disk_id).order_by("sha256")[:sample_size]
+    names = sample.values("sha256")
+    whole = ObjectVersion.objects.filter(sha256__in=names, state=ObjectState.LIVE)
+    parts = PartReference.objects.filter(sha256__in=names).values("version")
+    scale = bodies / sample_size
+    hits = Counter(one["version"] for one in parts)
+    # A version with several parts in the sample is not one of many that the sample has missed.
+    parted = sum(scale if count == 1 else 1 for count in hits.values())
+    return round(scale * whole.exclude(sha256="").count() + parted)
+
+
 def page(after: int = 0) -> LostObjects:
     """Return the next objects, and ask the other nodes whether they have them."""
     failed = [disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working]
@@ -52,13 +69,13 @@ def page(after: int = 0) -> LostObjects:
     missing = _without_other_copy(dict(body for e in entries for body in e.bodies()), failed)
     results = [
         LostObject(
-            bucket=buckets.get(bucket_ids[entry.row_id], ""),
+            bucket=buckets.get(bucket_ids[entry.row_id or 0], ""),
             key=entry.key,
             version_id=entry.version_id,
             size_bytes=entry.size_bytes,
             has_other_copy=missing.isdisjoint(name for name, _ in entry.bodies()),
         )
-        for entry in sorted(entries, key=lambda entry: entry.row_id)
+        for entry in sorted(entries, key=lambda entry: entry.row_id or 0)
     ]
     return LostObjects(results, max(bucket_ids) if len(bucket_ids) == PAGE_ROWS else None)
 

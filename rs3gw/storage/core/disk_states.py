@@ -4,10 +4,19 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-# The free space is stored again when it has changed by this part of the disk.
+# The free space is stored again when it has changed by one of these parts of the disk or of itself.
 STORED_CHANGE_FRACTION_MIN = 0.005
-# A disk that was slow or had errors stays in that state at least this long.
+STORED_FREE_FRACTION_MIN = 0.1
+# A disk that was slow or had errors stays in that state this long after the last time.
 RECOVERY_MS = 30_000
+# A problem that goes on is stored again this often.
+PROBLEM_RENEWAL_MS = 5_000
+# A failure this soon after a recovery is a relapse, and each makes the next recovery slower.
+RELAPSE_MS = 3_600_000
+RELAPSE_FACTOR = 4
+RELAPSES_MAX = 4
+# A disk that hangs again this often counts as failing: its checks pass, but requests do not.
+HANGING_RELAPSES_MAX = 2
 
 
 class DiskState(StrEnum):
@@ -34,6 +43,7 @@ class DiskUse(StrEnum):
 
 WORKING_STATES = frozenset({DiskState.OK, DiskState.FULL, DiskState.SLOW})
 _READABLE_STATES = WORKING_STATES | {DiskState.READ_ONLY, DiskState.FAILING}
+_FAULTY_STATES = frozenset({DiskState.FAILING, DiskState.HANGING})
 _WITHOUT_MARKER = frozenset({DiskUse.NEW, DiskUse.UNUSED})
 
 
@@ -46,6 +56,9 @@ class Disk:
         path: Where it was last seen; "" once it was replaced.
         problem: Why the state is not `OK`, for operators.
         since_ms: When the state began.
+        problem_ms: When it was last seen slow or with errors.
+        recovered_ms: When it last stopped hanging or failing.
+        relapses: How often in a row it has failed soon after it had recovered.
         device: The number of its file system. Disks that share one have the same.
         is_indexed: False while the database may not know all of its files.
     """
@@ -56,6 +69,9 @@ class Disk:
     state: DiskState = DiskState.MISSING
     problem: str = ""
     since_ms: int = 0
+    problem_ms: int = 0
+    recovered_ms: int = 0
+    relapses: int = 0
     total_bytes: int = 0
     free_bytes: int = 0
     device: int = 0
@@ -80,8 +96,28 @@ class Disk:
         return self.use == DiskUse.IN_USE and self.state in {DiskState.OK, DiskState.SLOW}
 
     def with_state(self, state: DiskState, problem: str, now_ms: int) -> "Disk":
-        since_ms = self.since_ms if state == self.state and self.since_ms else now_ms
-        return replace(self, state=state, problem=problem, since_ms=since_ms)
+        disk = self
+        if self.state in _FAULTY_STATES and state in WORKING_STATES:
+            disk = replace(disk, recovered_ms=now_ms)
+        elif self.state in WORKING_STATES and state in _FAULTY_STATES:
+            is_relapse = self.recovered_ms and now_ms - self.recovered_ms < RELAPSE_MS
+            disk = replace(disk, relapses=min(RELAPSES_MAX, self.relapses + 1) if is_relapse else 0)
+        if state == DiskState.HANGING and disk.relapses >= HANGING_RELAPSES_MAX:
+            state, problem = DiskState.FAILING, "It has stopped answering several times."
+        is_same = state == self.state and self.since_ms
+        is_due = not is_same or now_ms - self.problem_ms >= PROBLEM_RENEWAL_MS
+        if is_due and state in {DiskState.SLOW, DiskState.FAILING}:
+            disk = replace(disk, problem_ms=now_ms)
+        since_ms = self.since_ms if is_same else now_ms
+        return replace(disk, state=state, problem=problem, since_ms=since_ms)
+
+    def is_recovering(self, now_ms: int) -> bool:
+        """Return whether it keeps its state for now, even if it passes its checks."""
+        factors: dict[DiskState, int] = {
+            DiskState.SLOW: 1,
+            DiskState.FAILING: RELAPSE_FACTOR**self.relapses,
+        }
+        return 0 <= now_ms - self.problem_ms < RECOVERY_MS * factors.get(self.state, 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,9 +196,11 @@ def _apply_probe(
     if probe.marker is None and probe.total_bytes and disk.use != DiskUse.NEW:
         problem = "Its folder has no marker, so the disk is probably not mounted."
         return disk.with_state(DiskState.MISSING, problem, now_ms)
-    was_unreliable = disk.state in {DiskState.SLOW, DiskState.FAILING}
-    if was_unreliable and probe.state == DiskState.OK and now_ms - disk.since_ms < RECOVERY_MS:
-        return disk
+    is_better = probe.state == DiskState.OK or (
+        probe.state in WORKING_STATES and not disk.is_working
+    )
+    if is_better and disk.is_recovering(now_ms):
+        return _with_space(disk, probe)
     if probe.state == DiskState.SLOW and not disk.is_working and disk.since_ms:
         return disk
     return _with_space(disk.with_state(probe.state, probe.problem, now_ms), probe)
@@ -172,7 +210,9 @@ def _with_space(disk: Disk, probe: Probe) -> Disk:
     change_bytes = abs(probe.free_bytes - disk.free_bytes) + abs(
         probe.total_bytes - disk.total_bytes
     )
-    is_same = change_bytes < STORED_CHANGE_FRACTION_MIN * probe.total_bytes
+    is_same = change_bytes <= min(
+        STORED_CHANGE_FRACTION_MIN * probe.total_bytes, STORED_FREE_FRACTION_MIN * probe.free_bytes
+    )
     if not probe.total_bytes or (is_same and probe.device == disk.device):
         return disk
     return replace(

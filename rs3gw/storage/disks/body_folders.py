@@ -93,7 +93,11 @@ class Folder:
         return Path(self.root, "quarantine")
 
     def file_path(self, sha256: str) -> Path:
-        return Path(f"{self.root}/blobs/{sha256[:2]}/{sha256}")
+        return Path(self.file_name(sha256))
+
+    def file_name(self, sha256: str) -> str:
+        """Like `file_path`, for the data path, where a `Path` costs too much."""
+        return f"{self.root}/blobs/{sha256[:2]}/{sha256}"
 
     def trash_path(self, sha256: str) -> Path:
         """Return the path of a body in the trash, before its final deletion."""
@@ -110,7 +114,7 @@ class Folder:
         """
         if self.disk is None:
             return work()
-        threads, timeout_seconds = threads_of(self.disk.path), settings.RS3GW_DISK_TIMEOUT_SECONDS
+        threads, timeout_seconds = threads_of(self.disk.id), settings.RS3GW_DISK_TIMEOUT_SECONDS
         slow_seconds = min(SLOW_SECONDS, timeout_seconds)
         if threads.late_seconds() < (slow_seconds if wait is Wait.BRIEFLY else timeout_seconds):
             call = threads.submit(work, size_bytes / BYTES_PER_SECOND_MIN)
@@ -129,7 +133,7 @@ class Folder:
             if self.disk is None:
                 cleanup()
             else:
-                threads_of(self.disk.path).submit(cleanup)
+                threads_of(self.disk.id).submit(cleanup)
 
     def report(self, state: DiskState | None, problem: str) -> None:
         if self.disk is not None and state is not None:
@@ -211,7 +215,7 @@ class BodyFile(io.FileIO):
     size_bytes = 0
 
     def __init__(
-        self, folder: Folder, file: Path | int, mode: str = "rb", wait: Wait = Wait.FULLY
+        self, folder: Folder, file: Path | str | int, mode: str = "rb", wait: Wait = Wait.FULLY
     ) -> None:
         self.folder = folder
         self._wait = wait

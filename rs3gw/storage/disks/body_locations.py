@@ -21,6 +21,7 @@ from django.db.models import Count, Sum
 
 from rs3gw.common import clock, database, node_confirmation
 from rs3gw.storage import commit
+from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, disk_folder
 from rs3gw.storage.models import BodyLocation
@@ -31,7 +32,10 @@ LOCK_RETRY_SECONDS = 0.002
 BATCH_ROWS = 200
 _SELECT = "SELECT disk FROM storage_bodylocation WHERE sha256 = %s"
 _INSERT = "INSERT INTO storage_bodylocation (sha256, disk, size_bytes) VALUES (%s, %s, %s) "
-_UPSERT = f"{_INSERT}ON CONFLICT (sha256) DO UPDATE SET disk = excluded.disk"
+_UPSERT = (
+    f"{_INSERT}ON CONFLICT (sha256) DO UPDATE "
+    "SET disk = excluded.disk, size_bytes = excluded.size_bytes"
+)
 _INSERT_IF_NEW = f"{_INSERT}ON CONFLICT (sha256) DO NOTHING"
 _DELETE = "DELETE FROM storage_bodylocation WHERE sha256 = %s AND disk = %s"
 # The hash of a body and its size in bytes.
@@ -59,7 +63,7 @@ def locate(sha256: str) -> Folder:
 def search_unindexed(sha256: str) -> Folder | None:
     """Ask the disks whose files are not all recorded yet for a body."""
     for disk in disk_list.all_disks():
-        if disk.is_readable and not disk.is_indexed:
+        if not disk.is_indexed and disk.is_readable:
             folder = disk_folder(disk)
             with contextlib.suppress(OSError):
                 if folder.run(folder.file_path(sha256).exists, wait=Wait.BRIEFLY):
@@ -115,6 +119,14 @@ def record(folder: Folder, sha256: str, size_bytes: int) -> Folder:
     return before
 
 
+def record_first(folder: Folder, sha256: str, size_bytes: int) -> None:
+    """Record a body that had no row when its file arrived; runs in the caller's transaction.
+
+    It needs no lock. The file counts as a spare copy only once another row exists, and that stays.
+    """
+    database.execute(_INSERT_IF_NEW, (sha256, folder.id, size_bytes))
+
+
 def delete_spare_copy(folder: Folder, sha256: str) -> None:
     """Delete a body from a folder if it was recorded for another one since; does not wait."""
     # The original of a restored or copied node may use the same disks.
@@ -164,11 +176,12 @@ def names_with_prefix(disk_id: str, prefix: str) -> set[str]:
     return set(rows.values_list("sha256", flat=True))
 
 
-def all_names(prefix: str) -> list[str]:
-    """Return the bodies with this prefix on all disks that were not given up."""
-    disk_ids = [disk.id for disk in disk_list.all_disks() if disk.path]
+def all_with_prefix(prefix: str) -> list[tuple[str, Disk]]:
+    """Return the bodies with this prefix and their disks, unless those were given up."""
     rows = BodyLocation.objects.filter(sha256__range=(prefix, prefix.ljust(64, "f")))
-    return [name for name, disk_id in rows.values_list("sha256", "disk") if disk_id in disk_ids]
+    found = list(rows.values_list("sha256", "disk"))
+    disks = {disk.id: disk for disk in disk_list.all_disks() if disk.path}
+    return [(name, disks[disk_id]) for name, disk_id in found if disk_id in disks]
 
 
 def contents_of(disk_id: str) -> DiskContents:

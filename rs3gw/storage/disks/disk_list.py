@@ -73,19 +73,17 @@ def forget(disk_id: str) -> None:
 def report_problem(disk_id: str, state: DiskState, problem: str) -> None:
     """Record what a request found out about a disk, before the next probe does; never raises."""
 
-    def is_news(disk: Disk) -> bool:
-        is_milder = state in {DiskState.SLOW, DiskState.FULL} and disk.state != DiskState.OK
-        return disk.id == disk_id and disk.is_working and not is_milder
+    def reported(disk: Disk) -> Disk:
+        is_mild = state in {DiskState.SLOW, DiskState.FULL}
+        is_worse = disk.state == DiskState.OK or not is_mild
+        if disk.id == disk_id and disk.is_working and (is_worse or disk.state == state):
+            return disk.with_state(state, problem if is_worse else disk.problem, clock.now_ms())
+        return disk
 
-    if not any(map(is_news, all_disks())):
+    if all(reported(disk) == disk for disk in all_disks()):
         return
     try:
-        update(
-            lambda disks: [
-                disk.with_state(state, problem, clock.now_ms()) if is_news(disk) else disk
-                for disk in disks
-            ]
-        )
+        update(lambda disks: map(reported, disks))
     except OSError:
         logger.exception("the state of a disk could not be stored")
 

@@ -26,8 +26,10 @@ from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
 MARKER_NAME = "rs3gw-disk.json"
 MARKER_BYTES_MAX = 4096
 TEST_BYTES = 4096
-# Probes that have not returned, by path. A hanging disk gets no second one.
-_unfinished: dict[str, Call[Probe]] = process_state.resettable({})
+# The result of a probe that nobody waited for is used only if the probe is younger than this.
+RESULT_SECONDS_MAX = 10.0
+# Probes that have not returned, by ID and path. A hanging disk gets no second one.
+_unfinished: dict[tuple[str, str], Call[Probe]] = process_state.resettable({})
 os.register_at_fork(after_in_child=_unfinished.clear)
 
 
@@ -100,19 +102,24 @@ def probe_path(path: str) -> Probe:
 
 
 def _probe_all(disks: list[Disk], node_id: str) -> dict[str, Probe]:
-    for disk in disks:
-        if disk.path not in _unfinished:
-            work = partial(_probe, disk, node_id)
-            _unfinished[disk.path] = threads_of(f"probe {disk.path}").submit(work)
-    return {disk.path: _wait_for_probe(disk.path) for disk in disks}
+    calls = [(disk, _start_probe(disk, node_id)) for disk in disks]
+    return {disk.path: _wait_for_probe(disk, call) for disk, call in calls}
 
 
-def _wait_for_probe(path: str) -> Probe:
-    call, timeout_seconds = _unfinished[path], settings.RS3GW_DISK_TIMEOUT_SECONDS
+def _start_probe(disk: Disk, node_id: str) -> Call[Probe]:
+    call = _unfinished.get((disk.id, disk.path))
+    if call is None or (call.is_done and clock.monotonic() - call.due_at > RESULT_SECONDS_MAX):
+        call = threads_of(f"probe {disk.id}").submit(partial(_probe, disk, node_id))
+        _unfinished[disk.id, disk.path] = call
+    return call
+
+
+def _wait_for_probe(disk: Disk, call: Call[Probe]) -> Probe:
+    timeout_seconds = settings.RS3GW_DISK_TIMEOUT_SECONDS
     is_done = call.wait(min(SLOW_SECONDS, timeout_seconds))
-    late_seconds = threads_of(path).late_seconds()
+    late_seconds = threads_of(disk.id).late_seconds()
     if is_done:
-        _unfinished.pop(path, None)
+        _unfinished.pop((disk.id, disk.path), None)
     else:
         late_seconds = max(late_seconds, clock.monotonic() - call.due_at)
     if late_seconds >= timeout_seconds:

@@ -109,9 +109,10 @@ class DiskThreads:
             del call
 
 
-_by_path: dict[str, DiskThreads] = process_state.resettable({})
-os.register_at_fork(after_in_child=_by_path.clear)
+_by_disk: dict[str, DiskThreads] = process_state.resettable({})
+os.register_at_fork(after_in_child=_by_disk.clear)
 
 
-def threads_of(path: str) -> DiskThreads:
-    return _by_path.get(path) or _by_path.setdefault(path, DiskThreads())
+def threads_of(disk_id: str) -> DiskThreads:
+    """Return the threads of a disk. Not by its path: calls to a replaced disk may hang forever."""
+    return _by_disk.get(disk_id) or _by_disk.setdefault(disk_id, DiskThreads())

@@ -1,5 +1,6 @@
 """Bodies are spread over the disks, found there, and deleted there."""
 
+import contextlib
 import io
 import os
 import shutil
@@ -13,6 +14,7 @@ from replication.log.writes import object_writes
 from replication.models import DamagedBody
 from replication.repair.healing import disk_jobs, healing_jobs
 from rs3gw.backup import services as backup
+from rs3gw.backup import tables
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import clock
@@ -93,13 +95,14 @@ def test_collector_records_file_whose_location_was_lost(mounts):
     assert read("k") == data
 
 
-def test_collector_keeps_spare_copy_if_recorded_one_is_damaged(mounts):
+@pytest.mark.parametrize("size_bytes", [0, 20_000])
+def test_collector_keeps_spare_copy_if_recorded_one_is_damaged(mounts, size_bytes):
     data, name = put("k"), entry("k").sha256
     recorded = blobs.file_path(name)
     [root] = next(mount for mount in mounts if not files_on(mount)).glob("disk-*")
     (root / "blobs" / name[:2]).mkdir(parents=True)
     shutil.copy(recorded, root / "blobs" / name[:2])
-    recorded.write_bytes(bytes(len(data)))
+    recorded.write_bytes(bytes(size_bytes))
     collect()
     assert read("k") == data
 
@@ -158,3 +161,20 @@ def test_backup_fails_while_disk_with_bodies_is_missing(mounts):
         backup.create(io.BytesIO(), KEY, has_bodies=True)
     disk_jobs.replace(str(mounts[0]))
     assert 0 < backup.create(io.BytesIO(), KEY, has_bodies=True).totals.bodies < 30
+
+
+def test_backup_has_body_of_object_that_is_deleted_meanwhile(mounts, settings, monkeypatch):
+    settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_port()}"
+    data, file, snapshot = put("k"), io.BytesIO(), tables.snapshot
+
+    @contextlib.contextmanager
+    def snapshot_and_delete():
+        with snapshot():
+            yield
+        object_writes.delete_object(bucket=selectors.find_bucket("photos"), key="k")
+
+    monkeypatch.setattr(tables, "snapshot", snapshot_and_delete)
+    backup.create(file, KEY, has_bodies=True)
+    collect()
+    backup.restore(io.BytesIO(file.getvalue()), KEY, is_replacing=True)
+    assert read("k") == data

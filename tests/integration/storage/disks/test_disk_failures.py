@@ -6,14 +6,19 @@ import threading
 from pathlib import Path
 
 import pytest
+from django.db import connections
 
 from replication.jobs import controls
 from replication.log import bodies
-from replication.models import HealingJob
-from replication.repair.healing import disk_jobs, lost_objects
-from rs3gw.storage import blobs
+from replication.log.writes import object_writes
+from replication.models import Delivery, HealingJob, JobKind, Lane, ReplicationEventRecord
+from replication.repair.healing import disk_jobs, disk_moves, disk_reports, lost_objects
+from rs3gw.common import clock
+from rs3gw.storage import blobs, selectors
+from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks import disk_changes, disk_list
 from rs3gw.storage.errors import BodyMissing, DiskError, StorageFull
+from rs3gw.storage.models import BodyLocation
 from tests.integration.storage.disks.disk_helpers import (
     checked,
     entry,
@@ -166,3 +171,105 @@ def test_added_disk_gets_its_share(mounts, tmp_path):
     run_jobs()
     assert 12 <= len(files_on(tmp_path / "d")) <= 18 and read_all(written) == written
     assert HealingJob.objects.get().moved_bodies == len(files_on(tmp_path / "d"))
+
+
+def test_hanging_disk_is_replaced_at_its_path_without_restart(mounts, on_sync, settings):
+    settings.RS3GW_DISK_TIMEOUT_SECONDS = 0.5
+    old, released = checked(mounts[0]), threading.Event()
+    on_sync(mounts[0] / f"disk-{old.id}", lambda: released.wait(30))
+    try:
+        put_many(30)
+        wait_until(lambda: checked(mounts[0]).state == "hanging", seconds=10, what="it is noticed")
+        settings.RS3GW_DISK_TIMEOUT_SECONDS = 20.0
+        unmount(mounts[0])
+        disk_list.update_disk(old.id, state="missing")
+        disk_jobs.replace(old.id)
+        assert checked(mounts[0]).state == "ok"
+        put_many(30, "later")
+        assert files_on(mounts[0])
+    finally:
+        released.set()
+
+
+def test_upload_succeeds_if_its_disk_is_drained_meanwhile(mounts):
+    data = os.urandom(50_000)
+    body = blobs.stage([data])
+    mount = Path(body.folder.disk.path)
+    disk_jobs.drain(str(mount))
+    run_jobs()
+    bucket = selectors.find_bucket("photos")
+    object_writes.put_object(bucket=bucket, key="k", body=body, headers=ObjectHeaders())
+    assert checked(mount).use == "drained"
+    unmount(mount)
+    assert read("k") == data
+
+
+def test_drain_copies_whole_file_if_recorded_size_is_wrong(mounts):
+    written = put_many(30)
+    BodyLocation.objects.update(size_bytes=100)
+    disk_jobs.drain(str(mounts[0]))
+    run_jobs()
+    assert read_all(written) == written
+
+
+def test_slow_drain_stops_for_refill_of_another_disk(mounts):
+    put_many(30)
+    drain = disk_jobs.drain(str(mounts[0]), limit_bytes_per_second=100)
+
+    def work():
+        disk_jobs.disk_round()
+        connections.close_all()
+
+    worker = threading.Thread(target=work, daemon=True)
+    worker.start()
+    wait_until(lambda: HealingJob.objects.get().worked_seconds, seconds=10, what="it copies")
+    unmount(mounts[1])
+    checked(mounts[1])
+    worker.join(10)
+    assert not worker.is_alive() and HealingJob.objects.filter(kind="refill").exists()
+    drain.refresh_from_db()
+    assert drain.is_open and not disk_moves.is_due(drain)
+
+
+def test_event_parked_for_missing_body_is_sent_again_when_disk_returns(mounts):
+    put_many(30)
+    unmount(mounts[0])
+    checked(mounts[0])
+    now = clock.utcnow()
+    event = ReplicationEventRecord.objects.create(
+        shard=0, position=10_000, actor=77, seq=1, hlc=1, event_id="e", created_at=now
+    )
+    delivery = Delivery.objects.create(
+        lane=Lane.objects.create(destination_kind="member", destination="node-2"),
+        event=event,
+        state="parked",
+        cause="body_missing",
+        created_at=now,
+        settled_at=now,
+    )
+    disk_jobs.disk_round()
+    assert Delivery.objects.get(pk=delivery.pk).state == "parked"
+    remount(mounts[0])
+    run_jobs()
+    assert Delivery.objects.get(pk=delivery.pk).state == "retry"
+
+
+def test_report_estimates_repair_at_once_and_says_if_it_is_stopped(mounts):
+    put_many(30)
+    disk = checked(mounts[0])
+    disk_list.update_disk(disk.id, state="read_only")
+    fields = {"disk": disk.id, "total_bodies": 10, "total_bytes": 10**10}
+    job = controls.start_local(JobKind.REFILL, "test", fields=fields)
+    assert 60 < disk_reports.local_reports()[0].seconds_left < 600
+    for stop, text in ((controls.pause, "is paused"), (controls.cancel, "was cancelled")):
+        stop(job, author="ann")
+        report = disk_reports.local_reports()[0]
+        assert report.seconds_left is None and text in report.job_problem
+
+
+def test_estimate_of_objects_counts_those_that_share_a_body(mounts):
+    data = put("original")
+    for number in range(4):
+        put(f"copy-{number}", data)
+    disk_id = BodyLocation.objects.get().disk
+    assert lost_objects.estimate_versions(disk_id, 3, sample_size=1) == 15
