@@ -9,6 +9,7 @@ from replication.models import HealingJob
 from replication.repair.healing import disk_jobs, disk_reports, lost_objects
 from replication.repair.healing.disk_reports import DiskReport
 from replication.repair.healing.lost_objects import LostObject
+from rs3gw.common import data_owner
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
 from rs3gw.common.typed_arguments import Number, add_json_to_subcommands
 from rs3gw.common.typed_fields import RATE
@@ -39,7 +40,11 @@ class Command(ReportCommand):
         add_json_to_subcommands(parser, [add, drain, replace, remove, lost])
 
     def handle(self, *args: Any, **options: Any) -> None:
-        job = {"limit_bytes_per_second": int(options.get("limit", 0)), "author": AUTHOR}
+        data_owner.switch_user()
+        job: dict[str, Any] = {
+            "limit_bytes_per_second": int(options.get("limit", 0)),
+            "author": AUTHOR,
+        }
         match options["step"]:
             case "add":
                 self._show_job(disk_jobs.add(options["path"], **job))
