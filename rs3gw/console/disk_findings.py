@@ -31,6 +31,12 @@ def disks_button(node: NodeInfo | None, label: str) -> list[Button]:
     return [Button(label, url=f"{node.admin_url}disks/")] if has_admin else []
 
 
+def failed_disk_counts() -> dict[str, int]:
+    """Return how many disks of each node have failed."""
+    problems = disk_reports.problems_by_node()
+    return {node_id: sum(one["has_failed"] for one in own) for node_id, own in problems.items()}
+
+
 def disk_findings() -> Iterator[Finding]:
     own = identity.load().node_id
     for node_id, problems in disk_reports.problems_by_node().items():
@@ -57,9 +63,7 @@ def _describe(node_id: str, disk: DiskProblem) -> tuple[str, str, str]:
 
 
 def _repair_text(disk: DiskProblem) -> str:
-    if disk["job_problem"]:
-        return disk["job_problem"]
     if disk["seconds_left"] is None:
-        return "The node copies them to its other disks; the time is not known yet."
+        return disk["job_problem"] or "The node is looking for other copies of these objects."
     left = format_duration(max(1, disk["seconds_left"]))
-    return f"The node copies them to its other disks, which takes about {left} more."
+    return f"Copying these objects to the node's other disks takes about {left} more."

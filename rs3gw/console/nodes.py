@@ -38,7 +38,7 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.console.disk_findings import disks_button
+from rs3gw.console.disk_findings import disks_button, failed_disk_counts
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import node_facts
@@ -118,6 +118,7 @@ class NodeRow:
     node: NodeFacts
     pk: int | None
     disk: Disk | None
+    failed_disks: int
     share_percent: float | None
     share_bytes: int
     reachable: Label
@@ -173,7 +174,7 @@ def _node_rows() -> list[NodeRow]:
         body_holders.current_plan(), settings.RS3GW_REPLICATION_FACTOR
     )
     _, total_bytes = total_usage()
-    db_rows = selectors.snapshot().rows
+    db_rows, failed_disks = selectors.snapshot().rows, failed_disk_counts()
     rows = []
     for facts in node_facts(members, evicted=failures.evicted_nodes()):
         node, share = by_name[facts.node_id], shares.get(facts.node_id, 0.0)
@@ -181,6 +182,7 @@ def _node_rows() -> list[NodeRow]:
             node=facts,
             pk=db_rows[node.node_id].pk if node.node_id in db_rows else None,
             disk=node_disk_space(node),
+            failed_disks=failed_disks.get(node.node_id, 0),
             share_percent=100 * share if share else None,
             share_bytes=int(share * total_bytes),
             reachable=_reachability_label(

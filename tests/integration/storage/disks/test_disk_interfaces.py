@@ -65,6 +65,8 @@ def test_failed_disk_is_shown_everywhere(mounts, admin):
     assert measuring.measure_all()["disk_failed", str(mounts[0])] == 1
     assert f"{count} objects have one copy fewer" in admin.get("/admin/disks/").text
 
+    assert "1 disk has failed" in admin.get("/admin/nodes/").text
+
     lost = admin.get("/api/disks/lost-objects/").json()["results"]
     assert [one["key"] for one in lost] == affected
     assert [line.split()[-1] for line in command("lost").splitlines()[1:]] == affected
