@@ -163,6 +163,9 @@ bench-mirror: setup ## measure a mirror of 5,000 buckets and its fail-overs (BUC
 bench-idle: setup ## what an idle region of three reads, writes and computes in MINUTES=10; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.idle_bench --write-docs $(if $(MINUTES),--minutes $(MINUTES))
 
+bench-disks: setup ## what a request costs without disks, with one and with twelve; writes into docs/benchmarks.md
+	$(BIN)/python -m tests.bench.disks_bench --write-docs
+
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/reliability.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 

@@ -30,10 +30,13 @@ class Node(CrashNode):
         is_profiled: Whether it collects what its requests cost; see `profiled_manage`.
         processes: How many web processes it has; 0 for one for each core.
         commit: Whose code it runs instead of this checkout's.
+        settings: Further RS3GW_* variables.
     """
 
-    def __init__(self, *, is_profiled=False, processes=0, commit="", python=sys.executable):
-        settings = {"RS3GW_WEB_PROCESSES": str(processes)} if processes else {}
+    def __init__(
+        self, *, is_profiled=False, processes=0, commit="", python=sys.executable, settings=None
+    ):
+        settings = (settings or {}) | ({"RS3GW_WEB_PROCESSES": str(processes)} if processes else {})
         super().__init__(tempfile.mkdtemp(prefix="rs3gw-bench-"), settings=settings)
         manage = code_of(commit, self.directory / "code") if commit else ROOT / "manage.py"
         self._manage = [str(python), str(manage)]
