@@ -6,6 +6,7 @@ import os
 import statistics
 import tempfile
 from collections import defaultdict
+from pathlib import Path
 
 from tests.bench import generator, report
 from tests.bench.processes import processor_seconds
@@ -58,6 +59,10 @@ def start_node(stack, disk_count):
     node = Node(processes=1, settings={"RS3GW_BODY_DIRS": paths} if paths else {})
     stack.callback(node.close)
     milliseconds_each(node, [[request(node.port, "PUT", BUCKET)]])
+    # A node in use has the folder of each prefix; a new one would create twelve times as many.
+    for root in list(Path(directory).glob("*/disk-*")) or [node.directory]:
+        for number in range(256):
+            (root / "blobs" / f"{number:02x}").mkdir(parents=True, exist_ok=True)
     # The first requests load code and start threads.
     measure(node, "64 KiB", "first")
     return node

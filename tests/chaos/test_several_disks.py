@@ -16,7 +16,12 @@ from tests.probe.cluster import wait_until
 BUCKET = "photos"
 SECONDS_MAX = 180
 PAUSE_SECONDS = 0.25
-SETTINGS = (("RS3GW_DISK_TIMEOUT", "6s"), ("RS3GW_HEAL_INTERVAL", "2s"))
+COPIES = 2
+SETTINGS = (
+    ("RS3GW_DISK_TIMEOUT", "6s"),
+    ("RS3GW_HEAL_INTERVAL", "2s"),
+    ("RS3GW_REPLICATION_FACTOR", str(COPIES)),
+)
 
 
 class Load:
@@ -73,6 +78,14 @@ def wait_for_disk(cluster, node, disk, **wanted):
         return found[0] if found and wanted.items() <= found[0].items() else None
 
     return wait_until(find, SECONDS_MAX, f"{disk.mount_point} is {wanted}")
+
+
+def read_when_known(cluster, node, key):
+    def read():
+        answer = cluster.send(node, "GET", BUCKET, key)
+        return None if answer.status == 404 else answer
+
+    return wait_until(read, SECONDS_MAX, f"node {node} knows {key}").body
 
 
 def pull_and_replace(cluster, load):
@@ -133,12 +146,16 @@ def test_acknowledged_objects_survive_all_disk_faults(regions, database):
             load.stop()
 
         assert not load.wrong_reads
+        in_use = [[one for one in own if one is not drained] for own in cluster.body_disks]
+
+        def has_all_copies():
+            copies = Counter(name for disks in in_use for name in files_on(*disks))
+            return all(copies[key] >= COPIES for key in load.written)
+
+        wait_until(has_all_copies, 300, "each object has all its copies")
         for node in cluster.all:
-            in_use = [disk for disk in cluster.body_disks[node] if disk is not drained]
-            what = f"node {node} has all copies"
-            wait_until(lambda d=in_use: load.written.keys() <= files_on(*d).keys(), 300, what)
-            files = files_on(*in_use)
+            for key, path in files_on(*in_use[node]).items():
+                with contextlib.suppress(FileNotFoundError):
+                    assert hashlib.sha256(path.read_bytes()).hexdigest() == key
             for key, data in load.written.items():
-                assert (
-                    files[key].read_bytes() == cluster.send(node, "GET", BUCKET, key).body == data
-                )
+                assert read_when_known(cluster, node, key) == data
