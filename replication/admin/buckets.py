@@ -172,7 +172,7 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
         bucket = self.get_object(request, object_id)
         if request.method == "GET" and bucket and not selectors.is_bucket_empty(bucket):
             return HttpResponseRedirect(_bucket_page_url(bucket, "empty-bucket") + "&delete=1")
-        regions = [] if bucket is None else regions_by_bucket().get(bucket.name, [])
+        regions = [] if bucket is None else regions_by_bucket([bucket.name]).get(bucket.name, [])
         context = {"copies_in": regions, **(extra_context or {})}
         return super().delete_view(request, object_id, context)
 

@@ -23,7 +23,7 @@ from replication.models import Delivery
 from replication.regions.tracing.core.timeline import KINDS
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
-from rs3gw.storage.selectors import list_buckets
+from rs3gw.storage.selectors import bucket_names
 
 PAGE_ROWS = 50
 BUCKETS_MAX = 500
@@ -124,9 +124,7 @@ def _log_page(request: HttpRequest) -> HttpResponse:
         "view": "log",
         "wanted": wanted,
         "filters": [
-            _dropdown_filter(
-                "Bucket", "bucket", [b.name for b in list_buckets()[:BUCKETS_MAX]], given
-            ),
+            _dropdown_filter("Bucket", "bucket", bucket_names(limit=BUCKETS_MAX), given),
             _dropdown_filter("Kind", "kind", [kind.value for kind in EventKind], given),
             _dropdown_filter("Written on", "node", recent_events.recent_origin_nodes(), given),
         ],

@@ -9,15 +9,18 @@ regions are not refused.
 from collections import defaultdict
 from collections.abc import Callable
 
-from django.db.models import F
-
 from replication.log import bucket_owners, region_hooks, registers
+from rs3gw.common import cache, database
+from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 SCOPE = "write-hold"
 HoldOf = Callable[[Bucket, str], str]
 UPDATE_ROWS = 900
-_COLUMNS = ("name", "owner", "region", "created_at", "incarnation", "writes_held_for")
+_SET_HOLD = (
+    "UPDATE storage_bucket SET writes_held_for = %s, settings_revision = settings_revision + 1 "
+    "WHERE id IN ({})"
+)
 
 
 def region_named_by_hold(bucket_name: str, owner: str | None = None) -> str:
@@ -55,7 +58,7 @@ def update_buckets() -> None:
     """Bring the rows of all buckets up to date; this writes only those that change."""
     hold_of, own_holds = region_hooks.mirror_holds(), registers.read_all([SCOPE])
     changed: dict[str, list[int]] = defaultdict(list)
-    for bucket in Bucket.objects.filter(alias_of=None).only(*_COLUMNS).order_by():
+    for bucket in selectors.primary_buckets():
         own_hold = _region_from_register(own_holds.get(bucket.name), bucket.name, bucket.owner)
         if (region := hold_of(bucket, own_hold)) != bucket.writes_held_for:
             changed[region].append(bucket.pk)
@@ -65,6 +68,5 @@ def update_buckets() -> None:
 
 
 def _set_write_hold(keys: list[int], region: str) -> None:
-    Bucket.objects.filter(pk__in=keys).update(
-        writes_held_for=region, settings_revision=F("settings_revision") + 1
-    )
+    database.execute(_SET_HOLD.format(", ".join(["%s"] * len(keys))), (region, *keys))
+    cache.invalidate()

@@ -31,7 +31,6 @@ from replication.models import (
     AppliedActor,
     DestinationKind,
     Eviction,
-    Lane,
     QuarantinedVersion,
     QuarantineOutcome,
     ReplicationEventRecord,
@@ -71,7 +70,7 @@ def evict(node: NodeInfo, *, reason: str, decided_by: str, incarnation: int | No
             Eviction.objects.filter(pk__lte=row.pk - HISTORY_MAX, ended_at__isnull=False).delete()
     except IntegrityError:
         return False
-    Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination=node.node_id).delete()
+    lanes.delete_lanes(DestinationKind.MEMBER, node.node_id)
     member_progress.forget_member(node.node_id)
     logger.warning("%s is evicted and must join again: %s", node.node_id, reason)
     return True

@@ -23,6 +23,7 @@ from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.pages import page, respond
 from rs3gw.storage import selectors
 from rs3gw.storage.core.conflict_winner import parse_strategy
+from rs3gw.storage.models import Bucket
 
 BUCKETS_MAX = 100
 _UNITS = ("_SECONDS", "_BYTES", "")
@@ -77,13 +78,17 @@ def _buckets_with_settings() -> list[dict[str, object]]:
         scope__startswith="bucket:", name="backpressure", is_deleted=False
     )
     backpressure = {row.scope.partition(":")[2]: (row.value or {}).get("text", "") for row in rows}
+    served = Bucket.objects.filter(state__in=selectors.SERVED_STATES)
+    candidates = served if backpressure else served.exclude(resolution="")
     buckets = [
         {
-            "name": bucket.name,
-            "backpressure": backpressure.get(str(bucket.incarnation), ""),
-            "strategy": _strategy_text(bucket.resolution),
+            "name": name,
+            "backpressure": backpressure.get(str(incarnation), ""),
+            "strategy": _strategy_text(strategy),
         }
-        for bucket in selectors.list_buckets()
+        for name, incarnation, strategy in candidates.values_list(
+            "name", "incarnation", "resolution"
+        )
     ]
     return [bucket for bucket in buckets if bucket["backpressure"] or bucket["strategy"]]
 

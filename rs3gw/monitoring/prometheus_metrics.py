@@ -105,9 +105,9 @@ def _bucket_metrics() -> Iterator[Metric]:
     yield _gauge("rs3gw_buckets", "Buckets that are served.", served)
     objects = _gauge_family("rs3gw_bucket_objects", "Objects in a bucket.", "bucket")
     size = _gauge_family("rs3gw_bucket_size_bytes", "Bytes of all versions.", "bucket")
-    for usage in largest_buckets(BUCKETS_NAMED_MAX):
-        objects.add_metric([usage.bucket.name], usage.object_count)
-        size.add_metric([usage.bucket.name], usage.size_bytes)
+    for name, object_count, size_bytes in largest_buckets(BUCKETS_NAMED_MAX):
+        objects.add_metric([name], object_count)
+        size.add_metric([name], size_bytes)
     yield from (objects, size)
 
 

@@ -44,27 +44,36 @@ class TargetStatus:
     sent_early: int
 
 
+def _buckets_by_target() -> dict[str, list[tuple[str, str]]]:
+    """Return the name and owner of the buckets that have a rule for each target."""
+    found: dict[str, list[tuple[str, str]]] = {}
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES).exclude(notification="")
+    for name, owner, setting in buckets.values_list("name", "owner", "notification"):
+        for target in {rule.target for rule in parse_rules(setting)}:
+            found.setdefault(target, []).append((name, owner))
+    return found
+
+
 def target_status(target: NotificationTarget) -> TargetStatus:
+    return _status(target, _buckets_by_target().get(target.name, []))
+
+
+def _status(target: NotificationTarget, buckets: list[tuple[str, str]]) -> TargetStatus:
     rows = queue.pending_rows(target.name)
     oldest = rows.order_by("hlc").values_list("hlc", flat=True).first()
     lag_seconds = max(0, clock.now_ms() - hlc.physical_ms(oldest)) / 1000 if oldest else 0.0
     error = target.error if oldest else ""
     state = "failing" if error else "late" if lag_seconds > LATE_SECONDS else "ok"
-    buckets = Bucket.objects.filter(state__in=SERVED_STATES).exclude(notification="")
     return TargetStatus(
         **target.to_fields(),
         name=target.name,
         arn=target.arn,
         kind=kind_from_url(target.endpoint),
         has_token=bool(target.sealed_token),
-        buckets=[
-            name
-            for name, owner, setting in buckets.values_list("name", "owner", "notification")
-            if target.allows(owner) and any(r.target == target.name for r in parse_rules(setting))
-        ],
+        buckets=[name for name, owner in buckets if target.allows(owner)],
         state=state if target.is_enabled else "paused",
         error=error,
-        waiting=rows.count(),
+        waiting=0 if oldest is None else rows.count(),
         lag_seconds=lag_seconds,
         delivered=sum(
             done["frontier"] + sum(high - low + 1 for low, high in done["islands"])
@@ -77,7 +86,9 @@ def target_status(target: NotificationTarget) -> TargetStatus:
 
 
 def all_target_statuses() -> list[TargetStatus]:
-    return [target_status(target) for target in NotificationTarget.objects.all()]
+    targets = list(NotificationTarget.objects.all())
+    buckets = _buckets_by_target() if targets else {}
+    return [_status(target, buckets.get(target.name, [])) for target in targets]
 
 
 def alert_measures() -> Iterator[tuple[tuple[str, str], float]]:

@@ -6,7 +6,7 @@ which each request reads anyway.
 
 import json
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TypeVar, cast
 
@@ -35,6 +35,7 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 CACHED_MAX = 10_000
+PRELOADED_AT_ONCE = 500
 DENY_ALL = '{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "*"}}'
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -93,7 +94,26 @@ def for_bucket(bucket: Bucket) -> BucketSettings:
     cached = _cache.get(bucket.pk)
     if cached is not None and cached[0] == bucket.settings_revision:
         return cached[1]
-    config = _parse_settings(bucket, bucket_writes.get_bucket_settings(bucket))
+    return _parse_and_cache(bucket, bucket_writes.get_bucket_settings(bucket), None)
+
+
+def preloading(buckets: Sequence[Bucket]) -> Iterator[Bucket]:
+    """Yield buckets whose rows were just read, so that `for_bucket` needs no query for each."""
+    offers = allowed_buckets.received_offers()
+    for start in range(0, len(buckets), PRELOADED_AT_ONCE):
+        some = buckets[start : start + PRELOADED_AT_ONCE]
+        texts = bucket_writes.get_settings_of_buckets(some)
+        for bucket in some:
+            cached = _cache.get(bucket.pk)
+            if cached is None or cached[0] != bucket.settings_revision:
+                _parse_and_cache(bucket, texts[bucket.pk], offers)
+            yield bucket
+
+
+def _parse_and_cache(
+    bucket: Bucket, texts: Mapping[str, str], offers: allowed_buckets.Offers | None
+) -> BucketSettings:
+    config = _parse_settings(bucket, texts, offers)
     if len(_cache) >= CACHED_MAX:
         _cache.clear()
     _cache[bucket.pk] = (bucket.settings_revision, config)
@@ -171,7 +191,9 @@ def _parse_backpressure(text: str, bucket_name: str) -> BackpressureLimits:
         return member_backlog.default_limits()
 
 
-def _parse_settings(bucket: Bucket, texts: Mapping[str, str]) -> BucketSettings:
+def _parse_settings(
+    bucket: Bucket, texts: Mapping[str, str], offers: allowed_buckets.Offers | None
+) -> BucketSettings:
     lock, acl, policy = texts.get("object_lock"), texts.get("acl"), texts.get("policy")
     block, ownership = texts.get("public_access_block"), texts.get("ownership", "ObjectWriter")
     config = BucketSettings(
@@ -190,5 +212,5 @@ def _parse_settings(bucket: Bucket, texts: Mapping[str, str]) -> BucketSettings:
     return replace(
         config,
         is_open=is_open,
-        read_through_from=allowed_buckets.source_regions(bucket.name, bucket.owner),
+        read_through_from=allowed_buckets.source_regions(bucket.name, bucket.owner, offers),
     )

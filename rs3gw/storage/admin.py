@@ -11,6 +11,7 @@ from django.utils.safestring import SafeString
 
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, titled_filter, trace_url
+from rs3gw.common.web.list_filters import LimitedRelatedFilter
 from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.models import MultipartUpload, ObjectState, ObjectVersion
@@ -52,7 +53,11 @@ class ObjectVersionAdmin(KeyPrefixSearch):
         "origin_node",
         "trace",
     ]
-    list_filter = [titled_filter("is_latest", "Latest version"), "state", "bucket"]
+    list_filter = [
+        titled_filter("is_latest", "Latest version"),
+        "state",
+        ("bucket", LimitedRelatedFilter),
+    ]
     list_select_related = ["bucket"]
     ordering = ["bucket_id", "key", "-hlc"]
     fields = [
@@ -121,7 +126,7 @@ class ObjectVersionAdmin(KeyPrefixSearch):
 @admin.register(MultipartUpload)
 class MultipartUploadAdmin(KeyPrefixSearch):
     list_display = ["short_key", "bucket", "owner", "initiated_at"]
-    list_filter = ["bucket"]
+    list_filter = [("bucket", LimitedRelatedFilter)]
     list_select_related = ["bucket"]
     ordering = ["-pk"]
     fields = ["bucket", "key", "owner", "initiated_at", "upload_id", "part_list"]

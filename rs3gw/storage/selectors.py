@@ -1,7 +1,7 @@
 """Queries for buckets, objects and uploads."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from typing import Any
@@ -39,6 +39,8 @@ _BUCKET_FIELDS = [field.attname for field in Bucket._meta.concrete_fields]
 _BUCKETS = f"SELECT {', '.join(_BUCKET_FIELDS)} FROM storage_bucket b WHERE "  # noqa: S608
 _BUCKET_SQL = _BUCKETS + "name = %s AND state IN ('live', 'delete_conflict')"
 _GENERATION_SQL = _BUCKETS + "incarnation = %s"
+_PRIMARY_FIELDS = ("id", "name", "owner", "region", "created_at", "incarnation", "writes_held_for")
+_PRIMARY_SQL = f"SELECT {', '.join(_PRIMARY_FIELDS)} FROM storage_bucket WHERE alias_of_id IS NULL"  # noqa: S608
 _IS_ONLY_GENERATION = (
     " AND create_seq > 0 AND alias_of_id IS NULL "
     "AND NOT EXISTS (SELECT 1 FROM storage_bucket a WHERE a.alias_of_id = b.id)"
@@ -91,10 +93,23 @@ def buckets_in_name_range(first: str, last: str) -> list[Bucket]:
     return list(map(_bucket_from_row, found))
 
 
+def primary_buckets() -> Iterator[Bucket]:
+    """Yield all buckets except aliases, with only `_PRIMARY_FIELDS` loaded."""
+    for row in database.fetch_all(_PRIMARY_SQL, ()):
+        values = dict(zip(_PRIMARY_FIELDS, row, strict=True))
+        values["incarnation"] = UUID(str(values["incarnation"]))
+        values["created_at"] = database.to_datetime(values["created_at"])
+        yield _bucket_from_values(values)
+
+
 def _bucket_from_row(row: database.Row) -> Bucket:
-    """Return a new model instance for a row, without the cost of the ORM."""
+    return _bucket_from_values(_bucket_values(row))
+
+
+def _bucket_from_values(values: Mapping[str, Any]) -> Bucket:
+    """Return a new model instance, without the cost of the ORM."""
     bucket = Bucket.__new__(Bucket)
-    bucket.__dict__.update(_bucket_values(row))
+    bucket.__dict__.update(values)
     bucket._state = ModelState()
     bucket._state.adding, bucket._state.db = False, DEFAULT_DB_ALIAS
     return bucket
@@ -127,6 +142,12 @@ def list_buckets(owner: str | None = None) -> list[Bucket]:
     return sorted(found, key=lambda bucket: bucket.name)
 
 
+def bucket_names(*, limit: int | None = None, **only: str) -> list[str]:
+    """Return the sorted names of the served buckets that match a filter, such as `owner="root"`."""
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES, **only).order_by("name")
+    return list(buckets.values_list("name", flat=True)[:limit])
+
+
 def page_of_buckets(
     owner: str | None, *, prefix: str, after: str, region: str, limit: int
 ) -> list[Bucket]:
@@ -157,6 +178,8 @@ def list_buckets_with_usage() -> list[Bucket]:
 def find_buckets_with_usage(part: str, *, limit: int) -> tuple[list[Bucket], int]:
     """Return the first served buckets whose name contains `part`, and how many there are in all."""
     served = Bucket.objects.filter(state__in=SERVED_STATES)
+    if not part:
+        return list(served.select_related("usage")[:limit]), served.count()
     matches = [pk for pk, name in served.values_list("pk", "name") if part in name]
     return list(served.filter(pk__in=matches[:limit]).select_related("usage")), len(matches)
 
@@ -171,10 +194,11 @@ def bucket_totals() -> dict[str, Any]:
     )
 
 
-def largest_buckets(limit: int) -> list[BucketUsage]:
-    """Return what the largest buckets hold, each with its `bucket`, the largest first."""
+def largest_buckets(limit: int) -> list[tuple[str, int, int]]:
+    """Return the name, object count and bytes of the largest buckets, the largest first."""
     counted = BucketUsage.objects.filter(bucket__state__in=SERVED_STATES, measured_at__isnull=False)
-    return list(counted.select_related("bucket").order_by("-size_bytes")[:limit])
+    figures = counted.values_list("bucket__name", "object_count", "size_bytes")
+    return list(figures.order_by("-size_bytes")[:limit])
 
 
 def total_usage() -> tuple[int, int]:

@@ -28,6 +28,7 @@ from replication.models import (
 )
 from rs3gw.common import clock, database, identity, process_state
 from rs3gw.common.prepared_query import prepared
+from rs3gw.storage import short_transactions
 from rs3gw.storage.clock_shards import shard_count
 from rs3gw.storage.models import ClockShard
 
@@ -99,9 +100,20 @@ def ensure_lanes() -> None:
         # stopped.
         return
     member_ids = {node.node_id for node in peers}
-    for (kind, name, _), lane in existing.items():
+    for kind, name in {key[:2] for key in existing}:
         if kind == DestinationKind.MEMBER and name not in member_ids:
-            lane.delete()
+            delete_lanes(kind, name)
+
+
+def delete_deliveries(kind: str, destination: str) -> None:
+    """Delete the deliveries of lanes that are about to be deleted, in short transactions."""
+    lanes = Lane.objects.filter(destination_kind=kind, destination=destination)
+    short_transactions.delete_in_batches(Delivery.objects.filter(lane__in=lanes))
+
+
+def delete_lanes(kind: str, destination: str) -> None:
+    delete_deliveries(kind, destination)
+    Lane.objects.filter(destination_kind=kind, destination=destination).delete()
 
 
 def _restart_lanes_of_new_disks(peers: Sequence[NodeInfo], existing: Sequence[Lane]) -> None:

@@ -205,10 +205,10 @@ def names_of_former_rules(bucket_name: str) -> frozenset[str]:
     return frozenset(rows.values_list("name", flat=True)).difference(rule_ids(bucket_name))
 
 
-def regions_by_bucket() -> dict[str, list[str]]:
-    """Return the regions that enabled rules send each bucket to."""
+def regions_by_bucket(names: list[str]) -> dict[str, list[str]]:
+    """Return the regions that enabled rules send each of these buckets to."""
     regions: dict[str, list[str]] = {}
-    enabled = BucketReplicationConfig.in_effect.filter(is_enabled=True)
+    enabled = BucketReplicationConfig.in_effect.filter(is_enabled=True, bucket__in=names)
     for bucket, region in enabled.order_by("region__name").values_list("bucket", "region__name"):
         if region not in regions.setdefault(bucket, []):
             regions[bucket].append(region)

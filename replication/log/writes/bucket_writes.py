@@ -167,6 +167,24 @@ def get_bucket_settings(bucket: Bucket) -> dict[str, str]:
     return {name: str(value["text"]) for name, value in values.items() if name not in ended}
 
 
+def get_settings_of_buckets(buckets: Sequence[Bucket]) -> dict[int, dict[str, str]]:
+    """Return `get_bucket_settings` for a few hundred buckets by their ids, with few queries."""
+    merged = set(Bucket.objects.filter(alias_of__in=buckets).values_list("alias_of", flat=True))
+    by_scope: dict[str, dict[str, str]] = {setting_scope(bucket): {} for bucket in buckets}
+    stored = Register.objects.filter(scope__in=list(by_scope), is_deleted=False)
+    for scope, name, value in stored.values_list("scope", "name", "value"):
+        if value is not None:
+            by_scope[scope][name] = str(value["text"])
+    return {
+        bucket.pk: (
+            get_bucket_settings(bucket)
+            if bucket.pk in merged or bucket.delete_hlc is not None
+            else by_scope[setting_scope(bucket)]
+        )
+        for bucket in buckets
+    }
+
+
 def _stale_access_settings(generations: Sequence[Bucket]) -> set[str]:
     """Return the settings of a copy that gave access to a bucket which was deleted since.
 

@@ -27,6 +27,7 @@ from rs3gw.common.web.admin import (
     titled_filter,
     truncated_cell,
 )
+from rs3gw.common.web.list_filters import LimitedRelatedFilter
 from rs3gw.common.web.pages import respond
 from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import ConflictRecord, ConflictState
@@ -142,7 +143,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         "state",
         titled_filter("is_standing", "Still current"),
         "strategy",
-        "bucket",
+        ("bucket", LimitedRelatedFilter),
     ]
     list_select_related = ["bucket"]
     search_fields = ["key", "=bucket__name"]

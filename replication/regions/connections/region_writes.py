@@ -11,11 +11,14 @@ from django.conf import settings
 
 from replication.log import registers
 from replication.log.errors import ControlError
+from replication.log.sending import lanes
 from replication.log.status import selectors
+from replication.log.writes import write_modes
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import (
     Addressing,
     BucketReplicationConfig,
+    DestinationKind,
     RegionKind,
     ReplicationRegion,
     StorageClass,
@@ -156,6 +159,9 @@ def delete_region(
         refusals.dismiss_all(region.name, author=author)
     grant_rows.end_grants_and_claims(region=region.name)
     grant_rows.publish_unsent(author=author)
+    # The register's transaction would delete them all at once.
+    write_modes.require_writable()
+    lanes.delete_deliveries(DestinationKind.REGION, region.name)
     scope, name = register_key(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 

@@ -15,7 +15,8 @@ from replication.regions.openings import selectors, services
 from replication.regions.refusals import services as refusals
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back, respond
-from rs3gw.storage.selectors import get_bucket, list_buckets
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES, get_bucket
 
 may_open = permission_required("replication.change_replicationregion", raise_exception=True)
 INTRO = (
@@ -36,7 +37,8 @@ class OpeningForm(forms.Form):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        buckets = [(one.name, f"{one.name}, owned by {one.owner}") for one in list_buckets()]
+        owners = Bucket.objects.filter(state__in=SERVED_STATES).values_list("name", "owner")
+        buckets = [(name, f"{name}, owned by {owner}") for name, owner in owners]
         regions = [(name, name) for name in _paired_regions()]
         self.fields["bucket"].choices = [("", "Choose a bucket"), *buckets]  # type: ignore[attr-defined]
         self.fields["region"].choices = regions  # type: ignore[attr-defined]

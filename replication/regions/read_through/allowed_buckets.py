@@ -6,7 +6,7 @@ grants nothing: the source checks its rules at each read.
 An offer lists each bucket as `NAME`, and as `NAME/OWNER`, which earlier releases leave out.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from http import HTTPStatus
 
 from django.db.models import F
@@ -26,6 +26,7 @@ from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.models import Bucket
 
 ENTRY_CHARS_MAX = 160
+Offers = Sequence[tuple[str, Collection[str] | None]]
 
 
 def buckets_offered_to(region: str) -> list[str]:
@@ -60,12 +61,18 @@ def send_offer(rule: Rule) -> None:
         )
 
 
-def source_regions(bucket_name: str, owner: str) -> tuple[str, ...]:
+def received_offers() -> Offers:
+    """Return each region with its offer, by priority."""
+    return list(ReplicationRegion.objects.values_list("name", "read_through_buckets"))
+
+
+def source_regions(bucket_name: str, owner: str, offers: Offers | None = None) -> tuple[str, ...]:
     """Return the regions that a bucket here may read from, by priority."""
-    regions = ReplicationRegion.objects.values_list("name", "read_through_buckets")
+    if offers is None:
+        offers = received_offers()
     return tuple(
         region
-        for region, offer in regions
+        for region, offer in offers
         if _offer_includes_bucket(offer or (), bucket_name, owner)
     )
 

@@ -22,7 +22,7 @@ from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.pages import page, respond
-from rs3gw.storage.selectors import get_bucket, list_buckets
+from rs3gw.storage.selectors import bucket_names, get_bucket
 
 BUCKETS_MAX = 500
 VERSIONS_MAX = 20
@@ -48,7 +48,7 @@ def trace_page(request: HttpRequest) -> HttpResponse:
     context: dict[str, Any] = {
         "title": "Trace an object",
         "asked": request.GET,
-        "buckets": [bucket.name for bucket in list_buckets()[:BUCKETS_MAX]],
+        "buckets": bucket_names(limit=BUCKETS_MAX),
         "own_region": settings.RS3GW_REGION,
     }
     if "key" in request.GET:

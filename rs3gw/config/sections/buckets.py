@@ -17,6 +17,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.config.core.document import BadField, Fields, SectionSchema, coerce_fields
 from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import Section, check_policy, compact_json
+from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.handler_base import (
@@ -163,7 +164,7 @@ def _validate_fields(name: str, fields: Fields) -> Fields:
 
 def _read() -> dict[str, Fields]:
     buckets = Bucket.objects.filter(state__in=selectors.SERVED_STATES)
-    return {bucket.name: _fields_of(bucket) for bucket in buckets}
+    return {one.name: _fields_of(one) for one in bucket_settings.preloading(list(buckets))}
 
 
 def _fields_of(bucket: Bucket) -> Fields:

@@ -199,7 +199,7 @@ def new_user(request: HttpRequest) -> HttpResponse:
 
 
 def bucket_names() -> list[str]:
-    return [bucket.name for bucket in storage.list_buckets()[:BUCKET_SUGGESTIONS_MAX]]
+    return storage.bucket_names(limit=BUCKET_SUGGESTIONS_MAX)
 
 
 def _create_user_with_key(values: Mapping[str, str], author: str) -> tuple[AccessKey, str]:

@@ -33,9 +33,9 @@ BUCKETS_SHOWN = 500
 @require_safe
 def show_buckets(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
-    regions = replication.regions_by_bucket()
     find = request.GET.get("find", "")
     found, match_count = selectors.find_buckets_with_usage(find, limit=BUCKETS_SHOWN)
+    regions = replication.regions_by_bucket([bucket.name for bucket in found])
     shown = [(one, selectors.usage_of(one), regions.get(one.name)) for one in found]
     marks = policy_warnings.badges_by_bucket(bucket for bucket, *_ in shown)
     copies = bucket_copies.statuses_by_name(bucket for bucket, *_ in shown)
@@ -86,7 +86,7 @@ def browse(request: HttpRequest) -> HttpResponse:
         "folders": [folder_row(bucket, prefix, group) for group in groups],
         "items": [object_row(bucket, entry, prefix=prefix) for entry in entries],
         "has_deleted": has_deleted,
-        "has_marks": bucket.name in replication.regions_by_bucket(),
+        "has_marks": bucket.name in replication.regions_by_bucket([bucket.name]),
         "is_later_page": bool(after),
         "first_url": admin_url("browse", **folder, find=find, deleted=deleted),
         "next_url": admin_url("browse", **folder, find=find, deleted=deleted, after=next_marker),

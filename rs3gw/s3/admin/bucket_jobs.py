@@ -140,9 +140,7 @@ class MoveForm(forms.Form):
     )
     to_bucket = forms.ChoiceField(
         label="Bucket",
-        choices=lambda: [
-            (b.name, b.name) for b in selectors.list_buckets() if not b.writes_held_for
-        ],
+        choices=lambda: [(name, name) for name in selectors.bucket_names(writes_held_for="")],
     )
 
 
@@ -171,7 +169,7 @@ def move_objects(request: HttpRequest) -> HttpResponse:
         "count": count,
         "size_bytes": size_bytes,
         "codes": [encode_key(chosen.prefix + name) for name in chosen.names],
-        "regions": replication.regions_by_bucket().get(chosen.bucket.name),
+        "regions": replication.regions_by_bucket([chosen.bucket.name]).get(chosen.bucket.name),
     }
     return respond(request, "s3/move.html", context | folder_context(chosen.bucket, chosen.prefix))
 

@@ -10,6 +10,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
+from rs3gw.common.web.list_filters import LimitedValuesFilter
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url
@@ -58,7 +59,7 @@ class AccessKeyAdmin(ServiceModelAdmin):
         "ends_at",
         "last_used_at",
     ]
-    list_filter = ["is_enabled", "owner"]
+    list_filter = ["is_enabled", ("owner", LimitedValuesFilter)]
     search_fields = ["access_key_id", "name", "owner"]
     search_help_text = "Search by id, name or owner"
     actions = ["disable", "enable"]

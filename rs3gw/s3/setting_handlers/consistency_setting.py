@@ -76,6 +76,8 @@ class Handler(JsonSettingHandler):
         return super().parse(json.loads(make_consistency(**values).to_text()))
 
     def values(self, bucket: Bucket) -> Values:
+        if not self.stored_text(bucket):
+            return {}
         return super().parse(json.loads(bucket_consistency.consistency_of(bucket).to_text()))
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:

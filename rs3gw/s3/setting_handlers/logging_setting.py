@@ -11,7 +11,7 @@ from rs3gw.storage.models import Bucket
 
 class LoggingForm(SettingForm):
     def current_values(self) -> Values:
-        names = [(one.name, one.name) for one in selectors.list_buckets(self.bucket.owner)]
+        names = [(name, name) for name in selectors.bucket_names(owner=self.bucket.owner)]
         self.fields = {
             "bucket": forms.ChoiceField(
                 label="Write logs into", required=False, choices=[("", "No logs"), *names]

@@ -8,13 +8,19 @@ from datetime import timedelta
 
 import pytest
 from botocore.exceptions import ClientError
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 
+from replication.log.sending import lanes
 from replication.log.writes import quorum_reads
+from replication.models import Delivery, Lane, ReplicationEventRecord
 from replication.repair import log_and_tombstone_cleanup
 from rs3gw.common import cache, clock, hlc, identity
 from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.base import WriterLock
 from rs3gw.common.vector_clock import VectorClock
+from rs3gw.common.web import list_filters
+from rs3gw.config import services as config
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.lifecycle.core.expiry_decisions import Expiration, LifecycleRule
 from rs3gw.s3.lifecycle.preview import preview
@@ -36,6 +42,11 @@ from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
 from tests.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
 from tests.integration.s3.in_process import client_of_views
 from tests.large_data import add_buckets, add_objects, add_versions, sqlite_steps
+
+DENY_DELETES = (
+    '{"Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", '
+    '"Resource": "arn:aws:s3:::photos/*"}]}'
+)
 
 
 @pytest.fixture
@@ -236,3 +247,42 @@ def test_page_of_parts_does_not_grow_with_the_upload(s3):
         )
         costs.append(steps.count)
     assert is_flat(*costs)
+
+
+def test_export_of_the_configuration_needs_no_query_for_each_bucket(s3):
+    s3.create_bucket(Bucket="photos")
+    s3.put_bucket_policy(Bucket="photos", Policy=DENY_DELETES)
+    add_buckets(f"bucket-{number}" for number in range(200))
+    with CaptureQueriesContext(connection) as queries:
+        buckets = config.export()["buckets"]
+    assert len(queries) < 50
+    assert {name: list(fields) for name, fields in buckets.items() if fields} == {
+        "photos": ["policy"]
+    }
+
+
+def test_filter_of_many_buckets_offers_those_with_rows(s3, admin_client, monkeypatch):
+    monkeypatch.setattr(list_filters, "CHOICES_MAX", 2)
+    empty, _, used = sorted(add_buckets(["empty", "other", "used"]), key=str)
+    add_objects(used, ["only-key"])
+    address = "/admin/storage/objectversion/?bucket__id__exact="
+    page = admin_client.get(f"{address}{used.pk}").content.decode()
+    assert "only-key" in page
+    assert f"bucket__id__exact={used.pk}" in page
+    assert f"bucket__id__exact={empty.pk}" not in page
+    assert b"only-key" not in admin_client.get(f"{address}{empty.pk}").content
+
+
+def test_deliveries_of_a_lane_are_deleted_in_short_transactions(s3, transactions, monkeypatch):
+    monkeypatch.setattr(short_transactions, "DELETE_ROWS", 2)
+    for number in range(5):
+        s3.create_bucket(Bucket=f"bucket-{number}")
+    for destination in ("gone", "stays"):
+        lane = Lane.objects.create(destination_kind="region", destination=destination, shard=0)
+        for event in ReplicationEventRecord.objects.all()[:5]:
+            lane.deliveries.create(event=event, state="parked", created_at=clock.utcnow())
+    transactions.clear()
+    lanes.delete_lanes("region", "gone")
+    assert len(transactions) == 3
+    assert not Lane.objects.filter(destination="gone").exists()
+    assert Delivery.objects.count() == 5

@@ -139,7 +139,7 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
         for name in OPTION_NAMES & self.fields.keys():
             self.fields[name].required = False
         if "bucket" in self.fields:
-            names = [bucket.name for bucket in selectors.list_buckets()]
+            names = selectors.bucket_names()
             if self.instance.bucket and self.instance.bucket not in names:
                 names.append(self.instance.bucket)
             choices = [("", "Choose a bucket"), *((name, name) for name in names)]

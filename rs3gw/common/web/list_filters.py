@@ -1,0 +1,33 @@
+"""Filters of admin lists for fields that may have thousands of values."""
+
+from typing import Any
+
+from django.contrib import admin
+from django.db.models import Exists, OuterRef
+from django.http import HttpRequest
+
+CHOICES_MAX = 200
+
+
+class LimitedRelatedFilter(admin.RelatedFieldListFilter):
+    """Offers all related objects if they are few, and else the first ones that have rows."""
+
+    def field_choices(self, field: Any, request: HttpRequest, model_admin: Any) -> Any:
+        related = field.related_model.objects.all()
+        if related[CHOICES_MAX:].exists():
+            related = related.filter(
+                Exists(field.model.objects.filter(**{field.name: OuterRef("pk")}))
+            )
+        return [(one.pk, str(one)) for one in related[:CHOICES_MAX]]
+
+    def has_output(self) -> bool:
+        # Django does not apply a filter without output.
+        return bool(self.used_parameters) or super().has_output()
+
+
+class LimitedValuesFilter(admin.AllValuesFieldListFilter):
+    """Offers the first values of a field; the list's search finds the others."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self.lookup_choices: Any = self.lookup_choices[:CHOICES_MAX]
