@@ -1,7 +1,7 @@
 """How the cost of each request grows with ten times the data: `make bench-growth`.
 
-For each dimension, a process of its own measures every S3 operation, REST list, admin page and some
-jobs on a node of the usual size, lets that dimension grow, and measures them again.
+It measures every S3 operation, REST list, admin page and some jobs on a node of the usual size.
+Then one dimension after the other grows, and each measurement is compared with the one before.
 """
 
 import argparse
@@ -11,26 +11,31 @@ import statistics
 import sys
 import tempfile
 import time
-from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
-from multiprocessing import get_context
 from pathlib import Path
 
 from tests.bench import report
 from tests.bench.overview_bench import prepare
 
+# In the order of growth: the dimensions that make a measurement slow come last.
 USUAL = {
     "versions": 1000,
-    "parts": 1000,
     "uploads": 1000,
-    "buckets": 500,
-    "users": 100,
-    "rules": 100,
     "targets": 5,
+    "users": 20,
+    "rules": 20,
+    "buckets": 200,
+    "parts": 1000,
 }
-ALL = "all"
+# These add thousands of rows each time.
+ONLY_FOR_VERSIONS = {
+    "S3 delete_bucket, an emptied one",
+    "S3 create_bucket, a deleted one",
+    "job: apply 500 writes of a member",
+    "job: check all tombstones",
+}
 FACTOR = 10
-ROUNDS = 3
+ROUNDS = 2
 LISTED_RATIO = 2.0
 # Smaller differences are noise.
 LISTED_MS = 2.0
@@ -84,8 +89,12 @@ class Meter:
         return Cost(1000 * min(times), 1000 * statistics.median(holds))
 
 
-def measure_dimension(dimension, rounds, word):
-    """Return the usual and the grown cost of each call whose name contains `word`."""
+def has_grown(usual, grown):
+    return grown.busy_ms > max(LISTED_RATIO * usual.busy_ms, usual.busy_ms + LISTED_MS)
+
+
+def measure_growth(dimensions, rounds, word):
+    """Return the costs before and after each dimension grew, of the calls with `word`."""
     with tempfile.TemporaryDirectory(prefix="rs3gw-bench-") as name, socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         os.environ |= {"RS3GW_LOCAL_TARGETS": "loopback", "RS3GW_LOG_LEVEL": "ERROR"}
@@ -93,16 +102,26 @@ def measure_dimension(dimension, rounds, word):
         from tests.bench.growth_node import GrowingNode
 
         node = GrowingNode(f"127.0.0.1:{closed.getsockname()[1]}")
-        for each, size in USUAL.items():
-            node.grow(each, size)
-        meter = Meter()
-        calls = node.calls(word)
+        # Rules need buckets.
+        for each in reversed(USUAL):
+            node.grow(each, USUAL[each])
+        meter, calls, found = Meter(), node.calls(word), {}
         node.count_buckets()
-        usual = {name: meter.measure(call, rounds) for name, call in calls.items()}
-        for each in USUAL if dimension == ALL else [dimension]:
-            node.grow(each, FACTOR * USUAL[each])
-        node.count_buckets()
-        return {name: (usual[name], meter.measure(call, rounds)) for name, call in calls.items()}
+        latest = {name: meter.measure(call, rounds) for name, call in calls.items()}
+        for dimension in dimensions:
+            sys.stderr.write(f"measuring {dimension} after {time.process_time():.0f} s\n")
+            node.grow(dimension, FACTOR * USUAL[dimension])
+            node.count_buckets()
+            found[dimension] = {}
+            for call_name, call in calls.items():
+                if dimension == "versions" or call_name not in ONLY_FOR_VERSIONS:
+                    grown = meter.measure(call, rounds)
+                    if has_grown(latest[call_name], grown):
+                        again = meter.measure(call, 1)
+                        grown = min(grown, again, key=lambda cost: cost.busy_ms)
+                    found[dimension][call_name] = (latest[call_name], grown)
+                    latest[call_name] = grown
+        return found
 
 
 def _row(dimension, name, usual, grown):
@@ -128,33 +147,28 @@ def tables(found, *, shows_all=False):
         grew += [
             _row(dimension, name, usual, grown)
             for name, (usual, grown) in costs.items()
-            if shows_all
-            or grown.busy_ms > max(LISTED_RATIO * usual.busy_ms, usual.busy_ms + LISTED_MS)
+            if shows_all or has_grown(usual, grown)
         ]
     return (
         report.table(["What grows", "Calls", "Median ratio", "Longest lock hold"], summary)
         + "\n\n"
-        + report.table(["Call", "Usual", "Ten times", "Ratio", "Longest lock hold"], grew)
+        + report.table(["Call", "Before", "Ten times", "Ratio", "Longest lock hold"], grew)
     )
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--write-docs", action="store_true")
-    parser.add_argument("--dimensions", default=",".join([*USUAL, ALL]))
+    parser.add_argument("--dimensions", default=",".join(USUAL))
     parser.add_argument("--calls", default="", help="only calls whose name contains this")
     parser.add_argument("--rounds", type=int, default=ROUNDS)
     parser.add_argument("--all", action="store_true", help="also list calls that did not grow")
     options = parser.parse_args()
-    found = {}
-    for dimension in options.dimensions.split(","):
-        sys.stderr.write(f"measuring {dimension}\n")
-        with ProcessPoolExecutor(1, get_context("spawn")) as pool:
-            measured = pool.submit(measure_dimension, dimension, options.rounds, options.calls)
-            found[dimension] = measured.result()
+    found = measure_growth(options.dimensions.split(","), options.rounds, options.calls)
     text = tables(found, shows_all=options.all)
     if options.calls:
         text = f"This run measured only the calls with `{options.calls}` in their name.\n\n{text}"
+    text += f"\n\nThe whole run took {time.process_time():.0f} s of processor time."
     report.publish("growth", text, options.write_docs)
 
 

@@ -14,7 +14,7 @@ from django.contrib.auth import get_user_model
 from django.test import Client
 from django.urls import Resolver404, resolve
 
-from replication.log import entry_conversion
+from replication.log import entry_conversion, write_holds
 from replication.log.core.batch_encoding import Batch
 from replication.log.receiving import applier
 from replication.log.sending.worker_wakeup import WorkerNotifier
@@ -142,11 +142,9 @@ class GrowingNode:
         """Add lifecycle rules to one bucket, and replication rules to as many buckets."""
         self.rule_count = numbers.stop
         self.put_lifecycle()
-        for bucket in large_data.add_buckets(f"copied-{number}" for number in numbers):
-            name = bucket.name.replace("copied", "rule")
-            self.send(
-                "post", "/api/rules/", {"name": name, "bucket": bucket.name, "region": "elsewhere"}
-            )
+        for number in numbers:
+            rule = {"name": f"rule-{number}", "bucket": f"bucket-{number}", "region": "elsewhere"}
+            self.send("post", "/api/rules/", rule)
 
     def put_lifecycle(self):
         rules = [
@@ -192,6 +190,7 @@ class GrowingNode:
             return prepare
 
         def oldest(count):
+            self.add_versions(range(count))
             some, self.version_ids = self.version_ids[:count], self.version_ids[count:]
             return [{"Key": "state", "VersionId": one} for one in some]
 
@@ -242,7 +241,8 @@ class GrowingNode:
             "list_buckets": {},
             "list_buckets, a page": {"MaxBuckets": 100},
             "create_bucket": new_name,
-            "delete_bucket": self.emptied_bucket,
+            "delete_bucket": lambda: self.emptied_bucket(1),
+            "delete_bucket, an emptied one": lambda: self.emptied_bucket(self.sizes["versions"]),
             "head_bucket": IN_BUCKET,
             "put_bucket_tagging": IN_BUCKET | {"Tagging": TAGS},
             **{f"get_bucket_{name}": IN_BUCKET for name in SETTINGS},
@@ -258,10 +258,9 @@ class GrowingNode:
         with suppress(*([ClientError] if operation.startswith(("get_bucket", "head")) else [])):
             getattr(self.s3, operation)(**arguments)
 
-    def emptied_bucket(self):
-        """Return the name of a bucket that has a tombstone for each version."""
+    def emptied_bucket(self, count):
+        """Return the name of a bucket that has only tombstones."""
         bucket = bucket_writes.create_bucket(name=f"emptied-{next(self.numbers)}")
-        count = self.sizes["versions"]
         commit.run(lambda: large_data.add_versions(bucket, "state", 0, deleted=count))
         return {"Bucket": bucket.name}
 
@@ -270,7 +269,7 @@ class GrowingNode:
             expiry_run.run_now(selectors.get_bucket("photos"))
 
         def recreation():
-            name = self.emptied_bucket()
+            name = self.emptied_bucket(self.sizes["versions"])
             self.s3.delete_bucket(**name)
             return lambda: self.s3.create_bucket(**name)
 
@@ -284,6 +283,7 @@ class GrowingNode:
             "job: check all tombstones": purge,
             "job: lifecycle rules": lambda: lifecycle,
             "job: update the index sums": lambda: index_sums.update,
+            "job: update the write holds": lambda: lambda: commit.run(write_holds.update_buckets),
             "job: trim the log": lambda: lambda: cleanup.trim_log(before=clock.utcnow()),
         }
 
