@@ -11,7 +11,7 @@ from django.utils.safestring import SafeString
 
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, table, titled_filter, trace_url
-from rs3gw.common.web.list_filters import LimitedRelatedFilter
+from rs3gw.common.web.limited_filters import LimitedRelatedFilter
 from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.objects import PartInfo
 from rs3gw.storage.models import MultipartUpload, ObjectState, ObjectVersion

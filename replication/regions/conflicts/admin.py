@@ -27,7 +27,7 @@ from rs3gw.common.web.admin import (
     titled_filter,
     truncated_cell,
 )
-from rs3gw.common.web.list_filters import LimitedRelatedFilter
+from rs3gw.common.web.limited_filters import LimitedRelatedFilter
 from rs3gw.common.web.pages import respond
 from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import ConflictRecord, ConflictState

@@ -10,7 +10,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
-from rs3gw.common.web.list_filters import LimitedValuesFilter
+from rs3gw.common.web.limited_filters import LimitedValuesFilter
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url

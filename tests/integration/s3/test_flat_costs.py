@@ -19,7 +19,7 @@ from rs3gw.common import cache, clock, hlc, identity
 from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.base import WriterLock
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.common.web import list_filters
+from rs3gw.common.web import limited_filters
 from rs3gw.config import services as config
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.lifecycle.core.expiry_decisions import Expiration, LifecycleRule
@@ -262,7 +262,7 @@ def test_export_of_the_configuration_needs_no_query_for_each_bucket(s3):
 
 
 def test_filter_of_many_buckets_offers_those_with_rows(s3, admin_client, monkeypatch):
-    monkeypatch.setattr(list_filters, "CHOICES_MAX", 2)
+    monkeypatch.setattr(limited_filters, "CHOICES_MAX", 2)
     empty, _, used = sorted(add_buckets(["empty", "other", "used"]), key=str)
     add_objects(used, ["only-key"])
     address = "/admin/storage/objectversion/?bucket__id__exact="
