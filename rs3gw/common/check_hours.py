@@ -1,4 +1,4 @@
-"""The hours of the day in which scheduled checks may use the disk: `RS3GW_CHECK_HOURS`."""
+"""The hours of the day in which scheduled checks may use the disk: `RS3GW_CHECK_TIMES`."""
 
 import re
 from collections.abc import Sequence

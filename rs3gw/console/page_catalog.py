@@ -233,7 +233,13 @@ CHAPTERS = {
             "Disks",
             "admin:disks",
             "Add, drain and replace the disks of this node.",
-            keywords="drives volumes mount failed lost jbod raid",
+            keywords="drives volumes mount jbod raid",
+        ),
+        Page(
+            "Objects that were on failed disks",
+            "admin:lost-objects",
+            "What a failed disk of this node had, and has not been restored.",
+            keywords="lost missing",
         ),
         Page(
             "Running work",

@@ -31,7 +31,7 @@ class Every:
     """An entry of the schedule. An interval of 0 turns it off.
 
     Attributes:
-        is_check: Whether a run that is due waits for `RS3GW_CHECK_HOURS`.
+        is_check: Whether a run that is due waits for `RS3GW_CHECK_TIMES`.
     """
 
     interval_seconds: float

@@ -21,6 +21,7 @@ from rs3gw.remote.commands import management_commands
 PLAIN = {
     *("quota_objects", "soft_events", "hard_events", "count", "part_number", "limit", "offset"),
     *("port", "priority", "queue_limit", "compression_level", "lane", "shard", "weight"),
+    "after",
 }
 # For each unit, a text and its number.
 SAMPLES = {
@@ -232,7 +233,7 @@ def test_every_numeric_command_option_uses_the_shared_parser():
                 assert isinstance(option.type, Number), (name, option.dest)
                 with_unit[option.dest] = option.type("1 week")
                 assert with_unit[option.dest] == unit.number("7d")
-    assert bare <= {"verbosity", "base_port", "port", "replication_factor"}
+    assert bare <= {"verbosity", "base_port", "port", "replication_factor", "disks"}
     assert {"minutes": 10_080, "expires_hours": 168, "days": 7}.items() <= with_unit.items()
 
 

@@ -63,6 +63,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "drill-schedule:",
     "mail_server:",
     "mirror:",
+    "mirror-notice:",
     "mirror-offer:",
     "mirror-shares:",
     "mirror-token:",

@@ -1,4 +1,4 @@
-"""RS3GW_CHECK_HOURS limits scheduled checks to some hours of the day."""
+"""RS3GW_CHECK_TIMES limits scheduled checks to some hours of the day."""
 
 import pytest
 

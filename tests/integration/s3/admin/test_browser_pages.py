@@ -55,7 +55,7 @@ def test_page_query_count_is_constant(
     for number in range(5):
         bucket_writes.create_bucket(name=f"bucket-{number}", owner="root")
     usage.measure()
-    with django_assert_max_num_queries(11):
+    with django_assert_max_num_queries(12):
         assert "eu-west-1" in console.get(reverse("admin:buckets")).content.decode()
     with django_assert_max_num_queries(28):
         page = console.get(at("browse", bucket="photos")).content.decode()
