@@ -57,6 +57,8 @@ TRANSACTION_EVENTS_MAX = 170
 # So many events of a bucket without versions take as long as a version, or a bucket or setting.
 VERSION_COST = 2
 SETTING_COST = 8
+# A key that is written often has many versions, which are read for each of its writers.
+REPEATED_KEY_COST = 10
 SETTING_NAMES = {
     EventKind.PUT_BUCKET_POLICY: ("policy", "policy"),
     EventKind.DELETE_BUCKET_POLICY: ("policy", ""),
@@ -168,14 +170,19 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
 def _transaction_ranges(events: Sequence[ReplicationEvent]) -> Iterator[tuple[int, int]]:
     """Split events into at least one range, each of which holds the write lock briefly."""
     start = cost = 0
+    versioned_keys: set[tuple[str, str]] = set()
     for index, event in enumerate(events):
         if cost >= TRANSACTION_EVENTS_MAX:
             yield start, index
             start, cost = index, 0
         if event.kind not in entry_conversion.KEY_KINDS:
             cost += SETTING_COST
+        elif event.version_id == NULL_VERSION:
+            cost += 1
         else:
-            cost += 1 if event.version_id == NULL_VERSION else VERSION_COST
+            key = (event.bucket, event.key)
+            cost += REPEATED_KEY_COST if key in versioned_keys else VERSION_COST
+            versioned_keys.add(key)
     yield start, len(events)
 
 
