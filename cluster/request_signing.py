@@ -10,6 +10,7 @@ import hashlib
 import hmac
 import mmap
 import os
+import tempfile
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -175,6 +176,14 @@ def _writer_signature(request: PeerRequest, signature: str, secret: str) -> str:
     return hmac.digest(key, text.encode(), "sha256").hex()
 
 
+def _open_unnamed_file() -> int:
+    # Pythons that are built for old C libraries, such as conda's, lack `memfd_create`.
+    if hasattr(os, "memfd_create"):
+        return os.memfd_create("nonces")
+    with tempfile.TemporaryFile() as file:
+        return os.dup(file.fileno())
+
+
 class NonceCache:
     """The latest nonces, so that a recorded request cannot be sent again.
 
@@ -193,7 +202,7 @@ class NonceCache:
         self._key = os.urandom(16)
         self._thread_lock = threading.Lock()
         # The kernel releases a lock on this file when its process dies.
-        self._lock_file = os.memfd_create("nonces")
+        self._lock_file = _open_unnamed_file()
 
     def use(self, nonce: str) -> bool:
         """Remember a nonce; return False when it was used before."""
