@@ -10,7 +10,6 @@ import hashlib
 import hmac
 import mmap
 import os
-import tempfile
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -176,14 +175,6 @@ def _writer_signature(request: PeerRequest, signature: str, secret: str) -> str:
     return hmac.digest(key, text.encode(), "sha256").hex()
 
 
-def _open_unnamed_file() -> int:
-    # Pythons that are built for old C libraries, such as conda's, lack `memfd_create`.
-    if hasattr(os, "memfd_create"):
-        return os.memfd_create("nonces")
-    with tempfile.TemporaryFile() as file:
-        return os.dup(file.fileno())
-
-
 class NonceCache:
     """The latest nonces, so that a recorded request cannot be sent again.
 
@@ -201,8 +192,9 @@ class NonceCache:
         self._next_offsets = memoryview(mmap.mmap(-1, self._RINGS * 2)).cast("H")
         self._key = os.urandom(16)
         self._thread_lock = threading.Lock()
-        # The kernel releases a lock on this file when its process dies.
-        self._lock_file = _open_unnamed_file()
+        # The kernel releases a lock when its process dies. A pipe can be locked, and needs no disk.
+        reading_end, self._lock_file = os.pipe()
+        os.close(reading_end)
 
     def use(self, nonce: str) -> bool:
         """Remember a nonce; return False when it was used before."""

@@ -357,10 +357,9 @@ def _open_checked(
             problem = f"its file has {file.size_bytes} bytes instead of {size_bytes}"
             if size_bytes in {None, file.size_bytes}:
                 # Find a failing disk now, while the caller can still use another copy.
+                os.pread(file.fileno(), 1, span[0])
                 if span[1]:
                     file_sums.verify_range_here(file, sha256, *span)
-                else:
-                    os.pread(file.fileno(), 1, span[0])
                 return file, ""
     except OSError as error:
         problem = f"its file cannot be read: {error.strerror}"

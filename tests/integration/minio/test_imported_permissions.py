@@ -132,7 +132,6 @@ GENERAL = {
     "get missing": "missing key",
     "put with tags": "upload with tags",
     "bypass": "bypass governance",
-    "locked bucket": "bucket with Object Lock",
     "get acl": "ACLs",
     "put public": "ACLs",
 }

@@ -134,8 +134,8 @@ def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_
     assert other.wait_seconds(bounds, Traffic.NORMAL, tickets) > 50
 
     (tmp_path / "run" / "limits.json").write_text('{"cut off')
-    tickets = other.take(bounds, Traffic.NORMAL, 1000)
-    assert 0 < other.wait_seconds(bounds, Traffic.NORMAL, tickets) <= 1
+    tickets = other.take(bounds, Traffic.NORMAL, 30_000)
+    assert 0 < other.wait_seconds(bounds, Traffic.NORMAL, tickets) <= 30
 
 
 @pytest.mark.needs("redis-server")
