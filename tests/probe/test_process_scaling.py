@@ -83,12 +83,14 @@ def heads_counted(node):
     )
 
 
-def test_processes_follow_the_load_and_keep_connections_and_counts(node):
+def test_processes_follow_the_load_and_keep_connections_and_counts(node, request):
     clients = [Client(node.port) for _ in range(CLIENTS)]
     for client in clients:
+        request.addfinalizer(client.close)
         client.connect()
     clients[0].ask("PUT", BUCKET, "key")
-    [ports] = connections_by_process(node).values()
+    own = [one for one in psutil.Process().net_connections() if one.status == "ESTABLISHED"]
+    ports = {one.laddr.port for one in own if one.raddr.port == node.port}
     stop, sent = threading.Event(), Counter()
 
     def send_until_stopped(client):
@@ -122,8 +124,6 @@ def test_processes_follow_the_load_and_keep_connections_and_counts(node):
     )
     assert heads_counted(node) == sent.total() + CLIENTS
     assert "exited with status" not in (node.directory / "web.log").read_text()
-    for client in clients:
-        client.close()
 
 
 def test_s3_and_health_checks_load_no_heavy_modules(node):
