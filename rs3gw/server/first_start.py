@@ -28,7 +28,7 @@ from rs3gw.server import (
     token_startup,
     unconfirmed_start,
 )
-from rs3gw.storage import clock_shards, s3_bodies
+from rs3gw.storage import clock_shards, s3_bodies, unused_bodies
 from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
@@ -216,6 +216,7 @@ def check(*, has_tables: bool = False) -> None:
     unconfirmed_start.prepare()
     _check_body_endpoint()
     disk_probes.check_all()
+    unused_bodies.create_lock_file()
 
 
 def _check_body_endpoint() -> None:

@@ -105,6 +105,12 @@ def _skip_if_disk_fails(folder: Folder) -> AbstractContextManager[None]:
     return nullcontext() if folder.disk is None else suppress(OSError)
 
 
+def create_lock_file() -> None:
+    """Create it at the start, so that the first sweep of an idle node writes nothing."""
+    with suppress(OSError), try_collector_lock():
+        pass
+
+
 def pause_collection() -> AbstractContextManager[bool]:
     """Keep the collector from deleting any body while the context is open."""
     return _collector_flock(fcntl.LOCK_SH)

@@ -13,10 +13,10 @@ import re
 import shutil
 import sqlite3
 from collections.abc import Callable, Iterator
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from itertools import islice
 from typing import Any
-from weakref import WeakSet
+from weakref import WeakSet, ref
 
 from django.db import Error, OperationalError
 from django.db.backends.sqlite3 import base
@@ -64,11 +64,27 @@ class _Connection(sqlite3.Connection):
             self.close()
 
 
-class WriterLock:
-    """An flock that one connection holds while it writes."""
+def _count_changes(wrapper_ref: "ref[DatabaseWrapper]") -> int:
+    """The reference is weak, so that a connection closes when its thread ends."""
+    wrapper = wrapper_ref()
+    connection = None if wrapper is None else wrapper.connection
+    try:
+        return 0 if connection is None else int(connection.total_changes)
+    except sqlite3.ProgrammingError:
+        return 0
 
-    def __init__(self, path: str) -> None:
+
+class WriterLock:
+    """An flock that one connection holds while it writes.
+
+    Args:
+        count_changes: Returns how many rows the connection has changed so far.
+    """
+
+    def __init__(self, path: str, count_changes: Callable[[], int]) -> None:
         self.path = path
+        self._count_changes = count_changes
+        self._changes_before = 0
         self._fd: int | None = None
         self._acquired_at = 0.0
         self.is_held = False
@@ -85,6 +101,7 @@ class WriterLock:
                 self._fd = os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
             except OSError as error:
                 raise OperationalError(f"{self.path} cannot be opened: {error}") from error
+        self._changes_before = self._count_changes()
         fcntl.flock(self._fd, fcntl.LOCK_EX)
         self.is_held = True
         self._acquired_at = clock.monotonic()
@@ -95,7 +112,9 @@ class WriterLock:
             self.is_held = False
             seconds = clock.monotonic() - self._acquired_at
             try:
-                lock_holds.record(self.path, seconds)
+                # Counting writes to the disk, which a cleanup that finds nothing must not do.
+                if self._count_changes() != self._changes_before:
+                    lock_holds.record(self.path, seconds)
             finally:
                 fcntl.flock(self._fd, fcntl.LOCK_UN)
             if seconds > lock_holds.LOGGED_SECONDS:
@@ -199,7 +218,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         """The lock of this connection; None for a database in memory, which is not shared."""
         name = str(self.settings_dict["NAME"])
         if self._writer_lock is None and not self.is_in_memory_db():
-            self._writer_lock = WriterLock(f"{name}.lock")
+            self._writer_lock = WriterLock(f"{name}.lock", partial(_count_changes, ref(self)))
         return self._writer_lock
 
     @cached_property

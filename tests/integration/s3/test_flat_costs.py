@@ -200,10 +200,10 @@ def test_long_work_is_split_into_transactions(db, transactions):
     assert len(transactions) == 3 + 2
 
 
-def test_holds_of_the_write_lock_are_counted_across_connections(tmp_path):
+def test_holds_of_the_write_lock_that_change_rows_are_counted_across_connections(tmp_path):
     path = str(tmp_path / "db.lock")
-    for _ in range(2):
-        with closing(WriterLock(path)) as lock, lock:
+    for changes in ([0, 1], [5, 5], [5, 7]):
+        with closing(WriterLock(path, iter(changes).__next__)) as lock, lock:
             pass
     lock_holds.record(path, 2.0)
     counts, seconds = lock_holds.read(path)
