@@ -162,8 +162,8 @@ def measure_idle(clusters, seconds):
     def counters(cluster):
         return sum(cluster.processor_seconds()), written_bytes(cluster.pids)
 
-    # The work of starting is not counted.
-    time.sleep(seconds)
+    # The work of starting is not counted: rs3gw records figures for a minute or two after it.
+    time.sleep(4 * seconds)
     before = {name: counters(cluster) for name, cluster in clusters.items()}
     time.sleep(seconds)
     found = {}
