@@ -44,16 +44,14 @@ def store_for_broker(broker_url: str) -> Store | None:
     import redis
 
     if broker_url.startswith(SOCKET_SCHEME):
-        path = broker_url.removeprefix(SOCKET_SCHEME).partition("?")[0]
-        return RedisStore(redis.Redis(unix_socket_path=path, socket_timeout=SOCKET_TIMEOUT_SECONDS))
-    first = trusted_authorities.redis_url(broker_url.partition(";redis")[0])
-    return RedisStore(
-        redis.Redis.from_url(
-            first,
-            socket_timeout=SOCKET_TIMEOUT_SECONDS,
-            socket_connect_timeout=SOCKET_TIMEOUT_SECONDS,
-        )
+        url = "unix://" + broker_url.removeprefix(SOCKET_SCHEME).partition("?")[0]
+    else:
+        url = trusted_authorities.redis_url(broker_url.partition(";redis")[0])
+    # Unlike `Redis()`, this client does not retry for seconds while all transfers wait.
+    client = redis.Redis.from_url(
+        url, socket_timeout=SOCKET_TIMEOUT_SECONDS, socket_connect_timeout=SOCKET_TIMEOUT_SECONDS
     )
+    return RedisStore(client)
 
 
 @contextlib.contextmanager

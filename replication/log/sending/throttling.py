@@ -182,8 +182,7 @@ class Meter:
 
     def _in_store(self, work: Callable[[Store], T]) -> T | None:
         """Return the result of `work`, None if the shared state cannot be used."""
-        now = clock.monotonic()
-        if now < self._retry_at:
+        if clock.monotonic() < self._retry_at:
             return None
         try:
             self._store = self._store or throttle_state.store_for_broker(settings.CELERY_BROKER_URL)
@@ -193,7 +192,7 @@ class Meter:
             logger.warning(
                 "the shared bandwidth count is unavailable; this process counts locally: %s", error
             )
-        self._retry_at = now + STORE_RETRY_SECONDS
+        self._retry_at = clock.monotonic() + STORE_RETRY_SECONDS
         return None
 
 

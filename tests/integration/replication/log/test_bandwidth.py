@@ -156,5 +156,6 @@ def test_processes_share_a_limit_through_redis_and_survive_its_loss(db, settings
     finally:
         server.kill()
         server.wait()
-    tickets = other.take(bounds, Traffic.NORMAL, 1000)
-    assert 0 < other.wait_seconds(bounds, Traffic.NORMAL, tickets) <= 1
+    # The 100 s of the other process are forgotten, and this one still keeps the limit.
+    tickets = other.take(bounds, Traffic.NORMAL, 30_000)
+    assert 0 < other.wait_seconds(bounds, Traffic.NORMAL, tickets) <= 30
