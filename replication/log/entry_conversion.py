@@ -30,6 +30,7 @@ from rs3gw.storage.core.objects import (
     DEFAULT_CONTENT_TYPE,
     MODIFIED_MS,
     NULL_VERSION,
+    EncodedParts,
     Entry,
     ObjectHeaders,
     PartInfo,
@@ -203,7 +204,7 @@ def _payload(entry: Entry) -> dict[str, object]:
     if entry.checksum_type:
         payload["checksum_type"] = entry.checksum_type
     if entry.parts:
-        payload["parts"] = [part.to_json() for part in entry.parts]
+        payload["parts"] = EncodedParts.of(entry.parts).values
     return payload
 
 

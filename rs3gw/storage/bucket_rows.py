@@ -27,6 +27,11 @@ MOVE_ROWS = 500
 _RECENT_DOTS = (
     "SELECT actor, seq, context FROM storage_objectversion WHERE id > %s AND +bucket_id = %s"
 )
+_LAST_TOMBSTONE = (
+    "SELECT actor, seq FROM storage_objectversion WHERE bucket_id = %s AND state = 'tombstone' "
+    "AND actor <= %s ORDER BY actor DESC, seq DESC LIMIT 1"
+)
+_ACTOR_MAX = 2**63 - 1
 
 
 def insert_bucket(
@@ -75,9 +80,9 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
     Needed when two nodes have created the same bucket at the same time.
     """
     MultipartUpload.objects.filter(bucket=source).update(bucket=target)
-    moving = ObjectVersion.objects.filter(bucket=source).exclude(_covered_by_clock(but))
-    if not moving.exists():
+    if not _has_values_beyond_clock(source, but):
         return
+    moving = ObjectVersion.objects.filter(bucket=source).exclude(_covered_by_clock(but))
     stays = ObjectVersion.objects.filter(_covered_by_clock(but), bucket=source).exists()
     if not stays and not ObjectVersion.objects.filter(bucket=target).exists():
         moving.update(**rows.fields_for_bucket_move(source.pk, target.pk))
@@ -94,6 +99,17 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
             merge_entry(replace(entry, bucket_id=target.pk, row_id=None), inline=None)
         if len(ids) < MOVE_ROWS:
             return
+
+
+def _has_values_beyond_clock(bucket: Bucket, seen: VectorClock) -> bool:
+    """A deleted bucket may have millions of tombstones, so only each writer's last is read."""
+    actor = _ACTOR_MAX
+    while dot := database.fetch_one(_LAST_TOMBSTONE, (bucket.pk, actor)):
+        if not seen.covers(*dot):
+            return True
+        actor = dot[0] - 1
+    others = ObjectVersion.objects.filter(bucket=bucket).exclude(state=ObjectState.TOMBSTONE)
+    return others.exclude(_covered_by_clock(seen)).exists()
 
 
 def has_objects_beyond_clock(bucket: Bucket, seen: VectorClock) -> bool:

@@ -202,6 +202,11 @@ class ObjectVersion(models.Model):
             models.Index(
                 fields=["hlc", "id"], condition=Q(state="tombstone"), name="storage_ov_tombstones"
             ),
+            models.Index(
+                fields=["bucket", "actor", "seq"],
+                condition=Q(state="tombstone"),
+                name="storage_ov_tombstone_dots",
+            ),
         ]
 
     def __str__(self) -> str:

@@ -13,7 +13,7 @@ from rs3gw.common import clock, database, identity, ids
 from rs3gw.storage import commit, rows, short_transactions
 from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core import checksums
-from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
+from rs3gw.storage.core.objects import EncodedParts, Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.errors import EntityTooSmall, InvalidPart, InvalidPartOrder, NoSuchUpload
 from rs3gw.storage.models import Bucket, EndedUpload, MultipartUpload, UploadOutcome, UploadPart
 
@@ -188,7 +188,7 @@ def multipart_entry(upload: MultipartUpload, parts: tuple[PartInfo, ...]) -> Ent
         etag=checksums.multipart_etag([part.etag for part in parts]),
         size_bytes=sum(part.size_bytes for part in parts),
         headers=upload_headers(upload),
-        parts=parts,
+        parts=EncodedParts.of(parts),
         last_modified=clock.utcnow(),
         origin_node=identity.load().node_id,
         origin_region=settings.RS3GW_REGION,

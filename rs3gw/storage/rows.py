@@ -30,7 +30,14 @@ from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import damaged_rows
 from rs3gw.storage.core import row_sums
 from rs3gw.storage.core.copy_wanted import STAND_IN
-from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders, PartInfo, ResolvedConflict
+from rs3gw.storage.core.objects import (
+    MODIFIED_MS,
+    EncodedParts,
+    Entry,
+    ObjectHeaders,
+    PartInfo,
+    ResolvedConflict,
+)
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket
@@ -242,7 +249,9 @@ def insert_entry(entry: Entry, *, is_latest: bool) -> int:
     """Insert a version row and return its id."""
     row_id = insert(INSERT_ENTRY, entry_values(entry, is_latest=is_latest))
     if entry.parts:
-        execute_many(_INSERT_PART, [(row_id, part.sha256) for part in entry.parts])
+        # In order, they touch each page of the index once.
+        names = sorted([part.sha256 for part in entry.parts])
+        execute_many(_INSERT_PART, [(row_id, sha256) for sha256 in names])
     return row_id
 
 
@@ -269,7 +278,7 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
         row_sums.dump(dict(headers.tags)) if headers.tags else "{}",
         row_sums.dump(dict(entry.checksums)) if entry.checksums else "{}",
         entry.checksum_type,
-        _parts_column(entry.parts) if entry.parts else "[]",
+        EncodedParts.of(entry.parts).column if entry.parts else "[]",
         entry.origin_node,
         is_latest,
         entry.origin_region,
@@ -279,13 +288,6 @@ def entry_values(entry: Entry, *, is_latest: bool) -> tuple[Any, ...]:
     has_sums = clock.now() >= damaged_rows.checksums_start_time()
     sums = row_sums.row_checksums(values) if has_sums else (None, None)
     return (*values[1:], *sums, entry.last_modified)
-
-
-def _parts_column(parts: Sequence[PartInfo]) -> str:
-    values = [part.to_json() for part in parts]
-    # `dump` is slow for 10,000 parts, and needed only to put several checksums in order.
-    is_ordered = all(len(part.checksums) < 2 for part in parts)
-    return json.dumps(values, ensure_ascii=False) if is_ordered else row_sums.dump(values)
 
 
 def delete_versions(row_ids: Sequence[int], *, keeps_attributes: bool = False) -> None:

@@ -1,5 +1,6 @@
 """Index entries and their headers, as plain values."""
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -139,6 +140,31 @@ class PartInfo:
             sha256=str(sha256),
             checksums={str(name): str(text) for name, text in checksums.items()},
         )
+
+
+class EncodedParts(tuple[PartInfo, ...]):
+    """Parts with their JSON. Encoding 10,000 of them is too slow for a transaction.
+
+    Attributes:
+        values: The list that an event has.
+        column: The text that the index has.
+    """
+
+    values: list[list[object]]
+    column: str
+
+    @classmethod
+    def of(cls, parts: tuple[PartInfo, ...]) -> "EncodedParts":
+        if isinstance(parts, cls):
+            return parts
+        encoded = cls(parts)
+        encoded.values = values = [part.to_json() for part in parts]
+        # `dump` is slow, and needed only to put several checksums in order.
+        is_ordered = all(len(part.checksums) < 2 for part in parts)
+        encoded.column = (
+            json.dumps(values, ensure_ascii=False) if is_ordered else row_sums.dump(values)
+        )
+        return encoded
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

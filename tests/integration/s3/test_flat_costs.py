@@ -187,9 +187,13 @@ def test_transactions_of_an_emptied_bucket_do_not_grow_with_it(s3, transactions,
         transactions.clear()
         s3.delete_bucket(Bucket=name)
         deleting = max(transactions)
+        transactions.clear()
+        s3.create_bucket(Bucket=name)
+        s3.delete_bucket(Bucket=name)
+        reusing_name = max(transactions)
         for _ in range(3):
             log_and_tombstone_cleanup.purge_obsolete_rows()
-        longest.append((deleting, max(transactions)))
+        longest.append((deleting, reusing_name, max(transactions)))
     assert all(is_flat(few, many) for few, many in zip(*longest, strict=True)), longest
 
 

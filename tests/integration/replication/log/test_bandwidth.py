@@ -17,7 +17,7 @@ from replication.models import BandwidthLimit, Lane, LaneState
 from replication.regions.connections import region_writes
 from replication.regions.copying import job_sender
 from replication.regions.rules import rule_writes
-from rs3gw.common import clock
+from rs3gw.common import clock, identity
 from rs3gw.common.environment.broker_url import PIPES, redis_program
 from tests.integration.replication.fake_clock import Clock
 
@@ -140,6 +140,7 @@ def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_
 
 @pytest.mark.needs("redis-server")
 def test_processes_share_a_limit_through_redis_and_survive_its_loss(db, settings, tmp_path):
+    identity.ensure()
     path = tmp_path / "redis.sock"
     command = [redis_program(), "--port", "0", "--unixsocket", str(path), "--save", ""]
     server = subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.DEVNULL)
