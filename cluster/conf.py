@@ -105,7 +105,8 @@ def shared_settings() -> dict[str, str]:
     return {name: str(value).removesuffix(".0") for name, value in values.items()}
 
 
-WEIGHT_MAX = 999.0
+# Below the highest weight that placement accepts.
+CAPACITY_WEIGHT_MAX = 999.0
 # The size of the node's disks.
 capacity_bytes: Slot[[], int] = Slot()
 
@@ -114,7 +115,7 @@ def weight_label() -> str:
     """Return the weight; `auto` is the capacity in TB, in two digits so that it rarely changes."""
     weight = settings.RS3GW_NODE_WEIGHT
     if weight is None:
-        weight = min(WEIGHT_MAX, float(f"{capacity_bytes() / 10**12:.2g}"))
+        weight = min(CAPACITY_WEIGHT_MAX, float(f"{capacity_bytes() / 10**12:.2g}"))
     return f"{weight:g}"
 
 

@@ -20,12 +20,13 @@ from cluster.rpc.calls import (
     call_with_headers,
     start_calls,
 )
-from cluster.rpc.endpoint import Endpoint
+from cluster.rpc.endpoint import MEMBERS_AND_REGIONS, Endpoint
 
 __all__ = [
     "ACKNOWLEDGED",
     "EMPTY",
     "JSON_OBJECT",
+    "MEMBERS_AND_REGIONS",
     "Endpoint",
     "Format",
     "Peer",

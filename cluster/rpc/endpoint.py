@@ -11,6 +11,7 @@ from cluster.transport import REQUEST_TIMEOUT_SECONDS
 Request = TypeVar("Request")
 Answer = TypeVar("Answer")
 Parsed = TypeVar("Parsed")
+MEMBERS_AND_REGIONS = ("cluster", "pair")
 
 
 @dataclass(frozen=True, slots=True)

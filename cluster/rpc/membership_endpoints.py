@@ -5,7 +5,7 @@ from typing import Any, NotRequired, TypedDict
 from cluster.core.gossip import GossipMessage, GossipReply, message_from_json, reply_from_json
 from cluster.core.membership import MemberRecord, record_from_json, records_from_json
 from cluster.rpc.body_formats import EMPTY, JSON_OBJECT, Format, json_of
-from cluster.rpc.endpoint import Endpoint
+from cluster.rpc.endpoint import MEMBERS_AND_REGIONS, Endpoint
 
 
 class NodeIdentity(TypedDict, total=False):
@@ -55,7 +55,7 @@ PING = Endpoint(
     request=EMPTY,
     answer=json_of(NodeIdentity),
     timeout_seconds=3.0,
-    scopes=("cluster", "pair"),
+    scopes=MEMBERS_AND_REGIONS,
 )
 HEARTBEAT = Endpoint(
     "POST",

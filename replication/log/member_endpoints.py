@@ -9,6 +9,7 @@ from typing import Any, NotRequired, TypedDict
 from cluster.rpc import (
     ACKNOWLEDGED,
     JSON_OBJECT,
+    MEMBERS_AND_REGIONS,
     Endpoint,
     Format,
     bytes_of,
@@ -24,7 +25,6 @@ FRAMES_CONTENT_TYPE = "application/x-rs3gw-frames"
 # For requests that a client waits for.
 QUICK_SECONDS = 2.0
 PAGE_SECONDS = 30.0
-_ANY_NODE = ("cluster", "pair")
 _BATCH = bytes_of(BATCH_CONTENT_TYPE)
 _MERGED = constant(b"joined")
 
@@ -54,7 +54,7 @@ EVENTS = Endpoint(
     request=_BATCH,
     answer=Format(encode_results, decode_results),
     timeout_seconds=30.0,
-    scopes=_ANY_NODE,
+    scopes=MEMBERS_AND_REGIONS,
 )
 CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE))
 # Takes a stream, so it is no `Endpoint`.
@@ -64,7 +64,7 @@ WANTED_BODIES = Endpoint(
     "/_cluster/blobs/wanted",
     request=json_of(OfferedBodies),
     answer=json_of(WantedBodies),
-    scopes=_ANY_NODE,
+    scopes=MEMBERS_AND_REGIONS,
 )
 HELD_BODIES = Endpoint(
     "POST",
@@ -80,7 +80,7 @@ CANARY = Endpoint(
     "/_cluster/canary",
     request=bytes_of("application/octet-stream"),
     answer=text_of(),
-    scopes=_ANY_NODE,
+    scopes=MEMBERS_AND_REGIONS,
 )
 
 
@@ -132,7 +132,7 @@ FRONTIER = Endpoint(
     "/_cluster/frontier",
     request=query_of(FrontierQuery),
     answer=JSON_OBJECT,
-    scopes=_ANY_NODE,
+    scopes=MEMBERS_AND_REGIONS,
 )
 READ_REGISTERS = Endpoint(
     "GET",

@@ -20,6 +20,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.voting_sets import Electorate
 from cluster.peer.auth import SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
+from cluster.rpc import MEMBERS_AND_REGIONS
 from replication.log import bodies, region_hooks
 from replication.log.core import encrypted_streams
 from replication.log.core.batch_encoding import (
@@ -232,7 +233,7 @@ def forwarded_blob(request: SignedRequest) -> HttpResponse:
     return _install_blob(staged)
 
 
-@signed(body="stream", scopes=("cluster", "pair"))
+@signed(body="stream", scopes=MEMBERS_AND_REGIONS)
 def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     """Store a body (PUT) or return it (GET)."""
     if not _SHA256.match(sha256):

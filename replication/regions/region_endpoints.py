@@ -6,6 +6,7 @@ from cluster.rpc import (
     ACKNOWLEDGED,
     EMPTY,
     JSON_OBJECT,
+    MEMBERS_AND_REGIONS,
     Endpoint,
     Format,
     bytes_of,
@@ -16,7 +17,6 @@ from cluster.rpc import (
 
 INVITE_SCOPE = "invite"
 _PAIRED = ("pair",)
-_ANY_NODE = ("cluster", "pair")
 
 
 class Addresses(TypedDict):
@@ -126,7 +126,7 @@ SPACE = Endpoint(
     request=EMPTY,
     answer=_FREE_BYTES,
     timeout_seconds=2.0,
-    scopes=_ANY_NODE,
+    scopes=MEMBERS_AND_REGIONS,
 )
 RULES = Endpoint("GET", "/_cluster/rules", request=EMPTY, answer=json_of(RuleList), scopes=_PAIRED)
 LINKS = Endpoint("GET", "/_cluster/links", request=EMPTY, answer=json_of(LinkList), scopes=_PAIRED)
@@ -146,7 +146,7 @@ TRACE = Endpoint(
     request=JSON_OBJECT,
     answer=JSON_OBJECT,
     timeout_seconds=2.0,
-    scopes=_ANY_NODE,
+    scopes=MEMBERS_AND_REGIONS,
 )
 
 

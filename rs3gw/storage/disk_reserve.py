@@ -3,6 +3,7 @@
 import errno
 import shutil
 from functools import lru_cache
+from pathlib import Path
 
 from django.conf import settings
 from django.db import connection
@@ -22,10 +23,23 @@ def reserve_bytes(total_bytes: int) -> float:
     return min(RESERVE_BYTES, RESERVE_FRACTION * total_bytes)
 
 
+def _spare_bytes(directory: Path, reserves: float = 1) -> float:
+    disk = shutil.disk_usage(directory)
+    return disk.free - reserves * reserve_bytes(disk.total)
+
+
 def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
-    """Return whether the disk has `reserves` times its reserve free."""
-    disk = shutil.disk_usage(settings.RS3GW_DATA_DIR)
-    return disk.free + more_bytes >= reserves * reserve_bytes(disk.total)
+    """Return whether the disk of the data directory has `reserves` times its reserve free."""
+    return _spare_bytes(settings.RS3GW_DATA_DIR, reserves) + more_bytes >= 0
+
+
+def require_space(directory: Path, size_bytes: int = 0) -> None:
+    """Raise `OSError` unless so many more bytes leave the reserve of a directory's disk free."""
+    spare_bytes = _spare_bytes(directory)
+    if spare_bytes < 0:
+        raise disk_full_error()
+    if spare_bytes < size_bytes:
+        raise OSError(errno.EFBIG, "no disk of this node has room for a body of this size")
 
 
 @process_state.resettable

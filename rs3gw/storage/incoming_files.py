@@ -4,7 +4,6 @@ import contextlib
 import errno
 import os
 import secrets
-import shutil
 import tempfile
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -42,16 +41,6 @@ def no_disk_error() -> OSError:
     if any(disk.state == DiskState.FULL for disk in disk_list.all_disks()):
         return disk_reserve.disk_full_error()
     return OSError(errno.ENODEV, "no disk of this node takes writes")
-
-
-def require_space(folder: Folder, size_bytes: int = 0) -> None:
-    """Raise `OSError` unless so many more bytes leave the reserve free; call it in `run`."""
-    usage = shutil.disk_usage(folder.root)
-    spare_bytes = usage.free - disk_reserve.reserve_bytes(usage.total)
-    if spare_bytes < 0:
-        raise disk_reserve.disk_full_error()
-    if spare_bytes < size_bytes:
-        raise OSError(errno.EFBIG, "no disk of this node has room for a body of this size")
 
 
 class IncomingFile:
@@ -130,7 +119,7 @@ def _create(
 ) -> BodyFile:
     folder.make_directory(folder.incoming)
     if folder.disk is not None and sums is None:
-        require_space(folder, expected_bytes)
+        disk_reserve.require_space(folder.root, expected_bytes)
     descriptor, name = tempfile.mkstemp(dir=folder.incoming)
     file = BodyFile(folder, descriptor, "wb")
     file.name = name
@@ -149,7 +138,7 @@ def _append(file: BodyFile, chunks: list[Chunk], sums: BlockSums | None) -> None
         write_all(file, chunk)
     writeback.start_writeback(file.fileno(), before_bytes, before_bytes + sum(map(len, chunks)))
     if sums is not None:
-        require_space(file.folder)
+        disk_reserve.require_space(file.folder.root)
         file_sums.store_sums(file, sums)
         # A failed sync fails the request; it is never tried again on the same file.
         os.fsync(file.fileno())

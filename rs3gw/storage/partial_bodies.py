@@ -12,14 +12,13 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from rs3gw.storage import blobs, file_sums
+from rs3gw.storage import blobs, disk_reserve, file_sums
 from rs3gw.storage.core.block_sums import BlockHasher
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, StorageFull
 from rs3gw.storage.incoming_files import (
     folders_for_writing,
     no_disk_error,
-    require_space,
     write_all,
 )
 
@@ -84,7 +83,7 @@ def _open_at(folder: Folder, sha256: str, start: int) -> BodyFile:
                 f"Only {found_bytes} bytes of the body are here. Resume from that offset."
             )
         file.truncate(start)
-        require_space(folder)
+        disk_reserve.require_space(folder.root)
     except BaseException as error:
         _delete_if_disk_full(path, error)
         file.close_now()

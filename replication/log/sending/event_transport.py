@@ -400,7 +400,8 @@ def _sole_transfer(
         yield True
         return
     deadline = clock.monotonic() + size_bytes / OTHER_TRANSFER_BYTES_PER_SECOND_MIN
-    with contextlib.closing(TransferLock(client.name, sha256)) as lock:
+    lock = TransferLock(client.name, sha256)
+    try:
         is_locked = False
         # Asking also ends the wait for a member that has stopped answering.
         is_missing = True
@@ -409,6 +410,8 @@ def _sole_transfer(
             is_locked = lock.acquire(MEMBER_POLL_SECONDS)
             is_missing = lacks_body(client, sha256, size_bytes)
         yield is_missing
+    finally:
+        lock.release()
 
 
 def _send_body(

@@ -112,7 +112,7 @@ class Forwarding:
         with self._changed:
             self._open_streams.discard(node_id)
             if lock := self._locks.pop(node_id, None):
-                lock.close()
+                lock.release()
         _stream_slots.release()
 
     def _follow(self, file: BodyFile) -> Iterator[bytes]:

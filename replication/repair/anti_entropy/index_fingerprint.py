@@ -5,7 +5,7 @@ from typing import TypedDict
 
 from cluster.errors import PeerError
 from cluster.peer.serving import Caller, serve
-from cluster.rpc import Endpoint, call, json_of
+from cluster.rpc import MEMBERS_AND_REGIONS, Endpoint, call, json_of
 from cluster.rpc.body_formats import EMPTY
 from cluster.rpc.calls import Peer
 from replication.repair.anti_entropy import index_queries, index_sums
@@ -27,7 +27,7 @@ FINGERPRINT = Endpoint(
     request=EMPTY,
     answer=json_of(Fingerprint),
     timeout_seconds=10.0,
-    scopes=("cluster", "pair"),
+    scopes=MEMBERS_AND_REGIONS,
 )
 
 

@@ -7,19 +7,15 @@ is deleted only while the row names another disk.
 
 import contextlib
 import errno
-import fcntl
 import hashlib
-import os
-import struct
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 
-from django.conf import settings
 from django.db.models import Count, Sum
 
-from rs3gw.common import clock, database, node_confirmation
+from rs3gw.common import database, node_confirmation
+from rs3gw.common.named_locks import NamedLock
 from rs3gw.storage import commit
 from rs3gw.storage.core.disk_states import Disk
 from rs3gw.storage.disks import disk_list
@@ -28,7 +24,6 @@ from rs3gw.storage.models import BodyLocation
 
 LOCK_NAME = "bodies.lock"
 LOCK_SECONDS_MAX = 10.0
-LOCK_RETRY_SECONDS = 0.002
 BATCH_ROWS = 200
 _SELECT = "SELECT disk FROM storage_bodylocation WHERE sha256 = %s"
 _INSERT = "INSERT INTO storage_bodylocation (sha256, disk, size_bytes) VALUES (%s, %s, %s) "
@@ -71,7 +66,7 @@ def search_unindexed(sha256: str) -> Folder | None:
     return None
 
 
-class BodyLock:
+class BodyLock(NamedLock):
     """The lock on one body in one folder, among all threads and processes.
 
     Raises:
@@ -79,23 +74,9 @@ class BodyLock:
     """
 
     def __init__(self, folder: Folder, sha256: str, wait_seconds: float = LOCK_SECONDS_MAX) -> None:
-        offset = int.from_bytes(hashlib.sha256(f"{folder.id}{sha256}".encode()).digest()[:7])
-        request = struct.pack("hhqqi", fcntl.F_WRLCK, os.SEEK_SET, offset, 1, 0)
-        self._file = Path(settings.RS3GW_DATA_DIR, LOCK_NAME).open("ab", buffering=0)  # noqa: SIM115
-        gives_up_at = clock.monotonic() + wait_seconds
-        while True:
-            try:
-                fcntl.fcntl(self._file, fcntl.F_OFD_SETLK, request)
-            except BlockingIOError:
-                if clock.monotonic() >= gives_up_at:
-                    self.release()
-                    raise BodyLocked from None
-                clock.sleep(LOCK_RETRY_SECONDS)
-            else:
-                return
-
-    def release(self) -> None:
-        self._file.close()
+        super().__init__(LOCK_NAME, f"{folder.id}{sha256}")
+        if not self.acquire(wait_seconds):
+            raise BodyLocked
 
     def __enter__(self) -> None:
         return None
