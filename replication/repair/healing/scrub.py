@@ -6,7 +6,7 @@ index are compared with their checksums.
 
 import itertools
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
@@ -90,7 +90,7 @@ def _scrub_files(turn: Turn[HealingJob], tranquility: float) -> bool:
         if disks:
             _scrub_side_by_side(turn, batch, tranquility)
         else:
-            _scrub_body(turn, batch[0], body_upkeep.verify_file, tranquility)
+            _scrub_file(turn, batch[0], tranquility)
         turn.job.cursor = FILES + batch[-1]
     turn.job.cursor = SMALL
     return True
@@ -123,9 +123,12 @@ def _scrub_inline_bodies(turn: Turn[HealingJob], tranquility: float) -> bool:
         if not names:
             turn.job.cursor = ENTRIES
             return True
+        # A pause costs several times as much as checking a small body, so a batch shares one.
+        began_at = clock.monotonic()
         for sha256 in names:
-            _scrub_body(turn, sha256, body_upkeep.verify_inline, tranquility)
+            _count(turn, sha256, body_upkeep.verify_inline(sha256))
             turn.job.cursor = SMALL + sha256
+        turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
     return False
 
 
@@ -159,15 +162,10 @@ def _recount_sums(turn: Turn[HealingJob], tranquility: float) -> bool:
     return False
 
 
-def _scrub_body(
-    turn: Turn[HealingJob],
-    sha256: str,
-    read_body: Callable[[str], CheckResult | None],
-    tranquility: float,
-) -> None:
-    """Verify a body and quarantine it if it is damaged, then pause."""
+def _scrub_file(turn: Turn[HealingJob], sha256: str, tranquility: float) -> None:
+    """Verify a file and quarantine it if it is damaged, then pause."""
     began_at = clock.monotonic()
-    _count(turn, sha256, read_body(sha256))
+    _count(turn, sha256, body_upkeep.verify_file(sha256))
     turn.sleep(pause_seconds(clock.monotonic() - began_at, tranquility))
 
 
