@@ -248,23 +248,24 @@ def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
 def _receive_blob(request: SignedRequest, sha256: str) -> HttpResponse:
     """Store a body, or with `?from=` the rest of one whose transfer was interrupted."""
     start = parse_count(request.GET.get("from", ""))
-    stream = request.META["wsgi.input"]
+    stream, sender = request.META["wsgi.input"], sender_of(request)
     chunks: Iterator[bytes] = iter(partial(stream.read, READ_BYTES), b"")
     if request.content_type == event_transport.CONTENT_TYPE:
         about = event_transport.body_stream_label(sha256, start or 0)
-        chunks = encrypted_streams.decode(
-            chunks, about=about, keys=_link_keys(sender_of(request).region)
-        )
+        chunks = encrypted_streams.decode(chunks, about=about, keys=_link_keys(sender.region))
     try:
         if start is None:
-            return _receive_whole_blob(sha256, chunks)
+            # A body from another region is sent on to the members.
+            return _receive_whole_blob(sha256, chunks, stays_cached=not sender.is_member())
         return _resume_blob_receive(sha256, start, chunks)
     except BrokenStream as error:
         return _error_response(400, "BrokenStream", str(error))
 
 
-def _receive_whole_blob(sha256: str, chunks: Iterator[bytes]) -> HttpResponse:
-    staged = blobs.stage_raw(chunks)
+def _receive_whole_blob(
+    sha256: str, chunks: Iterator[bytes], *, stays_cached: bool
+) -> HttpResponse:
+    staged = blobs.stage_raw(chunks, stays_cached=stays_cached)
     if staged.sha256_hex != sha256:
         staged.discard()
         return _error_response(422, "BadDigest", "The bytes do not match the hash in the path.")

@@ -117,14 +117,16 @@ def stage(
         StorageFull: The disk is full or fails.
     """
     digests = Digests(algorithms)
+
+    def new_file() -> IncomingFile:
+        return IncomingFile(folders_for_writing(), expected_bytes, on_write)
+
     if key is None:
-        return _stage(
-            chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES, expected_bytes, on_write
-        )
+        return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES, new_file)
     salt = secrets.token_bytes(encrypted_bodies.SALT_BYTES)
     with contextlib.closing(parallel_digests.hashed(chunks, digests)) as hashed:
         encrypted = encrypted_bodies.encrypt_stream(_limit_size(hashed, digests), key, salt)
-        body = stage_raw(encrypted, expected_bytes=expected_bytes, on_write=on_write)
+        body = _stage_as_stored(encrypted, new_file)
     body.size_bytes, body.md5_hex, body.plain_sha256_hex, body.checksums = digests.finish()
     return body
 
@@ -134,21 +136,30 @@ def stage_raw(
     *,
     expected_bytes: int = 0,
     folders: Sequence[Folder] | None = None,
-    on_write: OnWrite | None = None,
+    stays_cached: bool = False,
 ) -> StagedBody:
     """Receive a body as a node stores it, encrypted or not; nothing but its name is computed.
 
     Args:
         folders: Where to write it, the best first; by default, on any disk that has room.
+        stays_cached: Keep a large body in the page cache, because it is about to be read.
 
     Raises:
         EntityTooLarge: No body of RS3GW_OBJECT_SIZE_MAX is so large, even when it is encrypted.
         StorageFull: The disk is full or fails.
     """
+
+    def new_file() -> IncomingFile:
+        return IncomingFile(
+            folders or folders_for_writing(), expected_bytes, stays_cached=stays_cached
+        )
+
+    return _stage_as_stored(chunks, new_file)
+
+
+def _stage_as_stored(chunks: Iterable[bytes], new_file: Callable[[], IncomingFile]) -> StagedBody:
     size_max_bytes = encrypted_bodies.encrypted_size(settings.RS3GW_OBJECT_SIZE_MAX_BYTES)
-    return _stage(
-        chunks, Digests(also=["sha256"]), size_max_bytes, expected_bytes, on_write, folders
-    )
+    return _stage(chunks, Digests(also=["sha256"]), size_max_bytes, new_file)
 
 
 def _limit_size(chunks: Iterable[bytes], digests: Digests) -> Iterator[bytes]:
@@ -162,9 +173,7 @@ def _stage(
     chunks: Iterable[bytes],
     digests: Digests,
     size_max_bytes: int,
-    expected_bytes: int,
-    on_write: OnWrite | None,
-    folders: Sequence[Folder] | None = None,
+    new_file: Callable[[], IncomingFile],
 ) -> StagedBody:
     head = bytearray()
     iterator = iter(chunks)
@@ -172,8 +181,7 @@ def _stage(
         digests.update(chunk)
         head += chunk
         if len(head) > settings.RS3GW_INLINE_BODY_MAX_BYTES:
-            file = IncomingFile(folders or folders_for_writing(), expected_bytes, on_write)
-            return _stage_file(file, head, iterator, digests, size_max_bytes)
+            return _stage_file(new_file(), head, iterator, digests, size_max_bytes)
     if not disk_reserve.has_database_space(int(clock.monotonic() * 10)):
         raise StorageFull.because("The body cannot be written", disk_reserve.disk_full_error())
     return StagedBody(*digests.finish(), inline=bytes(head))
@@ -263,7 +271,7 @@ def copy_file(
         size_bytes = file.run(partial(os.fstat, file.fileno())).st_size
         if not size_bytes:
             raise OSError(errno.EIO, "it is empty")
-        copy = IncomingFile(folders, size_bytes)
+        copy = IncomingFile(folders, size_bytes, stays_cached=False)
         try:
             for chunk in paced(file_sums.read_range(file, sha256, 0, size_bytes)):
                 with _write_errors_as_full():

@@ -50,11 +50,18 @@ class IncomingFile:
 
     Args:
         expected_bytes: The body's size if it is known, to choose a disk that has room.
+        stays_cached: False for a copy that nobody is about to read.
     """
 
     def __init__(
-        self, folders: Sequence[Folder], expected_bytes: int = 0, on_write: OnWrite | None = None
+        self,
+        folders: Sequence[Folder],
+        expected_bytes: int = 0,
+        on_write: OnWrite | None = None,
+        *,
+        stays_cached: bool = True,
     ) -> None:
+        self._stays_cached = stays_cached
         self._folders = folders
         self._on_write = on_write
         self._expected_bytes = expected_bytes
@@ -94,7 +101,8 @@ class IncomingFile:
             self._file = self._create_on_any_disk(chunks, sums)
             return self._file
         try:
-            self._file.run(partial(_append, self._file, chunks, sums), size_bytes)
+            append = partial(_append, self._file, chunks, sums, stays_cached=self._stays_cached)
+            self._file.run(append, size_bytes)
         except OSError as error:
             self._file.folder.report_write_error(error)
             raise
@@ -131,12 +139,17 @@ def _create(
     return file
 
 
-def _append(file: BodyFile, chunks: list[Chunk], sums: BlockSums | None) -> None:
+def _append(
+    file: BodyFile, chunks: list[Chunk], sums: BlockSums | None, *, stays_cached: bool = True
+) -> None:
     """Write chunks; with `sums`, they are the last ones."""
     before_bytes = file.tell()
     for chunk in chunks:
         write_all(file, chunk)
-    writeback.start_writeback(file.fileno(), before_bytes, before_bytes + sum(map(len, chunks)))
+    after_bytes = before_bytes + sum(map(len, chunks))
+    writeback.start_writeback(file.fileno(), before_bytes, after_bytes)
+    if not stays_cached:
+        writeback.drop_written_pages(file.fileno(), before_bytes, after_bytes)
     if sums is not None:
         disk_reserve.require_space(file.folder.root)
         file_sums.store_sums(file, sums)

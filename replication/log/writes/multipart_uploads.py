@@ -304,7 +304,8 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
         stored_bytes = encrypted_size(part.size_bytes) if is_sealed else part.size_bytes
         if (not part.size_bytes and not is_sealed) or bodies.has_body(part.sha256):
             continue
-        body = blobs.stage_raw(bodies.read_body_range(part.sha256, stored_bytes, 0, stored_bytes))
+        chunks = bodies.read_body_range(part.sha256, stored_bytes, 0, stored_bytes)
+        body = blobs.stage_raw(chunks, stays_cached=True)
         if body.sha256_hex != part.sha256:
             body.discard()
             raise InvalidPart(f"Part {part.number} arrived damaged. Complete the upload again.")
