@@ -19,6 +19,7 @@ from django.db import DatabaseError, OperationalError, transaction
 
 from rs3gw.common import clock
 from rs3gw.common.database import thread_connection
+from rs3gw.common.returning_writers import ReturningWriters
 from rs3gw.common.sqlite.wal_sync import HAS_FAILED, SYNCED, WalSync
 from rs3gw.storage.errors import NotSynced, StorageBusy
 
@@ -59,15 +60,17 @@ _waiting: queue.SimpleQueue[_Job] = queue.SimpleQueue()
 _unsynced: queue.SimpleQueue[tuple[WalSync, int, list[_Job]]] = queue.SimpleQueue()
 # The first thread that takes it starts the two threads.
 _threads_started = threading.Lock()
+returning_writers = ReturningWriters()
 
 
-def run(change: Callable[[], T], *, then: AfterCommit = None) -> T:
+def run(change: Callable[[], T], *, then: AfterCommit = None, may_wait: bool = False) -> T:
     """Run `change` in a transaction and return its result once it is durable.
 
     Args:
         change: Must touch nothing but the database, and may run more than once.
         then: Called as soon as others can read the change, which may be before its sync. Changes
             of one transaction share a call.
+        may_wait: Its commit may wait for `returning_writers`. Any other change ends that wait.
 
     Raises:
         StorageBusy: Too many changes wait.
@@ -82,7 +85,7 @@ def run(change: Callable[[], T], *, then: AfterCommit = None) -> T:
             then()
         return result
     job = _Job(change, then)
-    if not _enqueue(job):
+    if not _enqueue(job, may_wait=may_wait):
         raise StorageBusy
     if not job.done.acquire(timeout=COMMIT_TIMEOUT_SECONDS):
         raise NotSynced
@@ -103,13 +106,17 @@ def run_in_background(change: Callable[[], Any]) -> bool:
     return True
 
 
-def _enqueue(job: _Job) -> bool:
+def _enqueue(job: _Job, *, may_wait: bool = False) -> bool:
     if _threads_started.acquire(blocking=False):
         threading.Thread(target=_commit_forever, name="commit", daemon=True).start()
         threading.Thread(target=_sync_forever, name="sync", daemon=True).start()
     if _waiting.qsize() + _unsynced.qsize() >= QUEUE_MAX:
         return False
     _waiting.put(job)
+    if may_wait:
+        returning_writers.count_arrival()
+    else:
+        returning_writers.stop_waiting()
     return True
 
 
@@ -119,6 +126,7 @@ def _commit_forever() -> None:
     quiet_commits = 0
     while True:
         group = [_waiting.get()]
+        returning_writers.wait()
         try:
             wal = database.wal_sync
             if wal.numbers[HAS_FAILED]:

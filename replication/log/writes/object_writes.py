@@ -434,7 +434,7 @@ def _write_and_replicate(
         request_ids.record_write(event.actor, event.seq)
         return stored
     with quorum_reads.lock_key(bucket, key) if is_exclusive else nullcontext():
-        stored, event = commit.run(change)
+        stored, event = commit.run(change, may_wait=True)
         write = _UnconfirmedWrite(bucket, shard, stored)
         # A write that beats one under a claim is concurrent with it, so their order is free.
         restamp = None if is_exclusive else write.restamp

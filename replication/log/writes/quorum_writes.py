@@ -34,6 +34,8 @@ from replication.log.receiving.deferral import DEFER_SECONDS
 from replication.log.sending import deliveries, event_transport, link_breakers
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids
+from rs3gw.common.returning_writers import ReturningWriters
+from rs3gw.storage import commit
 from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
 
 logger = logging.getLogger(__name__)
@@ -186,6 +188,7 @@ class PeerPusher:
         self._answered_at = self._deferred_until = 0.0
         self._stream_batches = 0
         self._asks_to_defer = False
+        self._returning = ReturningWriters()
 
     def submit(self, write: PendingWrite, *, is_urgent: bool = True) -> None:
         """Queue a write for this member, or fail it at once if the member is skipped."""
@@ -194,6 +197,7 @@ class PeerPusher:
             write.fail(self.node_id)
             return
         self._queue.put(write)
+        self._returning.count_arrival()
         if (is_urgent or self._queue.qsize() >= BATCH_EVENTS_MAX) and self._urgent.empty():
             self._urgent.put(None)
         with self._lock:
@@ -227,6 +231,7 @@ class PeerPusher:
             batch = [self._queue.get(timeout=IDLE_SECONDS)]
         except queue.Empty:
             return []
+        self._returning.wait()
         now = clock.monotonic()
         is_stream = now - self._answered_at < STREAM_PAUSE_SECONDS
         self._stream_batches = self._stream_batches + 1 if is_stream else 0
@@ -293,8 +298,10 @@ class PeerPusher:
         self, batch: list[PendingWrite], answer: event_transport.BatchResponse
     ) -> list[ReplicationEvent]:
         """Pass each write its result; return the events that the member has."""
-        if batch[-1].state() == "pending":
+        is_needed = batch[-1].state() == "pending"
+        if is_needed:
             self.needed_at = self._answered_at
+            self._returning.expect(len(batch))
         member_sets = member_sets_from_header(answer.members)
         joining = joining_ids_from_header(answer.members)
         by_dot = {(result.actor, result.seq): result for result in answer.results}
@@ -312,6 +319,8 @@ class PeerPusher:
                 write.record_newer(self.node_id, result.newer)
             else:
                 write.confirm(self.node_id)
+        if is_needed and batch[-1].state() == "reached":
+            commit.returning_writers.expect(len(batch))
         return confirmed
 
 
