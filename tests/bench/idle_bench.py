@@ -1,8 +1,17 @@
-"""What idle nodes read, write and compute: `make bench-idle`."""
+"""What idle nodes read, write and compute: `make bench-idle`, as root.
+
+The nodes get a disk of their own, so that the kernel counts only their reads and writes.
+"""
 
 import argparse
+import contextlib
+import sys
+import tempfile
+from pathlib import Path
 
 from tests.bench import report
+from tests.chaos.lab import able
+from tests.chaos.lab.disk import Disk
 from tests.probe import idle_nodes
 from tests.probe.cluster import DevCluster
 from tests.webhooks import webhook
@@ -14,42 +23,61 @@ SETUPS = {
     "a region of three with a mirror": "us-east-1:3,eu-west-1:1",
     "a node alone": "us-east-1:1",
 }
-COLUMNS = ["Node", "read", "written", "changed files", "share of a core", "memory", "last write"]
+DISK_MIB = 2048
+COLUMNS = ["Nodes", "read", "written", "changed files", "share of a core", "memory", "last write"]
+
+
+@contextlib.contextmanager
+def _own_disk():
+    """Yield a new disk that has all temporary directories meanwhile."""
+    with tempfile.TemporaryDirectory(prefix="rs3gw-idle-") as name:
+        disk = Disk(Path(name, "image"), Path(name, "disk"), DISK_MIB)
+        try:
+            disk.create()
+            tempfile.tempdir = str(disk.mount_point)
+            yield disk
+        finally:
+            tempfile.tempdir = None
+            disk.destroy()
 
 
 def measure(name, minutes, *, is_scraped):
-    """Return a table row for each node of a setup."""
+    """Return the table row of a setup."""
     settings = {"RS3GW_METRICS_TOKEN": idle_nodes.METRICS_TOKEN}
-    with webhook() as hook, DevCluster(topology=SETUPS[name], settings=settings) as cluster:
+    with (
+        _own_disk() as disk,
+        webhook() as hook,
+        DevCluster(topology=SETUPS[name], settings=settings) as cluster,
+    ):
+        assert cluster.directory.is_relative_to(disk.mount_point)
         idle_nodes.furnish(cluster, hook.url)
         trailing_seconds = idle_nodes.wait_until_silent(cluster, SILENT_SECONDS)
-        usage = idle_nodes.measure(cluster, 60 * minutes, is_scraped=is_scraped)
+        before = disk.transferred_bytes()
+        nodes = idle_nodes.measure(cluster, 60 * minutes, is_scraped=is_scraped).values()
+        after = disk.transferred_bytes()
     return [
-        [
-            f"{node_id} in {name}" if "," in name or ":1" not in SETUPS[name] else name,
-            f"{one.read_bytes:,} B",
-            f"{one.written_bytes:,} B",
-            ", ".join(one.changed_files) or "0",
-            f"{100 * one.core_share:.2f} %",
-            f"{one.memory_mib:.0f} MiB",
-            f"{trailing_seconds:.0f} s",
-        ]
-        for node_id, one in usage.items()
+        name,
+        *(f"{now - earlier:,} B" for earlier, now in zip(before, after, strict=True)),
+        ", ".join(sorted({file for one in nodes for file in one.changed_files})) or "0",
+        f"{100 * max(one.core_share for one in nodes):.2f} %",
+        f"{max(one.memory_mib for one in nodes):.0f} MiB",
+        f"{trailing_seconds:.0f} s",
     ]
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--minutes", type=float, default=10.0)
     parser.add_argument("--setup", choices=SETUPS, action="append", help="default: the first")
     parser.add_argument("--scrape", action="store_true", help="also ask for health and metrics")
     parser.add_argument("--write-docs", action="store_true")
     options = parser.parse_args()
+    if reasons := able.missing():
+        sys.exit(f"The nodes cannot get a disk of their own: {reasons[0]}.")
     facts = report.facts(**{"idle minutes": f"{options.minutes:g}"})
     rows = [
-        row
+        measure(name, options.minutes, is_scraped=options.scrape)
         for name in options.setup or list(SETUPS)[:1]
-        for row in measure(name, options.minutes, is_scraped=options.scrape)
     ]
     report.publish("idle", f"{facts}\n\n{report.table(COLUMNS, rows)}", options.write_docs)
 
