@@ -68,7 +68,7 @@ def measure(name, minutes, *, is_scraped):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--minutes", type=float, default=10.0)
-    parser.add_argument("--setup", choices=SETUPS, action="append", help="default: the first")
+    parser.add_argument("--setup", choices=SETUPS, action="append", help="default: the first two")
     parser.add_argument("--scrape", action="store_true", help="also ask for health and metrics")
     parser.add_argument("--write-docs", action="store_true")
     options = parser.parse_args()
@@ -77,7 +77,7 @@ def main():
     facts = report.facts(**{"idle minutes": f"{options.minutes:g}"})
     rows = [
         measure(name, options.minutes, is_scraped=options.scrape)
-        for name in options.setup or list(SETUPS)[:1]
+        for name in options.setup or list(SETUPS)[:2]
     ]
     report.publish("idle", f"{facts}\n\n{report.table(COLUMNS, rows)}", options.write_docs)
 

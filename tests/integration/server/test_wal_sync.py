@@ -9,7 +9,7 @@ import pytest
 from django.db import OperationalError
 
 from cluster.transport import PeerClient
-from rs3gw.common import database, identity
+from rs3gw.common import database, identity, returning_writers
 from rs3gw.storage import clock_shards, commit, unused_bodies
 from rs3gw.storage.errors import NotSynced
 from rs3gw.storage.models import ClockShard
@@ -69,3 +69,17 @@ def test_failed_sync_blocks_commits_until_wal_is_rewritten(monkeypatch):
     monkeypatch.setattr(os, "pwrite", lambda *args: offsets.append(args[2]) or pwrite(*args))
     count_up()
     assert (count(), offsets[0]) == (2, 0)
+
+
+@pytest.mark.parametrize("may_wait", [True, False])
+def test_commit_waits_for_returning_writers_until_another_change_comes(monkeypatch, may_wait):
+    monkeypatch.setattr(returning_writers, "WAIT_SECONDS_MAX", 3600)
+    monkeypatch.setattr(returning_writers, "EXPECTED_SECONDS", 3600)
+    commit.returning_writers.expect(3 if may_wait else 100)
+    has_run = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        early = [pool.submit(commit.run, has_run.set, may_wait=True) for _ in range(2)]
+        has_run_early = has_run.wait(0.2)
+        commit.run(has_run.set, may_wait=may_wait)
+        assert [one.result(30) for one in early] == [None, None]
+    assert not has_run_early

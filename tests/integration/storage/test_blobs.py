@@ -7,7 +7,7 @@ import pytest
 from django.conf import settings
 
 from rs3gw.common import clock
-from rs3gw.storage import blobs, file_sums, rows, unused_bodies
+from rs3gw.storage import blobs, file_sums, rows, unused_bodies, writeback
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.checksums import ALGORITHMS, checksum_of
 from rs3gw.storage.disks.body_folders import data_folder
@@ -153,3 +153,19 @@ def test_digests_of_a_large_body_equal_those_of_one_pass(algorithm):
     assert body.md5_hex == hashlib.md5(whole, usedforsecurity=False).hexdigest()
     assert body.sha256_hex == hashlib.sha256(whole).hexdigest()
     assert body.checksums == {algorithm: checksum_of(algorithm, whole)}
+
+
+@pytest.mark.parametrize("stays_cached", [True, False])
+def test_only_a_copy_that_nobody_reads_is_dropped_from_the_page_cache(monkeypatch, stays_cached):
+    dropped, advise = [], os.posix_fadvise
+
+    def record(descriptor, start, length, advice):
+        dropped.append(start + length)
+        advise(descriptor, start, length, advice)
+
+    monkeypatch.setattr(os, "posix_fadvise", record)
+    data = os.urandom(2 * writeback.CACHED_BYTES)
+    body = blobs.stage_raw(chunks(data), stays_cached=stays_cached)
+    assert body.temporary.read_bytes() == data
+    assert max(dropped, default=0) == (0 if stays_cached else writeback.CACHED_BYTES)
+    body.discard()
