@@ -120,9 +120,11 @@ def _stale_buckets() -> list[Bucket]:
     """Return the buckets whose figures are out of date."""
     served = Bucket.objects.filter(state__in=SERVED_STATES)
     is_old = Q(usage__measured_at__lt=clock.utcnow() - RECOUNT_AFTER)
-    due = served.filter(
-        Q(usage__isnull=True) | Q(usage__through_id=0) | ~Q(usage__next_key="") | is_old
-    )
+    has_changed = Q(usage__through_id=0)
+    if not _newest.now:
+        # Every count of an empty index ends at id 0.
+        has_changed &= Q(usage__version_count__gt=0)
+    due = served.filter(Q(usage__isnull=True) | has_changed | ~Q(usage__next_key="") | is_old)
     return list(due.order_by(F("usage__measured_at").asc(nulls_first=True), "pk"))
 
 

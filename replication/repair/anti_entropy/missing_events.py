@@ -51,12 +51,18 @@ POLL_SECONDS = 1.0
 
 @dataclass(slots=True)
 class GapTracker:
-    """Tracks since when this node lacks changes of a writer that a member has."""
+    """Tracks since when this node lacks changes of a writer that a member has.
 
+    Attributes:
+        has_all_answers: Whether every member that is up answered the last time it was asked.
+    """
+
+    has_all_answers: bool = True
     _since: dict[int, float] = field(default_factory=dict)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def clear(self) -> None:
+        self.has_all_answers = True
         self._since.clear()
 
     def overdue(
@@ -85,8 +91,8 @@ class GapTracker:
                 if now - since >= grace_seconds
             )
 
-    def has_gaps(self) -> bool:
-        return bool(self._since)
+    def may_have_gaps(self) -> bool:
+        return bool(self._since) or not self.has_all_answers
 
     def reset_grace_period(self, actor: int) -> None:
         """Restart a writer's grace period."""
@@ -106,6 +112,7 @@ def close_gaps() -> int:
             known[node.node_id] = event_transport.read_frontiers(node)
         except transport.PeerError as error:
             logger.info("%s did not report which changes it has applied: %s", node.node_id, error)
+    gap_tracker.has_all_answers = len(known) == len(peers)
     _update_handover_state(known)
     overdue = gap_tracker.overdue(
         frontiers(), known, now=clock.monotonic(), grace_seconds=settings.RS3GW_GAP_GRACE_SECONDS
@@ -128,7 +135,7 @@ def may_have_gaps() -> bool:
     snapshot = cluster_selectors.snapshot()
     is_changing = snapshot.electorate.settled != snapshot.electorate.current
     are_all_up = all(node.liveness == Liveness.ALIVE for node in snapshot.peers)
-    return bool(snapshot.peers) and (is_changing or not are_all_up or gap_tracker.has_gaps())
+    return bool(snapshot.peers) and (is_changing or not are_all_up or gap_tracker.may_have_gaps())
 
 
 def fetch_missing(node: NodeInfo) -> int:

@@ -83,7 +83,7 @@ def run() -> bool:
     """Do the next part of the work, unless another thread does or this node is unconfirmed.
 
     Returns:
-        Whether it has scanned all buckets, from the first to the last.
+        Whether it has scanned all buckets, from the first to the last, and has nothing to retry.
     """
     if not node_confirmation.is_confirmed() or not _running.acquire(blocking=False):
         return False
@@ -101,7 +101,7 @@ def run() -> bool:
         finally:
             if walk.position != start:
                 _save_checkpoint(walk.position)
-        return start == walk.position == Checkpoint()
+        return start == walk.position == Checkpoint() and not walk.should_retry
     finally:
         _running.release()
 
@@ -181,6 +181,7 @@ class LifecycleScan:
         is_late: Callable[[], bool] = lambda: False,
     ) -> None:
         self.position = start
+        self.should_retry = False
         self._now = now
         self._day_seconds = day_seconds
         self._keys_left = keys_max
@@ -255,6 +256,7 @@ class LifecycleScan:
             raise
         except Rs3gwError as error:
             logger.info("rule %r could not delete %r: %s", deletion.rule_id, entry.key, error)
+            self.should_retry |= error.retryable
         else:
             self._result.objects += is_current
             self._result.older_versions += not is_current

@@ -28,6 +28,13 @@ def test_unchanged_bucket_is_not_recounted(counted):
     assert measure() == 0
 
 
+def test_bucket_of_an_empty_node_is_counted_again_only_with_its_first_object(bucket, put):
+    assert [measure(), measure()] == [1, 0]
+    put("a")
+    assert measure() == 1
+    assert BucketUsage.objects.get().object_count == 1
+
+
 def test_bucket_is_recounted_after_write(counted, put):
     put("b")
     assert measure() == 1

@@ -22,6 +22,7 @@ from replication.log import bodies, entry_conversion
 from replication.log.core.batch_encoding import decode_batch
 from replication.log.errors import ControlError
 from replication.log.receiving import copy_on_join
+from replication.log.sending import event_transport
 from replication.log.status import member_progress
 from replication.log.status.selectors import frontiers
 from replication.log.writes import bucket_writes, object_writes
@@ -362,6 +363,18 @@ def test_changes_of_lost_writer_are_fetched_from_peer(bucket, peer, settings):
     assert text_of(bucket, "of-the-dead-1") == "text 0"
     assert frontiers()[LOST_WRITER] == 2
     assert missing_events.close_gaps() == 0
+
+
+def test_member_that_did_not_answer_is_asked_again_without_a_commit(bucket, peer, monkeypatch):
+    def fail(_):
+        raise cluster_transport.PeerUnreachable("east-2 does not answer.")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(event_transport, "read_frontiers", fail)
+        missing_events.close_gaps()
+    assert missing_events.gap_tracker.may_have_gaps()
+    missing_events.close_gaps()
+    assert not missing_events.gap_tracker.may_have_gaps()
 
 
 def test_joining_node_fetches_changes_beyond_a_gap(bucket, peer):

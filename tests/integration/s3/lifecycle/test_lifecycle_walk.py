@@ -25,6 +25,7 @@ from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from rs3gw.s3.lifecycle.version_groups import group_by_key
 from rs3gw.storage import blobs, clock_shards, listing, multipart_parts, selectors
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
+from rs3gw.storage.errors import StorageBusy
 from rs3gw.storage.models import MultipartUpload
 
 EXPIRES = LifecycleRule(rule_id="e", filter=LifecycleFilter(), expiration=Expiration(days=1))
@@ -86,6 +87,21 @@ def test_objects_expire_when_they_are_due_and_not_before():
     walk(days=1.5)
     assert keys(bucket) == []
     assert keys(other) == ["a"]
+
+
+def test_run_with_a_delete_that_may_succeed_later_does_not_count_as_done(monkeypatch):
+    def refuse(**_):
+        raise StorageBusy
+
+    bucket = make("photos", EXPIRES)
+    put(bucket, "a")
+    later = clock.utcnow() + timedelta(days=3)
+    monkeypatch.setattr(clock, "utcnow", lambda: later)
+    with monkeypatch.context() as patch:
+        patch.setattr(object_writes, "delete_object", refuse)
+        assert not expiry_run.run()
+    assert expiry_run.run()
+    assert keys(bucket) == []
 
 
 def test_lifecycle_run_is_idempotent():
