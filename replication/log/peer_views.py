@@ -257,7 +257,8 @@ def _receive_blob(request: SignedRequest, sha256: str) -> HttpResponse:
         if start is None:
             # A body from another region is sent on to the members.
             return _receive_whole_blob(sha256, chunks, stays_cached=not sender.is_member())
-        return _resume_blob_receive(sha256, start, chunks)
+        expected_bytes = parse_count(request.GET.get("size", "")) or 0
+        return _resume_blob_receive(sha256, start, chunks, expected_bytes)
     except BrokenStream as error:
         return _error_response(400, "BrokenStream", str(error))
 
@@ -280,13 +281,16 @@ def _install_blob(staged: blobs.StagedBody) -> HttpResponse:
     return JsonResponse({"size_bytes": staged.size_bytes})
 
 
-def _resume_blob_receive(sha256: str, start: int, chunks: Iterator[bytes]) -> HttpResponse:
+def _resume_blob_receive(
+    sha256: str, start: int, chunks: Iterator[bytes], expected_bytes: int
+) -> HttpResponse:
     try:
-        return JsonResponse({"size_bytes": partial_bodies.resume_receive(sha256, start, chunks)})
+        size_bytes = partial_bodies.resume_receive(sha256, start, chunks, expected_bytes)
     except BodyBusy as error:
         return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:
         return _error_response(422, error.code, error.message)
+    return JsonResponse({"size_bytes": size_bytes})
 
 
 def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:

@@ -1,35 +1,64 @@
 """Puts the bodies of a backup on this node's disks, while the database is being replaced."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 
-from rs3gw.storage import blobs
-from rs3gw.storage.core.disk_states import DiskState, DiskUse
+from rs3gw.storage import blobs, body_upkeep
+from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
 from rs3gw.storage.disks import body_locations, disk_list, disk_probes
+from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError, StorageFull
 from rs3gw.storage.incoming_files import folders_for_writing
 
 
-def prepare(node_id: str) -> None:
+@contextmanager
+def prepared_disks(node_id: str) -> Iterator[None]:
     """Set up new disks, and take over those that the node of the backup has left.
 
-    Until the disks are indexed again, lookups ask each of them.
+    Until the disks are indexed again, lookups ask each of them. After an error the disks that were
+    taken over are refused again: the collector would delete their files, which no row refers to.
 
     Raises:
         DiskError: The settings name a disk that cannot be used.
     """
-    for disk in disk_probes.check_all(node_id):
-        marker = None if disk.has_marker else disk_probes.probe_path(disk.path).marker
-        if marker and marker.node_id == node_id and not disk_list.find(marker.disk_id):
-            disk_list.update_disk(disk.id, id=marker.disk_id, use=DiskUse.IN_USE)
-    for disk in disk_probes.check_all(node_id):
-        if not disk.has_marker and disk.state != DiskState.OK:
-            raise DiskError(f"{disk.path} of RS3GW_BODY_DIRS cannot be used. {disk.problem}")
-    disk_list.update(lambda disks: [replace(disk, is_indexed=False) for disk in disks])
+    refused: dict[str, Disk] = {}
+    try:
+        for disk in disk_probes.check_all(node_id):
+            marker = None if disk.has_marker else disk_probes.probe_path(disk.path).marker
+            if marker and marker.node_id == node_id and not disk_list.find(marker.disk_id):
+                refused[marker.disk_id] = disk
+                disk_list.update_disk(disk.id, id=marker.disk_id, use=DiskUse.IN_USE)
+        for disk in disk_probes.check_all(node_id):
+            if not disk.has_marker and disk.state != DiskState.OK:
+                raise DiskError(f"{disk.path} of RS3GW_BODY_DIRS cannot be used. {disk.problem}")
+        disk_list.update(lambda disks: [replace(disk, is_indexed=False) for disk in disks])
+        yield
+    except BaseException:
+        if refused:
+            disk_list.update(lambda disks: [refused.get(disk.id, disk) for disk in disks])
+        raise
+
+
+def rewrite_markers(node_id: str) -> None:
+    """Put the restored node's name into the markers, which may name the node that it replaces."""
+    for disk in disk_list.all_disks():
+        if disk.has_marker and disk.is_working:
+            # The next probe reports a disk that fails.
+            with suppress(OSError):
+                disk_folder(disk).run(partial(disk_probes.write_marker, disk, node_id))
+
+
+def has_intact_file(sha256: str) -> bool:
+    """Return whether a disk has a body already, so that it needs no room."""
+    holder = body_locations.search_unindexed(sha256)
+    reading = None if holder is None else body_upkeep.verify_in_folder(holder, sha256)
+    return reading is not None and not reading.problem
 
 
 def stage(sha256: str, chunks: Iterable[bytes]) -> blobs.StagedBody:
-    """Receive a body, if possible on the disk that has it already, so that it needs no room."""
+    """Receive a body, if possible on the disk that has a damaged file of it."""
     folders, holder = folders_for_writing(sha256), body_locations.search_unindexed(sha256)
     if holder is not None:
         folders.sort(key=lambda folder: folder.id != holder.id)

@@ -2,6 +2,7 @@
 
 import os
 import socket
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
@@ -226,7 +227,7 @@ class _Restorer(Consumer):
     def on_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
         _require_compatible(manifest)
-        disk_restore.prepare(str(manifest["node_id"]))
+        self._stack.enter_context(disk_restore.prepared_disks(str(manifest["node_id"])))
         models = tables.migrate_to_backup_schema(manifest["tables"])
         self._stack.enter_context(transaction.atomic())
         self.loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]), models_of=models)
@@ -236,6 +237,9 @@ class _Restorer(Consumer):
         self.loader.insert_rows(table, columns, rows)
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
+        if disk_restore.has_intact_file(sha256):
+            deque(chunks, maxlen=0)
+            return
         body = disk_restore.stage(sha256, chunks)
         if body.inline is not None:
             rows.upsert_inline(sha256, body.inline)
@@ -284,6 +288,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
         _upgrade(node_id)
     identity.adopt_proposed()
     data_location.record()
+    disk_restore.rewrite_markers(node_id)
     body_locations.index_new_disks()
     clock_shards.shard_count.cache_clear()
     return summary

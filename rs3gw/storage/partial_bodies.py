@@ -27,17 +27,25 @@ READ_BYTES = 1024 * 1024
 
 def received_bytes(sha256: str) -> int:
     """Return how many bytes of a partial body were received; 0 if none."""
-    for folder in folders_for_writing(sha256)[:1]:
-        with suppress(OSError):
-            if status := folder.stat(_partial_path(folder, sha256), Wait.BRIEFLY):
-                return status.st_size
+    return max((_bytes_in(folder, sha256) for folder in folders_for_writing(sha256)), default=0)
+
+
+def _bytes_in(folder: Folder, sha256: str) -> int:
+    with suppress(OSError):
+        if status := folder.stat(_partial_path(folder, sha256), Wait.BRIEFLY):
+            return status.st_size
     return 0
 
 
-def resume_receive(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
+def resume_receive(
+    sha256: str, start: int, chunks: Iterable[bytes], expected_bytes: int = 0
+) -> int:
     """Replace all after byte `start` of a partial body by `chunks`, and move it into place.
 
     If `chunks` raises an error, the bytes so far are kept for the next attempt.
+
+    Args:
+        expected_bytes: The size of the whole body if it is known, to choose a disk that has room.
 
     Returns:
         The size of the body in bytes.
@@ -50,7 +58,7 @@ def resume_receive(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
         BodyStoreDown: It belongs to an S3 endpoint that does not take it; what has come is kept.
     """
     try:
-        with _open_on_any_disk(sha256, start) as file:
+        with _open_on_any_disk(sha256, start, expected_bytes) as file:
             return _receive(file, sha256, chunks)
     except OSError as error:
         if isinstance(error, ConnectionError | TimeoutError):
@@ -58,19 +66,21 @@ def resume_receive(sha256: str, start: int, chunks: Iterable[bytes]) -> int:
         raise StorageFull.because("The body cannot be written", error) from error
 
 
-def _open_on_any_disk(sha256: str, start: int) -> BodyFile:
+def _open_on_any_disk(sha256: str, start: int, expected_bytes: int) -> BodyFile:
     folders, failure = folders_for_writing(sha256), None
+    if start and len(folders) > 1:
+        folders.sort(key=lambda folder: -_bytes_in(folder, sha256))
     for folder in folders:
         wait = Wait.IF_FEW if folder is folders[-1] else Wait.BRIEFLY
         try:
-            return folder.run(partial(_open_at, folder, sha256, start), wait=wait)
+            return folder.run(partial(_open_at, folder, sha256, start, expected_bytes), wait=wait)
         except OSError as error:
             folder.report_write_error(error)
             failure = error
     raise failure or no_disk_error()
 
 
-def _open_at(folder: Folder, sha256: str, start: int) -> BodyFile:
+def _open_at(folder: Folder, sha256: str, start: int, expected_bytes: int) -> BodyFile:
     """Open and lock the partial file, and cut it off at `start`."""
     path = _partial_path(folder, sha256)
     folder.make_directory(folder.incoming)
@@ -83,7 +93,7 @@ def _open_at(folder: Folder, sha256: str, start: int) -> BodyFile:
                 f"Only {found_bytes} bytes of the body are here. Resume from that offset."
             )
         file.truncate(start)
-        disk_reserve.require_space(folder.root)
+        disk_reserve.require_space(folder.root, expected_bytes - start)
     except BaseException as error:
         _delete_if_disk_full(path, error)
         file.close_now()
@@ -120,7 +130,7 @@ def _receive(file: BodyFile, sha256: str, chunks: Iterable[bytes]) -> int:
 
 
 def _delete_if_disk_full(path: Path, error: BaseException) -> None:
-    if isinstance(error, OSError) and error.errno == errno.ENOSPC:
+    if isinstance(error, OSError) and error.errno in {errno.ENOSPC, errno.EFBIG}:
         path.unlink(missing_ok=True)
 
 

@@ -425,7 +425,7 @@ def _send_body(
     path, start = BLOB_PATH + sha256, 0
     if size_bytes > MEDIUM_BYTES_MAX and throttling.is_transfer_resumable():
         start = min(begun_bytes, size_bytes)
-        path += f"?from={start}"
+        path += f"?from={start}&size={size_bytes}"
     left_bytes = size_bytes - start
     plain: Iterable[bytes] = read_body_range(sha256, size_bytes, start, left_bytes)
     if coding is None:

@@ -16,6 +16,7 @@ from replication.jobs.job_throttling import RateLimiter
 from replication.jobs.turns import POLL_SECONDS, Turn
 from replication.log import bodies
 from replication.log.sending.throttling import TransferInterrupted
+from replication.log.tiered_bodies import find_tiered_version
 from replication.models import HealingJob, ItemKind, JobKind, JobState, StorageClass
 from replication.repair.healing import body_requests, fetch_and_rebalance
 from replication.repair.healing.body_requests import Body
@@ -91,8 +92,12 @@ def refill(turn: Turn[HealingJob]) -> None:
 def _fetch_from_others(turn: Turn[HealingJob], needed: Sequence[Body]) -> None:
     answers = body_requests.fetch_inventories(body_requests.reachable_peers(), needed).values()
     counted = [(*body, sum(body[0] in answer.present for answer in answers)) for body in needed]
-    has_classes = StorageClass.objects.exists()
-    bodies.queue_for_healing(ItemKind.FETCH, [body for body in counted if body[2] or has_classes])
+    # Searching a storage class costs requests, so later passes ask only for what was moved there.
+    searches_all = turn.job.phase == 0 and StorageClass.objects.exists()
+    bodies.queue_for_healing(
+        ItemKind.FETCH,
+        [body for body in counted if body[2] or searches_all or find_tiered_version(body[0])],
+    )
     fetch_and_rebalance.fetch_missing(turn)
 
 

@@ -1,7 +1,9 @@
 """Bodies are spread over the disks, found there, and deleted there."""
 
 import contextlib
+import hashlib
 import io
+import json
 import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
@@ -11,16 +13,17 @@ from django.db import connections
 
 from replication.jobs.turns import run_time_slice
 from replication.log.writes import object_writes
-from replication.models import DamagedBody
+from replication.models import DamagedBody, HealingItem, StorageClass
 from replication.repair.healing import disk_jobs, healing_jobs
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
-from rs3gw.common import clock
+from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, partial_bodies, selectors, unused_bodies
 from rs3gw.storage.disks import disk_probes
-from rs3gw.storage.models import BodyLocation
+from rs3gw.storage.incoming_files import folders_for_writing
+from rs3gw.storage.models import BodyLocation, ObjectVersion
 from tests.integration.storage.disks.disk_helpers import (
     checked,
     entry,
@@ -151,6 +154,89 @@ def test_backup_is_restored_onto(mounts, settings, tmp_path, target):
     assert read_all(written) == written
     assert count_files(mounts or [settings.RS3GW_DATA_DIR]) == 12
     assert BodyLocation.objects.count() == (12 if mounts else 0)
+
+
+@pytest.fixture
+def backup_bytes(mounts, settings):
+    """A backup of 80 objects."""
+    settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_port()}"
+    put_many(80)
+    file = io.BytesIO()
+    backup.create(file, KEY, has_bodies=True)
+    return file.getvalue()
+
+
+def limit_free_space(monkeypatch, free_bytes_by_mount):
+    """Make these disks 20 MiB large, with so many bytes free; their reserve is 1 MiB."""
+    disk_usage = shutil.disk_usage
+
+    def limited(path):
+        usage, total = disk_usage(path), 20 * 2**20
+        for mount, free in free_bytes_by_mount.items():
+            if str(path).startswith(str(mount)):
+                return usage._replace(total=total, used=total - free, free=free)
+        return usage
+
+    monkeypatch.setattr(shutil, "disk_usage", limited)
+    disk_probes.check_all()
+
+
+def test_failed_restore_leaves_the_disks_of_a_lost_node_untouched(mounts, backup_bytes, settings):
+    (settings.RS3GW_DATA_DIR / "disks.json").unlink()
+    ObjectVersion.objects.all().delete()
+    BodyLocation.objects.all().delete()
+    with pytest.raises(BackupError):
+        backup.restore(io.BytesIO(backup_bytes[:-1000]), KEY, is_replacing=True)
+    assert [disk.state for disk in disk_probes.check_all()] == ["refused"] * 3
+    collect()
+    assert count_files(mounts) == 80
+    backup.restore(io.BytesIO(backup_bytes), KEY, is_replacing=True)
+    assert BodyLocation.objects.count() == count_files(mounts) == 80
+
+
+def test_restore_needs_no_room_for_files_that_the_disks_have(mounts, backup_bytes, monkeypatch):
+    data = read("k0")
+    limit_free_space(monkeypatch, dict.fromkeys(mounts, 1000))
+    backup.restore(io.BytesIO(backup_bytes), KEY, is_replacing=True)
+    assert read("k0") == data
+
+
+def test_restore_repairs_damaged_files_and_the_name_in_markers(mounts, backup_bytes):
+    data, marker = read("k0"), mounts[0] / disk_probes.MARKER_NAME
+    blobs.file_path(entry("k0").sha256).write_bytes(bytes(len(data)))
+    marker.write_text(json.dumps(json.loads(marker.read_text()) | {"node_id": "replaced"}))
+    backup.restore(io.BytesIO(backup_bytes), KEY, is_replacing=True)
+    assert read("k0") == data
+    assert json.loads(marker.read_text())["node_id"] == identity.load().node_id
+
+
+def test_transfer_begins_and_resumes_on_a_disk_that_has_room(mounts, monkeypatch):
+    limit_free_space(monkeypatch, dict(zip(mounts, [3 * 2**20, 6 * 2**20, 6 * 2**20], strict=True)))
+    data, sha256 = b"", ""
+    while not data or folders_for_writing(sha256)[0].disk.path != str(mounts[0]):
+        data = os.urandom(3 * 2**20)
+        sha256 = hashlib.sha256(data).hexdigest()
+
+    def interrupted():
+        yield data[:1000]
+        raise ConnectionResetError
+
+    with pytest.raises(ConnectionResetError):
+        partial_bodies.resume_receive(sha256, 0, interrupted(), len(data))
+    assert partial_bodies.received_bytes(sha256) == 1000
+    partial_bodies.resume_receive(sha256, 1000, [data[1000:]], len(data))
+    assert (count_files(mounts[:1]), count_files(mounts)) == (0, 1)
+
+
+def test_refill_stops_searching_storage_classes_for_what_was_never_moved(mounts):
+    StorageClass.objects.create(uid="u", name="COLD", endpoint="gone", bucket="cold", actor=1)
+    put_many(40)
+    unmount(mounts[0])
+    checked(mounts[0])
+    disk_jobs.disk_round()
+    assert HealingItem.objects.update(attempts=9)
+    disk_jobs.disk_round()
+    assert not HealingItem.objects.filter(attempts__lt=9).exists()
 
 
 def test_backup_fails_while_disk_with_bodies_is_missing(mounts):
