@@ -26,9 +26,13 @@ Keeps = Callable[[Value, Value], bool]
 _EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
 _VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
 _scopes: dict[str, tuple[Apply, Keeps | None]] = {}
+# The cleanup keeps all revisions of these scopes.
+scopes_with_all_revisions: set[str] = set()
 
 
-def define(scope: str, apply: Apply, *, keeps: Keeps | None = None) -> None:
+def define(
+    scope: str, apply: Apply, *, keeps: Keeps | None = None, has_all_revisions: bool = False
+) -> None:
     """Define how the values of a scope are applied on this node.
 
     Args:
@@ -36,8 +40,11 @@ def define(scope: str, apply: Apply, *, keeps: Keeps | None = None) -> None:
         apply: Called with the name and the winning value, None if it was deleted.
         keeps: For values that a concurrent change must not overwrite, such as a revoked key. Its
             result may depend on the two values only.
+        has_all_revisions: Decisions depend on earlier values, so none may be deleted.
     """
     _scopes[scope] = (apply, keeps)
+    if has_all_revisions:
+        scopes_with_all_revisions.add(scope)
 
 
 def defined_scopes() -> list[str]:

@@ -48,7 +48,8 @@ class _Roles:
 
 
 def define_registers() -> None:
-    registers.define(SCOPE, _apply)
+    # The protection of copies outlasts a mirror, however often the other region changes its terms.
+    registers.define(SCOPE, _apply, has_all_revisions=True)
 
 
 def _apply(region: str, value: registers.Value) -> None:

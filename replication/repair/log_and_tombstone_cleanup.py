@@ -23,7 +23,7 @@ from django.db.models import Count, F, Min, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness
-from replication.log import bucket_owners, bucket_state, notification_hooks
+from replication.log import bucket_owners, bucket_state, notification_hooks, registers
 from replication.log.core.applied_by_all import (
     BacklogLimits,
     CommonProgress,
@@ -230,7 +230,8 @@ def _purge_attributes(before: int) -> int:
 def _purge_revisions() -> int:
     """Keep the newest values of each register."""
     crowded = (
-        RegisterRevision.objects.values("register")
+        RegisterRevision.objects.exclude(register__scope__in=registers.scopes_with_all_revisions)
+        .values("register")
         .annotate(total=Count("pk"))
         .filter(total__gt=REVISIONS_KEPT)
         .values_list("register", flat=True)

@@ -35,10 +35,11 @@ def _catch_up_findings(notice: Notice, *, behind: str, ahead: str) -> Iterator[F
     if notice.count:
         number = f"{'at least ' * (notice.count >= LOST_COUNT_MAX)}{notice.count:,}"
         objects = "object" if notice.count == 1 else "objects"
-        headline = f"{behind} has lost {number} {objects} that {ahead} still has"
+        headline = f"{behind} has lost the last change of {number} {objects}"
         detail = (
-            f"They are not in the backup from which {behind} was restored, and no rule sends "
-            f"them back. Copy them from {ahead} with an S3 client."
+            f"They were written or deleted after the backup from which {behind} was restored, and "
+            f"no rule sends that back. Compare with {ahead}, and copy or delete them with an S3 "
+            "client."
         )
         yield Finding("warn", headline, detail, [OPEN_MIRRORS])
     if not notice.is_sent:

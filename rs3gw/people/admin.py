@@ -20,7 +20,7 @@ from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
 from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
-from rs3gw.people import services
+from rs3gw.people import current_login, services
 from rs3gw.people.core.roles import ROLE_DESCRIPTIONS, Role
 from rs3gw.people.login import PASSWORD_HELP
 from rs3gw.people.models import ApiToken
@@ -107,7 +107,7 @@ class PersonForm(RoleForm):
 
 
 def _may_manage(request: HttpRequest, user: Model | None) -> bool:
-    return not isinstance(user, User) or services.may_manage(request.user, user)
+    return not isinstance(user, User) or current_login.may_manage(request.user, user)
 
 
 @admin.register(User)
@@ -148,7 +148,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
 
     def _manageable(self, request: HttpRequest, queryset: QuerySet[User]) -> list[User]:
         """Return the selected people; none, with a message, if one of them may not be changed."""
-        if all(services.may_manage(request.user, user) for user in queryset):
+        if all(current_login.may_manage(request.user, user) for user in queryset):
             return list(queryset)
         self.message_user(request, services.OWN_PERSON_REFUSAL, "error")
         return []

@@ -6,7 +6,9 @@ Commands on a node, S3 requests and background tasks have no person.
 
 from collections.abc import Callable
 from contextvars import ContextVar
+from typing import Any
 
+from django.contrib.auth.models import User
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 
@@ -57,3 +59,11 @@ def require_own_person(action: str) -> None:
     """Refuse a shared login an action that would give it control of a standby."""
     if is_shared() and is_region_protected():
         raise OwnPersonNeeded(action)
+
+
+def may_manage(admin: Any, user: User) -> bool:
+    """Return False if a login that another region controls would change a standby's own person."""
+    if not services.is_shared_with_regions(admin) or services.is_shared_with_regions(user):
+        return True
+    # People who are created after a mirror has ended are neither shared nor marked as local.
+    return not (services.is_local_to_region(user) or is_region_protected())

@@ -122,11 +122,6 @@ def is_local_to_region(user: Any) -> bool:
     return person_for_user(user).is_shared_with_regions is False
 
 
-def may_manage(admin: Any, user: User) -> bool:
-    """Return False if a login that another region controls would change a standby's own person."""
-    return not (is_shared_with_regions(admin) and is_local_to_region(user))
-
-
 def inherit_sharing(user: User, *, creator: Any) -> None:
     """Share a new person if their creator is shared, who must not gain a login of the region."""
     if is_shared_with_regions(creator):

@@ -39,7 +39,7 @@ def parse_options(words):
     parser.add_argument("--before", metavar="COMMIT", help="add a column for this commit of rs3gw")
     parser.add_argument("--rounds", type=report.positive(int), default=3)
     parser.add_argument(
-        "--seconds", type=report.positive(float), default=1.5, help="of each load of small requests"
+        "--seconds", type=report.positive(float), default=3.0, help="of each load of small requests"
     )
     parser.add_argument("--idle-seconds", type=report.positive(float), default=25.0)
     parser.add_argument("--all-nodes", action="store_true", help="spread the clients over them")

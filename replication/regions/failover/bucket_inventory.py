@@ -24,7 +24,7 @@ from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.mirror_terms import Mirror
 from replication.regions.mirrors.mirror_rules import RulesTo, served_buckets
 from replication.regions.sync_status import remote_copies
-from rs3gw.common import cache, clock, process_state
+from rs3gw.common import cache, clock, commit_detection, process_state
 from rs3gw.storage.models import Bucket
 
 # On PostgreSQL, a change may commit after one with a higher number.
@@ -96,7 +96,9 @@ def get_inventory(region: str, *, is_fresh: bool = False) -> Inventory:
     now, known = clock.monotonic(), _known.get(region)
     if known is not None and not is_fresh:
         is_unchanged = known.version == version and now - known.read_at <= KEEP_SECONDS
-        if is_unchanged or (known.mirrors == mirrors and now < known.reused_until):
+        is_recent = known.mirrors == mirrors and now < known.reused_until
+        # On a quiet node the callers keep their results until the next commit.
+        if is_unchanged or (is_recent and commit_detection.quiet_marker() is None):
             return known.inventory
     inventory = _read_inventory(region, served_buckets(is_fresh=is_fresh))
     seconds = clock.monotonic() - now if len(inventory.mirrored) >= MANY_BUCKETS else 0.0

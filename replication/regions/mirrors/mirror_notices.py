@@ -31,12 +31,14 @@ class Notice:
         since_ms: When the region that is behind noticed it; this identifies the catch-up.
         is_restored: Whether it is behind because it was restored from a backup.
         is_sent: Whether it has been sent everything that can be sent.
-        count: Objects that it wrote itself and has lost, or settings that differ.
+        has_paused_rules: Whether the running comparison may have skipped a paused rule.
+        count: Objects whose last change it made itself and has lost, or settings that differ.
     """
 
     since_ms: int = 0
     is_restored: bool = False
     is_sent: bool = False
+    has_paused_rules: bool = False
     count: int = 0
 
     @property
@@ -63,6 +65,7 @@ def _parse(value: registers.Value) -> Notice | None:
         since_ms=int(str(value["since_ms"])),
         is_restored=bool(value["is_restored"]),
         is_sent=bool(value["is_sent"]),
+        has_paused_rules=bool(value.get("has_paused_rules")),
         count=int(str(value["count"])),
     )
 

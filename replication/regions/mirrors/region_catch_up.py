@@ -12,7 +12,14 @@ from cluster.rpc import Endpoint, call, json_of
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.log.sending import event_transport
-from replication.models import CopyJob, CopyKind, JobState, Register, ReplicationRegion
+from replication.models import (
+    BucketReplicationConfig,
+    CopyJob,
+    CopyKind,
+    JobState,
+    Register,
+    ReplicationRegion,
+)
 from replication.regions import mirror_terms, share_comparison
 from replication.regions.copying import local_versions
 from replication.regions.mirror_terms import Mirror
@@ -21,7 +28,7 @@ from replication.regions.mirrors.mirror_notices import Kind, Notice
 from replication.regions.sending import region_routes
 from replication.regions.standby import unmirrored_deletes
 from rs3gw.common import clock, hlc, process_state
-from rs3gw.storage.models import ObjectState, ObjectVersion
+from rs3gw.storage.models import ObjectVersion
 
 LOST_COUNT_MAX = 10_000
 LOST_SHOWN_SECONDS = 7 * 86_400
@@ -168,19 +175,25 @@ def _send_missing(mirror: Mirror, notice: Notice) -> None:
     if notice.is_sent:
         return
     job = _resync_of(mirror)
-    if job is None or job.state == JobState.CANCELLED:
+    rules = BucketReplicationConfig.objects.filter(region__name=mirror.region, is_mirror=True)
+    if rules.filter(is_paused=True).exists():
+        _update_notice(mirror, notice, replace(notice, has_paused_rules=True))
+    elif job is None or job.state == JobState.CANCELLED or notice.has_paused_rules:
         _start_resync(mirror)
+        _update_notice(mirror, notice, replace(notice, has_paused_rules=False))
     elif job.state == JobState.DONE:
         missed_deletions.send(mirror)
-        if mirror_notices.read(mirror, Kind.BEHIND_THERE) == notice:
-            mirror_notices.save(mirror, Kind.BEHIND_THERE, replace(notice, is_sent=True))
+        _update_notice(mirror, notice, replace(notice, is_sent=True))
+
+
+def _update_notice(mirror: Mirror, before: Notice, after: Notice) -> None:
+    if mirror_notices.read(mirror, Kind.BEHIND_THERE) == before:
+        mirror_notices.save(mirror, Kind.BEHIND_THERE, after)
 
 
 def _count_lost_objects(region: str, written: dict[int, int], notice: Notice) -> int:
-    """Count the current objects that a region wrote and no longer has; no rule sends them back."""
-    current = ObjectVersion.objects.filter(
-        is_latest=True, state=ObjectState.LIVE, hlc__lt=hlc.pack(notice.since_ms)
-    )
+    """Count the keys whose last write or delete a region has lost; no rule sends those back."""
+    current = ObjectVersion.objects.filter(is_latest=True, hlc__lt=hlc.pack(notice.since_ms))
     count = 0
     for actor in local_versions.region_writer_ids(region):
         lost = current.filter(actor=actor, seq__gt=written.get(actor, 0))

@@ -17,7 +17,7 @@ from rest_framework.views import APIView
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
-from rs3gw.people import services
+from rs3gw.people import current_login, services
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import ApiToken
 
@@ -211,7 +211,7 @@ class PersonViewSet(
 
     def check_object_permissions(self, request: Request, obj: User) -> None:
         super().check_object_permissions(request, obj)
-        if request.method not in SAFE_METHODS and not services.may_manage(request.user, obj):
+        if request.method not in SAFE_METHODS and not current_login.may_manage(request.user, obj):
             raise exceptions.PermissionDenied(services.OWN_PERSON_REFUSAL)
 
     @operation(body=NewPersonSerializer, answer=PersonSerializer, status=201)

@@ -111,7 +111,33 @@ def test_restored_main_region_deletes_nothing_at_the_standby(
     work(us, eu)
     assert [eu.get(f"photos/{key}") for key in ("old", "new", "after")] == ["old", "new", "after"]
     assert (us.get("absent/key", "bob"), held(eu)) == (403, [])
-    assert all(f"us-east-1 has lost {lost}" in findings(one) for one in (us, eu))
+    assert all(f"us-east-1 has lost the last change of {lost}" in findings(one) for one in (us, eu))
+
+
+def test_delete_that_the_restored_main_region_has_lost_is_counted(mirrored, network):
+    us, eu = mirrored
+    backup = us.back_up()
+    assert us.delete("photos/old") == 204
+    work(us, eu)
+    us = restore(network, us, backup)
+    repair(us, eu, rounds=2)
+    assert (us.get("photos/old"), eu.get("photos/old")) == ("old", 404)
+    assert all("lost the last change of 1 object" in findings(one) for one in (us, eu))
+
+
+def test_catch_up_waits_for_a_paused_rule(mirrored, network):
+    us, eu = mirrored
+    backup = eu.back_up()
+    assert us.put("photos/new", "new") == 200
+    work(us, eu)
+    us.api("POST", f"rules/photos@{EU}/pause/")
+    eu = restore(network, eu, backup)
+    repair(eu, us, rounds=2)
+    assert "eu-west-1 was restored" in findings(eu)
+    us.api("POST", f"rules/photos@{EU}/resume/")
+    repair(us, eu, rounds=2)
+    assert eu.get("photos/new") == "new"
+    assert "restored" not in findings(us) + findings(eu)
 
 
 def test_standby_restored_from_before_the_mirror_is_critical(regions, network, monkeypatch):

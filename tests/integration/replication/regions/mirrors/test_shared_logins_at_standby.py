@@ -6,6 +6,7 @@ from django.test import Client
 from django.urls import reverse
 
 from replication.regions import own_people
+from replication.repair import log_and_tombstone_cleanup
 from rs3gw.people import services as people
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
 from tests.mirrors import fail_over
@@ -97,6 +98,29 @@ def test_protection_outlasts_the_mirror(mirrored, method, value):
     us.api(method, f"mirrors/{EU}", value)
     assert as_shared(mirrored, "PUT", HISTORY, {"days": 0}).status_code == 403
     assert eu.rest("PUT", HISTORY, {"days": 0}).status_code == 200
+
+
+def test_shared_login_cannot_take_over_a_person_who_was_created_after_the_mirror(mirrored):
+    us, eu = mirrored
+    us.api("DELETE", f"mirrors/{EU}")
+    password = {"password": "a-long-Password-123"}
+    eu.api("POST", "people/", {"username": "carol", "role": "admin", **password})
+    assert as_shared(mirrored, "PATCH", "people/carol/", password).status_code == 403
+    assert eu.rest("PATCH", "people/carol/", password).status_code == 200
+
+
+def test_protection_outlasts_many_changes_of_a_later_mirror(mirrored, monkeypatch):
+    us, eu = mirrored
+    monkeypatch.setattr(log_and_tombstone_cleanup, "REVISIONS_KEPT", 2)
+    us.api("DELETE", f"mirrors/{EU}")
+    work(us, eu)
+    eu.api("POST", "mirrors/", {"region": US})
+    us.api("POST", f"mirrors/{EU}/accept")
+    for patterns in (["a-*"], ["a-*", "b-*"]):
+        us.api("PATCH", f"mirrors/{EU}", {"exclude": patterns})
+    with eu.entered():
+        log_and_tombstone_cleanup.purge_obsolete_rows()
+    assert as_shared(mirrored, "PUT", HISTORY, {"days": 0}).status_code == 403
 
 
 def test_protection_ends_some_days_after_a_failover(mirrored, monkeypatch):
