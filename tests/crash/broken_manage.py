@@ -69,8 +69,8 @@ def event_apart():
     append, run = event_log.append, commit.run
     waiting = []
 
-    def run_and_append(change):
-        result = run(change)
+    def run_and_append(change, **options):
+        result = run(change, **options)
         time.sleep(WINDOW_SECONDS)
         while waiting:
             event, places = waiting.pop()
