@@ -5,6 +5,7 @@ The nodes get a disk of their own, so that the kernel counts only their reads an
 
 import argparse
 import contextlib
+import os
 import sys
 import tempfile
 from pathlib import Path
@@ -12,6 +13,7 @@ from pathlib import Path
 from tests.bench import report
 from tests.chaos.lab import able
 from tests.chaos.lab.disk import Disk
+from tests.chaos.lab.shell import sh
 from tests.probe import idle_nodes
 from tests.probe.cluster import DevCluster
 from tests.webhooks import webhook
@@ -34,11 +36,22 @@ def _own_disk():
         disk = Disk(Path(name, "image"), Path(name, "disk"), DISK_MIB)
         try:
             disk.create()
+            sh("mount", "-o", "remount,noatime", str(disk.mount_point))
             tempfile.tempdir = str(disk.mount_point)
             yield disk
         finally:
             tempfile.tempdir = None
             disk.destroy()
+
+
+@contextlib.contextmanager
+def _counting(disk, transferred):
+    """Add to a list how many bytes are read from a disk meanwhile, and how many are written."""
+    os.sync()
+    before = disk.transferred_bytes()
+    yield
+    os.sync()
+    transferred += [now - then for then, now in zip(before, disk.transferred_bytes(), strict=True)]
 
 
 def measure(name, minutes, *, is_scraped):
@@ -52,12 +65,13 @@ def measure(name, minutes, *, is_scraped):
         assert cluster.directory.is_relative_to(disk.mount_point)
         idle_nodes.furnish(cluster, hook.url)
         trailing_seconds = idle_nodes.wait_until_silent(cluster, SILENT_SECONDS)
-        before = disk.transferred_bytes()
-        nodes = idle_nodes.measure(cluster, 60 * minutes, is_scraped=is_scraped).values()
-        after = disk.transferred_bytes()
+        transferred = []
+        watcher = _counting(disk, transferred)
+        usage = idle_nodes.measure(cluster, 60 * minutes, is_scraped=is_scraped, watcher=watcher)
+    nodes = usage.values()
     return [
         name,
-        *(f"{now - earlier:,} B" for earlier, now in zip(before, after, strict=True)),
+        *(f"{size_bytes:,} B" for size_bytes in transferred),
         ", ".join(sorted({file for one in nodes for file in one.changed_files})) or "0",
         f"{100 * max(one.core_share for one in nodes):.2f} %",
         f"{max(one.memory_mib for one in nodes):.0f} MiB",

@@ -1,7 +1,7 @@
 """Gives nodes one of everything that works in the background, and measures them from outside."""
 
 import time
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -68,14 +68,18 @@ def wait_until_silent(cluster, seconds):
     return last["at"] - started
 
 
-def measure(cluster, seconds, *, is_scraped=False):
-    """Return the `Usage` of each node; `is_scraped` adds health checks and Prometheus."""
+def measure(cluster, seconds, *, is_scraped=False, watcher=None):
+    """Return the `Usage` of each node; `is_scraped` adds health checks and Prometheus.
+
+    `watcher` is a context manager around the idle time alone, in which this reads no node's files.
+    """
     nodes = cluster.status()["nodes"]
     before, started = [(_counters(node), _files(node)) for node in nodes], time.monotonic()
-    while (left := started + seconds - time.monotonic()) > 0:
-        for node in nodes if is_scraped else ():
-            _scrape(node)
-        time.sleep(min(left, SCRAPE_SECONDS))
+    with watcher or nullcontext():
+        while (left := started + seconds - time.monotonic()) > 0:
+            for node in nodes if is_scraped else ():
+                _scrape(node)
+            time.sleep(min(left, SCRAPE_SECONDS))
     usage = {}
     for node, (counters, files) in zip(nodes, before, strict=True):
         read, written, busy = (b - a for a, b in zip(counters, _counters(node), strict=True))
