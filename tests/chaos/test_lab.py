@@ -11,7 +11,9 @@ from tests.chaos.lab.network import Network, enter
 
 
 @pytest.fixture
-def network():
+def network(regions):
+    # A region of an earlier test would have the same names.
+    regions.end()
     made = Network(1, tag_of(os.getpid()))
     made.up()
     yield made
