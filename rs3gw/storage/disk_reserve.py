@@ -23,7 +23,7 @@ def reserve_bytes(total_bytes: int) -> float:
     return min(RESERVE_BYTES, RESERVE_FRACTION * total_bytes)
 
 
-def _spare_bytes(directory: Path, reserves: float = 1) -> float:
+def _spare_bytes(directory: Path | str, reserves: float = 1) -> float:
     disk = shutil.disk_usage(directory)
     return disk.free - reserves * reserve_bytes(disk.total)
 
@@ -33,7 +33,7 @@ def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
     return _spare_bytes(settings.RS3GW_DATA_DIR, reserves) + more_bytes >= 0
 
 
-def require_space(directory: Path, size_bytes: int = 0) -> None:
+def require_space(directory: str, size_bytes: int = 0) -> None:
     """Raise `OSError` unless so many more bytes leave the reserve of a directory's disk free."""
     spare_bytes = _spare_bytes(directory)
     if spare_bytes < 0:

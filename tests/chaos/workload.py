@@ -39,14 +39,19 @@ KINDS, WEIGHTS = (PUT, DELETE, GET, LIST), (50, 10, 34, 6)
 THINK_SECONDS = (0.01, 0.05)
 CLIENTS_PER_NODE = 2
 KEYS = 12
+LINK_PROBE_SECONDS_MAX = 10
 
 
 def make_buckets(cluster, name):
     """Make two buckets, the second with versions, and wait until every node has both."""
     buckets = f"{name}-plain", f"{name}-kept"
     for bucket in buckets:
-        answer = cluster.send(0, "PUT", bucket)
-        assert answer.status == 200, answer
+        # A node that has just returned counts for `sync` writes once its link was probed.
+        wait_until(
+            lambda bucket=bucket: cluster.send(0, "PUT", bucket).status == 200,
+            LINK_PROBE_SECONDS_MAX,
+            f"the bucket {bucket} is made",
+        )
     answer = cluster.send(0, "PUT", buckets[1], query=[("versioning", "")], body=VERSIONING_ON)
     assert answer.status == 200, answer
     share(cluster, buckets)
