@@ -95,9 +95,9 @@ def test_interrupted_transfer_resumes_at_last_offset(wire):
     assert blobs.file_path(SHA256).read_bytes() == BODY
     step = 10 * 65_536
     assert wire.sent == [
-        ("from=0", len(BODY)),
-        (f"from={step}", len(BODY) - step),
-        (f"from={2 * step}", len(BODY) - 2 * step),
+        (f"from=0&size={len(BODY)}", len(BODY)),
+        (f"from={step}&size={len(BODY)}", len(BODY) - step),
+        (f"from={2 * step}&size={len(BODY)}", len(BODY) - 2 * step),
     ]
 
 
