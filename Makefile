@@ -160,7 +160,7 @@ bench-overview: setup ## how long the overview of a large node takes; writes int
 bench-mirror: setup ## measure a mirror of 5,000 buckets and its fail-overs (BUCKETS=500 for fewer); writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.mirror_bench --write-docs $(if $(BUCKETS),--buckets $(BUCKETS))
 
-bench-idle: setup ## what idle regions read, write and compute in MINUTES=10, as root; writes into docs/benchmarks.md
+bench-idle: setup ## what an idle region of three reads, writes and computes in MINUTES=10, as root; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.idle_bench --write-docs $(if $(MINUTES),--minutes $(MINUTES))
 
 bench-disks: setup ## what a request costs without disks, with one and with twelve; writes into docs/benchmarks.md

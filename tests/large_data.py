@@ -42,16 +42,21 @@ def _empty_object(bucket, key, **fields):
     return Entry(bucket_id=bucket.pk, key=key, etag=EMPTY_ETAG, sha256=EMPTY_SHA256, **fields)
 
 
-def add_versions(bucket, key, count, *, deleted=0):
+def new_writers():
+    return [_new_writer() for _ in range(3)]
+
+
+def add_versions(bucket, key, count, *, deleted=0, writers=None):
     """Give a key empty versions from three writers in turn; return their ids, the oldest first.
 
     Those of a new key are a month old. `deleted` tombstones of other versions follow them.
+    The writers are new, unless `writers` names those that have written only this key.
     """
-    writers = [_new_writer() for _ in range(3)]
+    writers = writers or new_writers()
     heads = key_heads.read_heads(bucket.pk, key)
     context = causal_context(heads)
     first = max([hlc.pack(clock.now_ms() - 30 * DAY_MS), *(one.stamp.hlc + 1 for one in heads)])
-    entries = []
+    entries, last_seq = [], max(context.get(actor, 0) for actor in writers)
     for number in range(count + deleted):
         actor = writers[number % 3]
         entries.append(
@@ -60,14 +65,16 @@ def add_versions(bucket, key, count, *, deleted=0):
                 key,
                 version_id=ids.new_version_id(),
                 actor=actor,
-                seq=number + 1,
+                seq=last_seq + number + 1,
                 hlc=first + number,
                 context=context,
                 is_tombstone=number >= count,
             )
         )
-        context = context.merge(VectorClock({actor: number + 1}))
-    values = [rows.entry_values(e, is_latest=e.seq == (count or deleted)) for e in entries]
+        context = context.merge(VectorClock({actor: last_seq + number + 1}))
+    values = [
+        rows.entry_values(e, is_latest=e.seq - last_seq == (count or deleted)) for e in entries
+    ]
     for head in heads:
         rows.set_latest(head.row_id, is_latest=False)
     database.execute_many(rows.INSERT_ENTRY, values)

@@ -74,6 +74,8 @@ class GrowingNode:
         self.web.force_login(get_user_model().objects.create_superuser("olga"))
         self.web.raise_request_exception = False
         self.numbers, self.sizes = itertools.count(), {}
+        # A write costs more with each writer of its key, so their number must not grow too.
+        self.writers, self.member = large_data.new_writers(), ids.new_actor()
         self.version_ids, self.part_count, self.rule_count = [], 0, 0
         self.s3.create_bucket(**IN_BUCKET)
         self.s3.put_bucket_versioning(**IN_BUCKET, VersioningConfiguration={"Status": "Enabled"})
@@ -101,7 +103,9 @@ class GrowingNode:
 
     def add_versions(self, numbers):
         self.version_ids += commit.run(
-            lambda: large_data.add_versions(self.bucket, "state", len(numbers))
+            lambda: large_data.add_versions(
+                self.bucket, "state", len(numbers), writers=self.writers
+            )
         )
 
     def add_parts(self, numbers):
@@ -290,8 +294,9 @@ class GrowingNode:
     def batch_of_member(self):
         [template] = key_heads.newest_entries_of_key(self.bucket.pk, "folder-1/1", 1)
         context = causal_context(key_heads.read_heads(self.bucket.pk, "state"))
-        actor, region, events = ids.new_actor(), settings.RS3GW_REGION, []
-        for seq in range(1, 501):
+        actor, region, events = self.member, settings.RS3GW_REGION, []
+        first_seq = context.get(actor, 0) + 1
+        for seq in range(first_seq, first_seq + 500):
             entry = replace(template, key="state", version_id=ids.new_version_id(), context=context)
             entry.actor, entry.seq, entry.hlc = actor, seq, hlc.pack(clock.now_ms()) + seq
             events.append(

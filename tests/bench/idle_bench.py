@@ -8,6 +8,7 @@ import contextlib
 import os
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 from tests.bench import report
@@ -20,6 +21,8 @@ from tests.webhooks import webhook
 
 # Longer than the intervals of the tasks that follow up on a change.
 SILENT_SECONDS = 70
+# Each periodic task reads the index once after the last change; the slowest after 20 minutes.
+FOLLOW_UP_SECONDS = 1230
 SETUPS = {
     "a region of three": "us-east-1:3",
     "a region of three with a mirror": "us-east-1:3,eu-west-1:1",
@@ -64,7 +67,9 @@ def measure(name, minutes, *, is_scraped):
     ):
         assert cluster.directory.is_relative_to(disk.mount_point)
         idle_nodes.furnish(cluster, hook.url)
+        followed_up_at = time.monotonic() + FOLLOW_UP_SECONDS
         trailing_seconds = idle_nodes.wait_until_silent(cluster, SILENT_SECONDS)
+        time.sleep(max(0.0, followed_up_at - time.monotonic()))
         transferred = []
         watcher = _counting(disk, transferred)
         usage = idle_nodes.measure(cluster, 60 * minutes, is_scraped=is_scraped, watcher=watcher)
@@ -82,7 +87,7 @@ def measure(name, minutes, *, is_scraped):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--minutes", type=float, default=10.0)
-    parser.add_argument("--setup", choices=SETUPS, action="append", help="default: the first two")
+    parser.add_argument("--setup", choices=SETUPS, action="append", help="default: the first")
     parser.add_argument("--scrape", action="store_true", help="also ask for health and metrics")
     parser.add_argument("--write-docs", action="store_true")
     options = parser.parse_args()
@@ -91,7 +96,7 @@ def main():
     facts = report.facts(**{"idle minutes": f"{options.minutes:g}"})
     rows = [
         measure(name, options.minutes, is_scraped=options.scrape)
-        for name in options.setup or list(SETUPS)[:2]
+        for name in options.setup or list(SETUPS)[:1]
     ]
     report.publish("idle", f"{facts}\n\n{report.table(COLUMNS, rows)}", options.write_docs)
 

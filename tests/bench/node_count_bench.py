@@ -21,15 +21,13 @@ from tests.servers import wait_until
 
 NODE_COUNTS = [1, 3, 5]
 CONNECTIONS_PER_NODE = 16
-READS_PER_WRITE = 4
+READS_PER_WRITE = 8
 ARRIVE_SECONDS, IDLE_SECONDS = 120, 5
 # One web process is the default on a machine with one core.
 SETTINGS = {"RS3GW_REPLICATION_MODE": "async", "RS3GW_WEB_PROCESSES": "1"}
-TITLES = {
-    "GET": "`GET` of 4 KiB",
-    "GET in turn": "the same, from one node after the other",
-    "PUT": "`PUT` of 4 KiB, `async`",
-}
+# The first scrub, which is weekly afterwards, would read all objects during the measurement.
+SETTINGS["RS3GW_HEAL_INTERVAL"] = "3600"
+TITLES = {"GET": "`GET` of 4 KiB", "PUT": "`PUT` of 4 KiB, `async`"}
 
 
 def rate_with_a_core_each(requests, node_seconds, *, elapsed_seconds, idle_share):
@@ -58,11 +56,9 @@ def _idle_share(cluster):
     return (sum(cluster.processor_seconds()) - before) / IDLE_SECONDS / len(cluster.ports)
 
 
-def _rate(cluster, idle_share, requests, written_keys=(), *, is_in_turn=False):
+def _rate(cluster, idle_share, requests, written_keys=()):
     before, started = cluster.processor_seconds(), time.monotonic()
-    ports, turns = cluster.ports * CONNECTIONS_PER_NODE, len(cluster.ports) if is_in_turn else 1
-    for turn in range(turns):
-        assert _all_succeed(ports[turn::turns], requests[turn::turns]), "requests failed"
+    assert _all_succeed(cluster.ports * CONNECTIONS_PER_NODE, requests), "requests failed"
     if written_keys:
         wait_until(
             lambda: cluster.wait_until_quiet() and _have_arrived(cluster, written_keys),
@@ -91,13 +87,13 @@ def _write(cluster, idle_share, keys):
     return _rate(cluster, idle_share, puts, keys)
 
 
-def _read(cluster, idle_share, keys, *, is_in_turn=False):
+def _read(cluster, idle_share, keys):
     # Each connection reads the objects that were written to another node.
     gets = [
         [signed(port, "GET", key) for key in own] * READS_PER_WRITE
         for port, own in zip(itertools.cycle(cluster.ports), [*keys[1:], keys[0]])
     ]
-    return _rate(cluster, idle_share, gets, is_in_turn=is_in_turn)
+    return _rate(cluster, idle_share, gets)
 
 
 def measure(nodes, rounds, writes_per_node):
@@ -110,10 +106,8 @@ def measure(nodes, rounds, writes_per_node):
         # Work that follows the writes must not count for the reads.
         time.sleep(IDLE_SECONDS)
         reads = [_read(cluster, idle_share, own) for own in keys]
-        in_turn = [_read(cluster, idle_share, own, is_in_turn=True) for own in keys]
     sys.stderr.write(f"{nodes} nodes: done\n")
-    rates = {"GET": reads, "GET in turn": in_turn, "PUT": writes}
-    return {row: statistics.median(found) for row, found in rates.items()}
+    return {"GET": statistics.median(reads), "PUT": statistics.median(writes)}
 
 
 def table(rates):

@@ -78,11 +78,6 @@ def test_busiest_node_limits_the_rate_of_a_region(idle_share, rate):
 
 
 def test_node_counts_are_compared_with_one_node():
-    one = {"GET": 100, "GET in turn": 100, "PUT": 200}
-    table = node_count_bench.table({1: one, 5: {"GET": 450, "GET in turn": 500, "PUT": 300}})
-    assert [row[-1] for row in rows_of(table)] == [
-        "450 /s (4.50)",
-        "500 /s (5.00)",
-        "300 /s (1.50)",
-    ]
+    table = node_count_bench.table({1: {"GET": 100, "PUT": 200}, 5: {"GET": 450, "PUT": 300}})
+    assert [row[-1] for row in rows_of(table)] == ["450 /s (4.50)", "300 /s (1.50)"]
     assert node_count_bench.parse_options([]).nodes == [1, 3, 5]
