@@ -6,9 +6,12 @@ from unittest.mock import patch
 import pytest
 
 from replication.log.core.batch_encoding import ItemResult
+from replication.log.writes import bucket_writes
+from replication.regions.failover import bucket_inventory
 from replication.regions.gate.batches import Gate
 from replication.regions.mirrors import lasting_differences, state_exchange, tasks
 from rs3gw.backup import services as backups
+from rs3gw.common import commit_detection
 from rs3gw.storage.models import Bucket
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -215,3 +218,17 @@ def test_setting_changed_at_the_standby_is_sent_once_it_is_main(mirrored):
     lose_log(eu)
     repair(eu, us)
     assert us.api("GET", "buckets/photos/history/")["days"] == 5
+
+
+def test_outdated_inventory_of_many_buckets_is_not_reused_on_a_quiet_node(mirrored, monkeypatch):
+    us, _ = mirrored
+    monkeypatch.setattr(bucket_inventory, "MANY_BUCKETS", 0)
+    monkeypatch.setattr(bucket_inventory, "REUSE_PER_READING", 10**9)
+    monkeypatch.setattr(bucket_inventory, "REUSE_SECONDS_MAX", 3600)
+    monkeypatch.setattr(commit_detection, "quiet_marker", lambda: None)
+    with us.entered():
+        bucket_inventory.get_inventory(EU, is_fresh=True)
+        bucket_writes.create_bucket(name="fresh")
+        assert "fresh" not in bucket_inventory.get_inventory(EU).mirrored
+        monkeypatch.setattr(commit_detection, "quiet_marker", object)
+        assert "fresh" in bucket_inventory.get_inventory(EU).mirrored
