@@ -179,6 +179,9 @@ def select_completion_parts(
 
 def multipart_entry(upload: MultipartUpload, parts: tuple[PartInfo, ...]) -> Entry:
     """Return the unstamped entry of a complete upload."""
+    encoded = EncodedParts(parts)
+    # Encode them now, before the transaction.
+    _ = encoded.column
     return Entry(
         bucket_id=upload.bucket_id,
         key=upload.key,
@@ -188,7 +191,7 @@ def multipart_entry(upload: MultipartUpload, parts: tuple[PartInfo, ...]) -> Ent
         etag=checksums.multipart_etag([part.etag for part in parts]),
         size_bytes=sum(part.size_bytes for part in parts),
         headers=upload_headers(upload),
-        parts=EncodedParts.of(parts),
+        parts=encoded,
         last_modified=clock.utcnow(),
         origin_node=identity.load().node_id,
         origin_region=settings.RS3GW_REGION,

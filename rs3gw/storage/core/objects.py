@@ -143,28 +143,24 @@ class PartInfo:
 
 
 class EncodedParts(tuple[PartInfo, ...]):
-    """Parts with their JSON. Encoding 10,000 of them is too slow for a transaction.
-
-    Attributes:
-        values: The list that an event has.
-        column: The text that the index has.
-    """
-
-    values: list[list[object]]
-    column: str
+    """Parts that keep their JSON. Encoding 10,000 of them is too slow for a transaction."""
 
     @classmethod
     def of(cls, parts: tuple[PartInfo, ...]) -> "EncodedParts":
-        if isinstance(parts, cls):
-            return parts
-        encoded = cls(parts)
-        encoded.values = values = [part.to_json() for part in parts]
+        return parts if isinstance(parts, cls) else cls(parts)
+
+    @cached_property
+    def values(self) -> list[list[object]]:
+        """The list that an event has."""
+        return [part.to_json() for part in self]
+
+    @cached_property
+    def column(self) -> str:
+        """The text that the index has."""
         # `dump` is slow, and needed only to put several checksums in order.
-        is_ordered = all(len(part.checksums) < 2 for part in parts)
-        encoded.column = (
-            json.dumps(values, ensure_ascii=False) if is_ordered else row_sums.dump(values)
-        )
-        return encoded
+        if all(len(part.checksums) < 2 for part in self):
+            return json.dumps(self.values, ensure_ascii=False)
+        return row_sums.dump(self.values)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
