@@ -1,6 +1,7 @@
 """A node among pretended members, for tests of where bodies lie."""
 
 import os
+import random
 import shutil
 
 import pytest
@@ -48,10 +49,12 @@ def bucket(region):
 
 @pytest.fixture
 def put(bucket):
-    """Store an object of random bytes here; the value is (sha256, bytes, entry)."""
+    """Store an object here; the value is (sha256, bytes, entry)."""
+    # The bytes decide which nodes hold a body, so they are the same in every run.
+    rng = random.Random(0)
 
     def write(key, size_bytes=LARGE_BYTES):
-        data = os.urandom(size_bytes)
+        data = rng.randbytes(size_bytes)
         body = blobs.stage([data])
         entry = object_writes.put_object(bucket=bucket, key=key, body=body, headers=ObjectHeaders())
         path = blobs.file_path(entry.sha256)

@@ -268,7 +268,8 @@ def test_leave_preview_shows_bodies_to_move(region, put, client):
     asked = "/api/cluster/placement?node=node-1&leaving=true"
     found = client.get(asked).json()
     own = [sha256 for sha256, _, _ in written if "node-1" in body_holders.holder_ids(sha256)]
-    assert found["moved"]["bodies"] == found["before"]["node-1"]["bodies"] == len(own) > 0
+    assert 0 < len(own) < len(written)
+    assert found["moved"]["bodies"] == found["before"]["node-1"]["bodies"] == len(own)
     assert found["after"]["node-1"]["bodies"] == 0
     assert {move["giver"] for move in found["moves"]} == {"node-1"}
     assert client.get("/api/cluster/placement?node=nobody&leaving=true").status_code == 400
