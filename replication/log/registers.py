@@ -8,7 +8,7 @@ this node, in the transaction of the write.
 import json
 from collections.abc import Callable, Iterable, Mapping
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from replication.core.setting_table import SETTINGS, Scope
 from replication.log import notification_hooks
@@ -26,13 +26,11 @@ Keeps = Callable[[Value, Value], bool]
 _EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
 _VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
 _scopes: dict[str, tuple[Apply, Keeps | None]] = {}
-# The cleanup keeps all revisions of these scopes.
-scopes_with_all_revisions: set[str] = set()
+# For each scope with permanent revisions, a text in the names of the registers that have them.
+_permanent: dict[str, str] = {}
 
 
-def define(
-    scope: str, apply: Apply, *, keeps: Keeps | None = None, has_all_revisions: bool = False
-) -> None:
+def define(scope: str, apply: Apply, *, keeps: Keeps | None = None) -> None:
     """Define how the values of a scope are applied on this node.
 
     Args:
@@ -40,11 +38,24 @@ def define(
         apply: Called with the name and the winning value, None if it was deleted.
         keeps: For values that a concurrent change must not overwrite, such as a revoked key. Its
             result may depend on the two values only.
-        has_all_revisions: Decisions depend on earlier values, so none may be deleted.
     """
     _scopes[scope] = (apply, keeps)
-    if has_all_revisions:
-        scopes_with_all_revisions.add(scope)
+
+
+def keep_all_revisions(scope: str, *, name_contains: str = "") -> None:
+    """Declare that decisions depend on the earlier values of a scope's registers.
+
+    The cleanup deletes none of them, and snapshots carry them to other nodes.
+    """
+    _permanent[scope] = name_contains
+
+
+def permanent_revisions() -> QuerySet[RegisterRevision]:
+    """Return the revisions that `keep_all_revisions` covers."""
+    wanted = Q(pk__in=[])
+    for scope, text in _permanent.items():
+        wanted |= Q(scope=scope, name__contains=text)
+    return RegisterRevision.objects.filter(register__in=Register.objects.filter(wanted))
 
 
 def defined_scopes() -> list[str]:

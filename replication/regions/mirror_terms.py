@@ -48,8 +48,10 @@ class _Roles:
 
 
 def define_registers() -> None:
-    # The protection of copies outlasts a mirror, however often the other region changes its terms.
-    registers.define(SCOPE, _apply, has_all_revisions=True)
+    registers.define(SCOPE, _apply)
+    # The protection of copies outlasts a mirror, and ends some days after a fail-over.
+    registers.keep_all_revisions(SCOPE)
+    registers.keep_all_revisions(DECISION_SCOPE, name_contains=f"/{MIRROR_DECISION_PREFIX}")
 
 
 def _apply(region: str, value: registers.Value) -> None:

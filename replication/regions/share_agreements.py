@@ -183,7 +183,15 @@ def _deleted_since_earlier_mirror(region: str) -> list[Register]:
     # A key's deletion may not have been sent before the end. Other names may be in use again.
     is_unsent = Q(hlc__gt=end_hlc) | Q(scope="access_key")
     deleted = Register.objects.filter(is_unsent, scope__in=scopes, is_deleted=True)
-    return [row for row in deleted if registers.read_before(row.scope, row.name, end_hlc)]
+    return [row for row in deleted if _may_have_existed(row, end_hlc)]
+
+
+def _may_have_existed(deleted: Register, at_hlc: int) -> bool:
+    if registers.read_before(deleted.scope, deleted.name, at_hlc):
+        return True
+    # A node that joined after the deletion has no earlier value. A deleted key must not return.
+    is_key = deleted.scope == "access_key"
+    return is_key and not registers.read_before(deleted.scope, deleted.name, deleted.hlc)
 
 
 def _republish_settings(begun: Collection[Share], author: str) -> None:

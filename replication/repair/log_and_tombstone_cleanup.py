@@ -230,7 +230,7 @@ def _purge_attributes(before: int) -> int:
 def _purge_revisions() -> int:
     """Keep the newest values of each register."""
     crowded = (
-        RegisterRevision.objects.exclude(register__scope__in=registers.scopes_with_all_revisions)
+        RegisterRevision.objects.exclude(pk__in=registers.permanent_revisions().values("pk"))
         .values("register")
         .annotate(total=Count("pk"))
         .filter(total__gt=REVISIONS_KEPT)

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from cluster import conf, transport
 from cluster.core.node import NodeInfo
@@ -32,8 +33,8 @@ from replication.log.member_endpoints import (
 from replication.log.receiving import applier
 from replication.log.sending.event_transport import bucket_records, creation_record
 from replication.log.status import selectors
-from replication.models import AppliedActor, Register
-from rs3gw.common import clock, database, identity
+from replication.models import AppliedActor, Register, RegisterRevision
+from rs3gw.common import clock, database, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
     clock_shards,
@@ -53,6 +54,8 @@ PAGE_ROWS = 200
 MERGE_ROWS = 50
 ATOMIC_STEPS_MAX = 100
 REQUEST_TIMEOUT_SECONDS = 5.0
+_WRITE_FIELDS = ("value", "is_deleted", "actor", "seq", "hlc", "author")
+_REVISION_FIELDS = (*_WRITE_FIELDS, "is_winner")
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
     "WHERE id > %s ORDER BY id LIMIT %s"
@@ -144,13 +147,18 @@ def control_snapshot(bucket_name: str = "") -> ControlSnapshot:
             }
             for bucket in buckets
         ],
-        "registers": [
-            dict(row)
-            for row in wanted.values(
-                "scope", "name", "value", "is_deleted", "actor", "seq", "hlc", "author"
-            )
-        ],
+        "registers": _register_records(wanted, with_revisions=not bucket_name),
     }
+
+
+def _register_records(wanted: QuerySet[Register], *, with_revisions: bool) -> list[dict[str, Any]]:
+    records = {row.pop("pk"): row for row in wanted.values("pk", "scope", "name", *_WRITE_FIELDS)}
+    if with_revisions:
+        revisions = registers.permanent_revisions().order_by("pk")
+        for revision in revisions.values("register", *_REVISION_FIELDS):
+            if record := records.get(revision.pop("register")):
+                record.setdefault("revisions", []).append(revision)
+    return list(records.values())
 
 
 def copy_from(node: NodeInfo) -> int:
@@ -269,10 +277,26 @@ def _merge_bucket(record: Mapping[str, Any]) -> None:
 def _merge_register(record: Mapping[str, Any]) -> None:
     stamp = Stamp(record["actor"], record["seq"], record["hlc"])
     row = Register.objects.filter(scope=record["scope"], name=record["name"]).first()
-    if row is not None and Stamp(row.actor, row.seq, row.hlc) == stamp:
-        return
-    value = None if record["is_deleted"] else record["value"]
-    registers.write(record["scope"], record["name"], value, stamp=stamp, author=record["author"])
+    if row is None or Stamp(row.actor, row.seq, row.hlc) != stamp:
+        value, author = None if record["is_deleted"] else record["value"], record["author"]
+        registers.write(record["scope"], record["name"], value, stamp=stamp, author=author)
+    if "revisions" in record:
+        _merge_revisions(record)
+
+
+def _merge_revisions(record: Mapping[str, Any]) -> None:
+    """Store the earlier values of a register that this node has not seen."""
+    register = Register.objects.get(scope=record["scope"], name=record["name"])
+    known = set(RegisterRevision.objects.filter(register=register).values_list("actor", "seq"))
+    RegisterRevision.objects.bulk_create(
+        RegisterRevision(
+            register=register,
+            created_at=clock.from_ms(hlc.physical_ms(revision["hlc"])),
+            **{field: revision[field] for field in _REVISION_FIELDS},
+        )
+        for revision in record["revisions"]
+        if (revision["actor"], revision["seq"]) not in known
+    )
 
 
 def _adopt_frontiers(frontiers: Mapping[str, int]) -> None:

@@ -96,16 +96,21 @@ class _Comparer:
 
     def _compare_control(self) -> bool:
         """Return whether registers and buckets are the same, after a repair if one is allowed."""
-        here, there = self._query_both_nodes(bucket=CONTROL)
-        if here != there:
+        is_equal = self._is_control_equal()
+        if not is_equal:
             clock.sleep(RECHECK_DELAY_SECONDS)
-            here, there = self._query_both_nodes(bucket=CONTROL)
-        if here != there and self._repairs_max:
+            is_equal = self._is_control_equal()
+        if not is_equal and self._repairs_max:
             snapshot = self._call(READ_REGISTERS, RegisterQuery())
             copy_on_join.merge_control_snapshot(snapshot)
             self._call(MERGE_REGISTERS, copy_on_join.control_snapshot())
-            here, there = self._query_both_nodes(bucket=CONTROL)
-        return bool(here == there)
+            is_equal = self._is_control_equal()
+        return is_equal
+
+    def _is_control_equal(self) -> bool:
+        here, there = self._query_both_nodes(bucket=CONTROL, wants_revisions=True)
+        # An earlier release returns no sum of revisions.
+        return bool(here == {"revisions": here["revisions"], **there})
 
     def _differing_sections(self) -> list[Range] | None:
         """Wait until both nodes have sums, and compare them; None for a peer that keeps none."""

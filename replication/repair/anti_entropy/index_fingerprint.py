@@ -38,8 +38,13 @@ def _read_entries_hash() -> str:
     return hashlib.sha256(repr(sums).encode()).hexdigest()[:32]
 
 
+def _read_settings_hash() -> str:
+    control = index_queries.control_state_checksum(_ALL_TIMES)
+    return f"{control}.{index_queries.revisions_checksum(_ALL_TIMES)}"
+
+
 entries_hash = cached_while_quiet(_read_entries_hash, is_lasting=bool)
-_settings_hash = cached_while_quiet(lambda: index_queries.control_state_checksum(_ALL_TIMES))
+_settings_hash = cached_while_quiet(_read_settings_hash)
 
 
 def local() -> Fingerprint:

@@ -43,6 +43,7 @@ class IndexQuery:
 
     through: int
     bucket: str = ""
+    wants_revisions: bool = False
     wants_sections: bool = False
     sections: Sequence[Range] = ()
     spans: Sequence[Range] = ()
@@ -61,6 +62,7 @@ class IndexQuery:
         return cls(
             through=through,
             bucket=str(value.get("bucket", "")),
+            wants_revisions=bool(value.get("wants_revisions")),
             wants_sections=bool(value.get("wants_sections")),
             sections=_parse_ranges(value.get("sections", ())),
             spans=_parse_ranges(value.get("spans", ())),
@@ -86,7 +88,8 @@ def run_query(question: IndexQuery) -> dict[str, Any]:
     if question.sections:
         return {"sums": index_sums.span_sums(question.sections)}
     if question.bucket == CONTROL:
-        return {"control": control_state_checksum(through)}
+        revisions = {"revisions": revisions_checksum(through)} if question.wants_revisions else {}
+        return {"control": control_state_checksum(through), **revisions}
     buckets = compared_buckets(question.bucket)
     items: list[Row] = []
     if question.spans:
@@ -117,6 +120,15 @@ def control_state_checksum(through: int) -> str:
     buckets = Bucket.objects.filter(create_hlc__lte=through).exclude(delete_hlc__gt=through)
     for incarnation, deleted in buckets.values_list("incarnation", "delete_hlc"):
         total ^= hash_of(incarnation, deleted or 0)
+    return f"{total:x}"
+
+
+def revisions_checksum(through: int) -> str:
+    """Return one sum of the earlier values of registers that every node must have."""
+    total = 0
+    revisions = registers.permanent_revisions().filter(hlc__lte=through)
+    for dot in set(revisions.values_list("actor", "seq")):
+        total ^= hash_of(*dot)
     return f"{total:x}"
 
 
