@@ -6,7 +6,7 @@ from django.conf import settings
 
 from replication.regions.mirrors import mirror_notices
 from replication.regions.mirrors.mirror_notices import Kind, Notice
-from replication.regions.mirrors.region_catch_up import LOST_COUNT_MAX
+from replication.regions.mirrors.region_catch_up import LOST_BUCKETS_MAX, LOST_COUNT_MAX
 from rs3gw.common.web.buttons import Button
 from rs3gw.console.core.headline_and_findings import Finding
 
@@ -36,10 +36,15 @@ def _catch_up_findings(notice: Notice, *, behind: str, ahead: str) -> Iterator[F
         number = f"{'at least ' * (notice.count >= LOST_COUNT_MAX)}{notice.count:,}"
         objects = "object" if notice.count == 1 else "objects"
         headline = f"{behind} has lost the last change of {number} {objects}"
+        is_cut = len(notice.buckets) >= LOST_BUCKETS_MAX or notice.count >= LOST_COUNT_MAX
+        names = ", ".join(notice.buckets) + " and perhaps others" * is_cut
+        where = f" Buckets: {names}." if notice.buckets else ""
         detail = (
             f"They were written or deleted after the backup from which {behind} was restored, and "
-            f"no rule sends that back. Compare with {ahead}, and copy or delete them with an S3 "
-            "client."
+            f"no rule sends that back.{where} Stop their writers, repeat later changes of their "
+            f"settings, and let {ahead} get all new writes. Then run for each: rclone sync "
+            f"--metadata {ahead}:BUCKET {behind}:BUCKET. To get old versions and locks back too, "
+            f"fail over to {ahead} instead, and mirror it to a new region."
         )
         yield Finding("warn", headline, detail, [OPEN_MIRRORS])
     if not notice.is_sent:

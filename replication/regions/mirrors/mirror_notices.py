@@ -33,6 +33,7 @@ class Notice:
         is_sent: Whether it has been sent everything that can be sent.
         has_paused_rules: Whether the running comparison may have skipped a paused rule.
         count: Objects whose last change it made itself and has lost, or settings that differ.
+        buckets: The first few of the buckets that have such objects.
     """
 
     since_ms: int = 0
@@ -40,6 +41,7 @@ class Notice:
     is_sent: bool = False
     has_paused_rules: bool = False
     count: int = 0
+    buckets: tuple[str, ...] = ()
 
     @property
     def is_open(self) -> bool:
@@ -61,12 +63,14 @@ def read(mirror: mirror_terms.Mirror, kind: Kind) -> Notice | None:
 def _parse(value: registers.Value) -> Notice | None:
     if value is None:
         return None
+    buckets = value.get("buckets")
     return Notice(
         since_ms=int(str(value["since_ms"])),
         is_restored=bool(value["is_restored"]),
         is_sent=bool(value["is_sent"]),
         has_paused_rules=bool(value.get("has_paused_rules")),
         count=int(str(value["count"])),
+        buckets=tuple(buckets) if isinstance(buckets, list) else (),
     )
 
 

@@ -4,7 +4,7 @@ The region that is behind reports that until the other one has compared all buck
 """
 
 from dataclasses import replace
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from cluster.errors import PeerRefused
 from cluster.peer.serving import Caller, reject_parse_errors, serve
@@ -31,6 +31,7 @@ from rs3gw.common import clock, hlc, process_state
 from rs3gw.storage.models import ObjectVersion
 
 LOST_COUNT_MAX = 10_000
+LOST_BUCKETS_MAX = 10
 LOST_SHOWN_SECONDS = 7 * 86_400
 # An earlier release finds the missing objects only in its regular comparison.
 OLD_RELEASE_SECONDS = 2 * 3600
@@ -51,6 +52,7 @@ class Behind(TypedDict):
 class CatchUp(TypedDict):
     is_sent: bool
     lost_count: int
+    lost_buckets: NotRequired[list[str]]
 
 
 CATCH_UP = Endpoint(
@@ -121,7 +123,10 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
             raise
         answer = CatchUp(is_sent=_age_seconds(notice) > OLD_RELEASE_SECONDS, lost_count=0)
     if mirror_notices.read(mirror, Kind.BEHIND_HERE) == notice:
-        answered = replace(notice, is_sent=answer["is_sent"], count=answer["lost_count"])
+        buckets = tuple(name[:63] for name in answer.get("lost_buckets", [])[:LOST_BUCKETS_MAX])
+        answered = replace(
+            notice, is_sent=answer["is_sent"], count=answer["lost_count"], buckets=buckets
+        )
         mirror_notices.save(mirror, Kind.BEHIND_HERE, answered)
 
 
@@ -142,9 +147,12 @@ def handle_catch_up(caller: Caller, request: Behind) -> CatchUp:
         notice = Notice(since_ms=request["since_ms"], is_restored=request["is_restored"])
         _start_resync(mirror)
     is_counted = notice.is_restored and _age_seconds(notice) < LOST_SHOWN_SECONDS
-    count = _count_lost_objects(caller.region, written, notice) if is_counted else 0
-    mirror_notices.save(mirror, Kind.BEHIND_THERE, replace(notice, count=count))
-    return CatchUp(is_sent=notice.is_sent, lost_count=count)
+    lost = _buckets_of_lost_objects(caller.region, written, notice) if is_counted else []
+    buckets = sorted(set(lost))[:LOST_BUCKETS_MAX]
+    mirror_notices.save(
+        mirror, Kind.BEHIND_THERE, replace(notice, count=len(lost), buckets=tuple(buckets))
+    )
+    return CatchUp(is_sent=notice.is_sent, lost_count=len(lost), lost_buckets=buckets)
 
 
 def send_settings_changed_as_standby(mirror: Mirror) -> None:
@@ -191,11 +199,11 @@ def _update_notice(mirror: Mirror, before: Notice, after: Notice) -> None:
         mirror_notices.save(mirror, Kind.BEHIND_THERE, after)
 
 
-def _count_lost_objects(region: str, written: dict[int, int], notice: Notice) -> int:
-    """Count the keys whose last write or delete a region has lost; no rule sends those back."""
+def _buckets_of_lost_objects(region: str, written: dict[int, int], notice: Notice) -> list[str]:
+    """Return the bucket of each key whose last change a region has lost; no rule sends it back."""
     current = ObjectVersion.objects.filter(is_latest=True, hlc__lt=hlc.pack(notice.since_ms))
-    count = 0
+    names: list[str] = []
     for actor in local_versions.region_writer_ids(region):
         lost = current.filter(actor=actor, seq__gt=written.get(actor, 0))
-        count += lost[: LOST_COUNT_MAX - count].count()
-    return count
+        names += lost.values_list("bucket__name", flat=True)[: LOST_COUNT_MAX - len(names)]
+    return names

@@ -6,6 +6,7 @@ from django.contrib.auth import get_user_model
 from django.test import Client
 
 from replication.regions.connections import region_writes
+from replication.regions.failover import report_exchange
 from replication.regions.mirrors import tasks
 from rs3gw.common import identity
 from rs3gw.people import services as people
@@ -52,6 +53,10 @@ class Region(Site):
         response = self.s3(key_of(account), "GET", f"/{path}")
         return response.body.decode() if response.status == 200 else response.status
 
+    def version_count(self, bucket, account="alice"):
+        listing = self.s3(key_of(account), "GET", f"/{bucket}", {"versions": ""})
+        return listing.body.count(b"<Version>")
+
     def rules(self):
         return {rule["name"]: rule for rule in self.api("GET", "rules/")["results"]}
 
@@ -91,3 +96,30 @@ def work(*regions):
 def synchronize(region):
     with region.entered():
         tasks.synchronize_mirrors()
+
+
+def restore(network, region, backup):
+    restored = Site.restored(region, backup, region.directory.with_name("restored"))
+    restored.__class__ = type(region)
+    network.sites[region.region] = restored
+    restored.api("POST", "confirmation", {"force": True})
+    return restored
+
+
+def repair(*regions, rounds=1):
+    for _ in range(rounds):
+        for region in regions:
+            with region.entered():
+                tasks.repair_mirrors()
+        work(*regions)
+
+
+def findings(region):
+    overview = region.api("GET", "overview")
+    return str([overview["headline"], overview["findings"]])
+
+
+def exchange_reports(*links):
+    for region, other in links:
+        with region.entered():
+            report_exchange.exchange_reports(other)

@@ -16,12 +16,15 @@ from rs3gw.storage.models import Bucket
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
+    findings,
     mirror,
+    repair,
+    restore,
     synchronize,
     work,
 )
 from tests.mirrors import fail_over
-from tests.property.regions.sites import BACKUP_KEY, Site, key_of
+from tests.property.regions.sites import BACKUP_KEY, key_of
 
 
 @pytest.fixture
@@ -35,22 +38,6 @@ def mirrored(regions, monkeypatch):
     return us, eu
 
 
-def restore(network, region, backup):
-    restored = Site.restored(region, backup, region.directory.with_name("restored"))
-    restored.__class__ = type(region)
-    network.sites[region.region] = restored
-    restored.api("POST", "confirmation", {"force": True})
-    return restored
-
-
-def repair(*regions, rounds=1):
-    for _ in range(rounds):
-        for region in regions:
-            with region.entered():
-                tasks.repair_mirrors()
-        work(*regions)
-
-
 def lose_log(region):
     """Let a region's waiting changes count as delivered, without any effect."""
 
@@ -59,11 +46,6 @@ def lose_log(region):
 
     with patch.object(Gate, "admit", drop):
         work(region)
-
-
-def findings(region):
-    overview = region.api("GET", "overview")
-    return str([overview["headline"], overview["findings"]])
 
 
 def held(region):

@@ -2,11 +2,12 @@
 
 import pytest
 
-from replication.regions.failover import report_exchange
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     AP,
     EU,
     US,
+    exchange_reports,
+    findings,
     mirror,
     pair,
     synchronize,
@@ -22,16 +23,6 @@ def three(regions, new_region):
     pair(us, ap)
     us.put("photos")
     return us, eu, ap
-
-
-def exchange_reports(*links):
-    for region, other in links:
-        with region.entered():
-            report_exchange.exchange_reports(other)
-
-
-def findings(region):
-    return str(region.api("GET", "overview")["findings"])
 
 
 def test_second_standby_follows_the_new_main_region_or_says_that_it_does_not(three, network):
