@@ -134,6 +134,7 @@ def configured_labels() -> Mapping[str, str]:
     labels[LABEL_FEATURES] = (
         "failover gate history mail minio notifications people read-through sts timed-pauses"
         " endpoint-class mirror notification_formats people-shares forwarded-bodies"
+        " third-region-copies"
     )
     labels[LABEL_SETTINGS] = to_label(shared_settings())
     return labels

@@ -20,12 +20,15 @@ from replication.regions.core.mirror_agreement import (
 )
 from rs3gw.common import cache, hlc
 from rs3gw.common.prepared_query import prepared
+from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
 
 SCOPE = "mirror"
 DECISION_SCOPE = "main-site"
+# The copies that a third region has sent to this standby; see `gate.third_region_copies`.
+THIRD_COPY_SCOPE = "third-region-copy"
 _stored_mirrors = prepared(
     Register.objects.filter(scope=SCOPE, is_deleted=False).values_list("name", "value")
 )
@@ -49,6 +52,7 @@ class _Roles:
 
 def define_registers() -> None:
     registers.define(SCOPE, _apply)
+    registers.define(THIRD_COPY_SCOPE, _apply_third_copy)
     # The protection of copies outlasts a mirror, and ends some days after a fail-over.
     registers.keep_all_revisions(SCOPE)
     registers.keep_all_revisions(DECISION_SCOPE, name_contains=f"/{MIRROR_DECISION_PREFIX}")
@@ -56,6 +60,11 @@ def define_registers() -> None:
 
 def _apply(region: str, value: registers.Value) -> None:
     apply_change()
+
+
+def _apply_third_copy(name: str, _: registers.Value) -> None:
+    bucket_name = name.rpartition("/")[2]
+    write_holds.apply_hold(bucket_name, registers.read(write_holds.SCOPE, bucket_name))
 
 
 def apply_change() -> None:
@@ -233,13 +242,32 @@ def check_new_bucket(name: str) -> None:
 
 def includes_bucket(mirror: Mirror, bucket: Bucket) -> bool:
     """Return whether a bucket of this region is part of a mirror, as source or as copy."""
-    return mirror.has_bucket(
+    is_covered = mirror.has_bucket(
         bucket.name,
         own=settings.RS3GW_REGION,
         made_in=bucket.region,
         made_at_ms=round(bucket.created_at.timestamp() * 1000),
         incarnation=str(bucket.incarnation),
     )
+    return is_covered and not is_third_region_copy(mirror, bucket.region, bucket.name)
+
+
+def is_third_region_copy(mirror: Mirror, made_in: str, name: str) -> bool:
+    """Return whether a region other than the mirror's origin has sent a copy to this standby."""
+    if mirror.origin != mirror.region or made_in in (settings.RS3GW_REGION, mirror.origin):
+        return False
+    return registers.read(THIRD_COPY_SCOPE, third_copy_register(mirror, made_in, name)) is not None
+
+
+def third_copy_register(mirror: Mirror, made_in: str, name: str) -> str:
+    return f"{mirror.mirror_id}/{made_in}/{name}"
+
+
+def origins_with_bucket(incarnation: str) -> list[str]:
+    """Return the origin whose mirror has a bucket of this standby, if there is one."""
+    accepted = [mirror for mirror in active_mirrors() if mirror.origin == mirror.region]
+    bucket = selectors.find_exact_incarnation(incarnation) if accepted else None
+    return [one.origin for one in accepted if bucket and includes_bucket(one, bucket)]
 
 
 def mirrors_with_bucket(bucket: Bucket) -> Sequence[Mirror]:

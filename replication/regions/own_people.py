@@ -6,6 +6,8 @@ force a fail-over. So the protection outlasts the mirror, and the first days aft
 
 from dataclasses import replace
 
+from django.conf import settings
+
 from replication.regions import mirror_terms
 from rs3gw.common import clock
 from rs3gw.people import current_login
@@ -36,7 +38,11 @@ def is_region_protected() -> bool:
 
 def _is_or_was_copy(mirror: mirror_terms.Mirror, bucket: Bucket) -> bool:
     # The origin can leave a bucket out, which must not lift its protection.
-    return mirror_terms.includes_bucket(replace(mirror, include=(), exclude=()), bucket)
+    unfiltered = replace(mirror, include=(), exclude=())
+    if bucket.region != settings.RS3GW_REGION:
+        # A third region's copy is protected too, whoever has sent it.
+        return unfiltered.covers(bucket.name)
+    return mirror_terms.includes_bucket(unfiltered, bucket)
 
 
 def _protects(mirror: mirror_terms.Mirror, created_ms: int) -> bool:

@@ -24,6 +24,7 @@ from replication.regions.gate import (
     lock_and_history_checks,
     mirror_changes,
     shared_settings,
+    third_region_copies,
 )
 from replication.regions.gate.core.bucket_admission import AdmissionMode, Refused, Source
 from replication.regions.gate.core.refusal import Refusal
@@ -209,6 +210,8 @@ class Gate:
         if isinstance(decision, Refused):
             return Refusal("parked", Cause.NOT_ALLOWED, decision.reason)
         self._first.setdefault(source.name, source)
+        if decision.is_copy:
+            third_region_copies.record_arrival(self._region, source, is_new=decision.bucket is None)
         return decision
 
     def _source_bucket_of(self, event: ReplicationEvent) -> Source | None:

@@ -104,9 +104,13 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
 
 def _is_name_taken(region: str, holder: Bucket, way: AdmissionMode | Refused) -> bool:
     """Return whether the bucket that has the name of a mirror's bucket is unrelated to it."""
-    if way is not AdmissionMode.OWN_BUCKET:
-        return way is not AdmissionMode.SAME_BUCKET
     mirror = mirror_terms.active_mirror_with(region)
+    if way is AdmissionMode.SAME_BUCKET:
+        return bool(
+            mirror and mirror_terms.is_third_region_copy(mirror, holder.region, holder.name)
+        )
+    if way is not AdmissionMode.OWN_BUCKET:
+        return True
     return mirror is None or not mirror_terms.includes_bucket(mirror, holder)
 
 

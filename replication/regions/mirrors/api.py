@@ -26,7 +26,7 @@ serializer_of(
     name_taken="The other region has another bucket with that name.",
     blocked="An existing rule is in the way.",
     left_out="Buckets of the origin that are not covered. Only the origin lists their names.",
-    adopted="Buckets of the standby that a rule already copied into; listed there only.",
+    adopted="Buckets of the standby that a rule or mirror already copied into; listed there only.",
     reasons="For each bucket that is name_taken or blocked: why, and what to do.",
 )
 MirrorSerializer = serializer_of(

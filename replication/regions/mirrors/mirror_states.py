@@ -10,6 +10,7 @@ from replication.log.writes.write_modes import wait_for_members
 from replication.regions import mirror_terms, share_agreements
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.shares import MIRROR_SHARES
+from replication.regions.gate import third_region_copies
 from replication.regions.mirrors.core import Offer, State, with_announced_standbys
 from rs3gw.common import clock
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -44,6 +45,9 @@ def save(region: str, former: State, state: State, *, author: str) -> None:
     if former.mirror and not state.mirror:
         # First: while the mirror lasts, it keeps the standby's own people out of these shares.
         _withdraw_shares(region, author)
+    known = former.mirror.standbys if former.mirror else ()
+    if state.mirror and state.mirror.origin == region and state.mirror.standbys != known:
+        third_region_copies.record_before_claim(state.mirror)
     events = []
     if state.mirror != former.mirror:
         value = state.mirror.to_json() if state.mirror else None

@@ -213,9 +213,11 @@ def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets
             f"{mirror.region} does not know this mirror; it may have lost its data. End the "
             "mirror here, and set it up again."
         )
+    adopted = []
     if for_offer and mirror.origin == mirror.region:
         mirror = with_local_buckets(mirror, theirs, local)
-    adopted = [one.name for one in local if str(one.incarnation) in mirror.adopted]
+        adopted = _copies_taken_in(mirror, local)
+    adopted += [one.name for one in local if str(one.incarnation) in mirror.adopted]
     taken = {**theirs["name_taken"], **ours["name_taken"]}
     if mirror.origin == mirror.region:
         taken |= {
@@ -239,6 +241,18 @@ def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets
         reasons=dict(sorted({**blocked, **taken}.items())),
     )
     return buckets, problem
+
+
+def _copies_taken_in(offered: Mirror, local: Sequence[Bucket]) -> list[str]:
+    """Return the copies from third regions that become part of a mirror if it is accepted."""
+    accepted = mirror_terms.active_mirror_with(offered.region)
+    return [
+        one.name
+        for one in local
+        if one.region not in (settings.RS3GW_REGION, offered.origin)
+        and mirror_terms.includes_bucket(offered, one)
+        and not (accepted and mirror_terms.includes_bucket(accepted, one))
+    ]
 
 
 def _bucket_group(names: Iterable[str]) -> BucketGroup:

@@ -18,6 +18,7 @@ from replication.log.senders import OutgoingEvent
 from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
 from replication.log.status import member_progress
+from replication.regions import mirror_terms
 from replication.regions.refusals import refused_buckets
 from replication.regions.secrets_between_regions import seal_for_region
 from replication.regions.transforms import body_transforms, copy_policies
@@ -84,6 +85,9 @@ class RegionSender(PeerSender):
                 same_as = list(map(passage.incarnation, self._other_incarnations(incarnation)))
                 there: dict[str, object] = {"name": passage.other_bucket, "same_as": same_as}
                 there |= {"is_mirrored": True} if rule.is_mirror else {}
+                if not rule.is_mirror and rule.target_bucket == rule.bucket:
+                    origins = mirror_terms.origins_with_bucket(incarnation)
+                    there |= {"mirrored_with": origins} if origins else {}
                 records[passage.incarnation(incarnation)] = {**record, **there}
             else:
                 records[incarnation] = dict(record)

@@ -37,6 +37,7 @@ HOLDERS = {
     "main region": ["SiteReport.buckets", "main-site:", "write-hold:", "drill:"],
     "held deletes": ["DeleteHold.bucket", "delete-hold:", "delete-decision:"],
     "held changes": ["held-change:"],
+    "copy from a third region": ["third-region-copy:"],
     "read-through": ["ReplicationRegion.read_through_buckets"],
     "openings": ["BucketOpening.bucket", "opening:", "Refusal.bucket", "refusal:"],
     "usage history": ["UsageDay.bucket", "Comparison.bucket"],

@@ -23,6 +23,7 @@ class Source:
         same_as: The other incarnations of its name and owner there. None if the sender's release
             does not say.
         is_mirrored: Whether a mirror sends it, whose changes must not go into unrelated buckets.
+        mirrored_with: The origins whose mirrors with the sender have this bucket.
     """
 
     name: str
@@ -31,6 +32,7 @@ class Source:
     home_region: str
     same_as: frozenset[str] | None = None
     is_mirrored: bool = False
+    mirrored_with: frozenset[str] = frozenset()
 
     @classmethod
     def from_record(cls, incarnation: str, record: Mapping[str, Any]) -> "Source":
@@ -43,6 +45,7 @@ class Source:
             home_region=str(record["region"]),
             same_as=None if same_as is None else frozenset(map(str, same_as)),
             is_mirrored=record.get("is_mirrored") is True,
+            mirrored_with=frozenset(map(str, record.get("mirrored_with", ()))),
         )
 
 
