@@ -41,10 +41,11 @@ def _catch_up_findings(notice: Notice, *, behind: str, ahead: str) -> Iterator[F
         where = f" Buckets: {names}." if notice.buckets else ""
         detail = (
             f"They were written or deleted after the backup from which {behind} was restored, and "
-            f"no rule sends that back.{where} Stop their writers, repeat later changes of their "
-            f"settings, and let {ahead} get all new writes. Then run for each: rclone sync "
-            f"--metadata {ahead}:BUCKET {behind}:BUCKET. To get old versions and locks back too, "
-            f"fail over to {ahead} instead, and mirror it to a new region."
+            f"no rule sends that back.{where} Stop their writers, and repeat later changes of "
+            "buckets and settings. Once the mirror lists a bucket as copied and no change waits, "
+            f"run: rclone sync --metadata {ahead}:BUCKET {behind}:BUCKET. That deletes what "
+            f"{ahead} lacks, so try --dry-run first. To get old versions and locks back too, fail "
+            f"over to {ahead} instead, and mirror it to a new region."
         )
         yield Finding("warn", headline, detail, [OPEN_MIRRORS])
     if not notice.is_sent:

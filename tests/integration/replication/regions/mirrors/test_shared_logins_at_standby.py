@@ -123,6 +123,28 @@ def test_protection_outlasts_many_changes_of_a_later_mirror(mirrored, monkeypatc
     assert as_shared(mirrored, "PUT", HISTORY, {"days": 0}).status_code == 403
 
 
+@pytest.mark.long
+def test_new_person_and_other_accounts_copy_are_protected_after_failover_and_end(
+    mirrored, monkeypatch
+):
+    us, eu = mirrored
+    history, password = "buckets/books/history/", {"password": "a-long-Password-123"}
+    assert us.put("books", account="bob") == 200
+    us.api("PUT", history, {"days": 30})
+    work(us, eu)
+    take_over(us, eu)
+    us.api("DELETE", f"mirrors/{EU}")
+    eu.api("POST", "people/", {"username": "carol", "role": "admin", **password})
+    monkeypatch.setattr(log_and_tombstone_cleanup, "REVISIONS_KEPT", 1)
+    with eu.entered():
+        log_and_tombstone_cleanup.purge_obsolete_rows()
+
+    requests = [("PATCH", "people/carol/", password), ("PUT", history, {"days": 0})]
+    assert [as_shared(mirrored, *request).status_code for request in requests] == [403, 403]
+    monkeypatch.setattr(own_people, "AFTER_FAILOVER_SECONDS", 0)
+    assert [as_shared(mirrored, *request).status_code for request in requests] == [200, 200]
+
+
 def test_protection_ends_some_days_after_a_failover(mirrored, monkeypatch):
     us, eu = mirrored
     take_over(us, eu)
