@@ -2,7 +2,6 @@
 
 import logging
 from collections.abc import Iterable, Iterator
-from typing import IO
 
 from django.conf import settings
 from django.db import DatabaseError
@@ -65,7 +64,7 @@ def should_receive_body(sha256: str, *, from_member: bool) -> bool:
     return is_for_us and not has_body(sha256)
 
 
-def local_file(entry: Entry, start: int, length: int) -> IO[bytes] | None:
+def local_file(entry: Entry, start: int, length: int) -> BodyFile | None:
     """Return the open file of an object that is one local file, so that it can be sent fast.
 
     Args:

@@ -10,6 +10,7 @@ from http import HTTPStatus
 from typing import Any
 
 from rs3gw.common import clock
+from rs3gw.server import disk_downloads
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.http_limits import (
     BadRequestError,
@@ -274,7 +275,10 @@ class Connection:
 
     def send_file(self, part: FileSlice, length: int) -> None:
         try:
-            self._channel.send_file(part, length)
+            if part.read_other_copy is None:
+                self._channel.send_file(part, length)
+            else:
+                disk_downloads.send(self._channel, part, length)
         except (BlockingIOError, ConnectionError) as error:
             raise ClientGoneError("the client stopped reading the response") from error
 

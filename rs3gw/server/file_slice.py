@@ -17,6 +17,8 @@ class FileSlice:
 
     Attributes:
         on_damage: Called with the reason when the file cannot be read to the end.
+        read_other_copy: Set for a file on a disk that may hang. It yields a range, given by its
+            first byte and length, in place of that file.
     """
 
     def __init__(self, file: IO[bytes], offset: int, length: int) -> None:
@@ -24,6 +26,7 @@ class FileSlice:
         self.offset = offset
         self.length = length
         self.on_damage: Callable[[str], None] | None = None
+        self.read_other_copy: Callable[[int, int], Iterator[bytes]] | None = None
 
     def __len__(self) -> int:
         return self.length

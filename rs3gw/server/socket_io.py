@@ -64,6 +64,7 @@ class Channel:
 
     def __init__(self, sock: socket.socket, send_timeout_seconds: float) -> None:
         self.socket = sock
+        self.send_timeout_seconds = send_timeout_seconds
         self._receive_timeout_seconds = -1.0
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _timeval(send_timeout_seconds))

@@ -26,6 +26,7 @@ from rs3gw.storage.core.checksums import Digests
 from rs3gw.storage.core.disk_states import DiskUse
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
+from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable, EntityTooLarge, StorageFull
 from rs3gw.storage.incoming_files import IncomingFile, OnWrite, folders_for_writing, no_disk_error
 
@@ -229,8 +230,10 @@ def install_file(folder: Folder, temporary: Path, sha256: str) -> None:
     Raises:
         BodyStoreDown: It belongs to an S3 endpoint that has not confirmed it; the file stays.
     """
-    if settings.RS3GW_BODY_STORE == "s3" and s3_bodies.upload(sha256, temporary):
-        folder.run(temporary.unlink)
+    if settings.RS3GW_BODY_STORE == "s3" and s3_bodies.upload(sha256, folder, temporary):
+        # The body is safe, so a disk that hangs now must not fail the write.
+        with contextlib.suppress(DiskTimeout):
+            folder.run(temporary.unlink, wait=Wait.BRIEFLY)
     else:
         install_on_disk(folder, temporary, sha256)
 

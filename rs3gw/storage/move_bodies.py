@@ -13,6 +13,7 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.storage import blobs, body_upkeep, commit, rows, s3_bodies, unused_bodies
 from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown
 
 logger = logging.getLogger(__name__)
@@ -59,11 +60,11 @@ def _move_to_endpoint(sha256: str) -> int:
     if status is None or not unused_bodies.is_referenced(sha256):
         return 0
     try:
-        if not s3_bodies.upload(sha256, path):
+        if not s3_bodies.upload(sha256, folder, path):
             return 0
         folder.run(path.unlink)
         body_locations.forget_if_gone(folder, sha256)
-    except FileNotFoundError:
+    except (FileNotFoundError, DiskTimeout):
         return 0
     except BodyStoreDown:
         reading = body_upkeep.verify_file(sha256)

@@ -16,7 +16,7 @@ import hashlib
 import logging
 import os
 from collections.abc import Callable, Iterator
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -25,6 +25,7 @@ from django.conf import settings
 from rs3gw.common import clock, identity, node_confirmation, process_state
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
+from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
 from rs3gw.storage.errors import BodyStoreRefused, StoredBodyMismatch
 
 if TYPE_CHECKING:
@@ -72,17 +73,20 @@ def _open_endpoint(config: BodyEndpoint) -> "S3Endpoint":
     return store
 
 
-def upload(sha256: str, file: Path) -> bool:
+def upload(sha256: str, folder: Folder, path: Path) -> bool:
     """Store a file at the endpoint; return False when it must stay a file of this node.
 
     Raises:
         BodyStoreDown: The endpoint has not confirmed it.
+        DiskTimeout: The folder's disk is slow or hangs.
     """
     store = endpoint()
     if store is None or _deleting_marker(sha256).exists() or not node_confirmation.is_confirmed():
         return False
     try:
-        store.put(sha256, file)
+        open_file = partial(BodyFile, folder, path, wait=Wait.IF_FEW)
+        with folder.run(open_file, wait=Wait.IF_FEW) as file:
+            store.put(sha256, file)
     except StoredBodyMismatch:
         # Keep the local file; the endpoint is not tried again during the grace period.
         _delete(store, sha256)

@@ -9,13 +9,13 @@ import contextlib
 import hashlib
 import io
 import logging
-import mmap
+import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from email.utils import parsedate_to_datetime
-from pathlib import Path
-from typing import IO, Any
+from functools import partial
+from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
 from django.db import OperationalError
@@ -28,14 +28,17 @@ from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_c
 from rs3gw.common.s3_client.error_responses import code_of, is_absent, status_of
 from rs3gw.common.s3_client.multipart_upload import (
     PARTS_MAX,
+    MultipartUpload,
+    Part,
     abort_old_uploads,
     checksum_argument,
-    upload_in_parts,
 )
 from rs3gw.storage import endpoint_features
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
 from rs3gw.storage.core.upload_check import Content, describe_mismatch, hashes_match
+from rs3gw.storage.disks.body_folders import BodyFile, RangeReader
+from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused, StoredBodyMismatch
 
 logger = logging.getLogger(__name__)
@@ -79,23 +82,32 @@ class S3Endpoint:
     def __str__(self) -> str:
         return f"s3://{self._config.bucket}/{self._root}"
 
-    def put(self, sha256: str, path: Path) -> None:
+    def put(self, sha256: str, file: BodyFile) -> None:
         """Store a file as the body with this hash.
 
         Raises:
             BodyDiffers: The endpoint accepted the file, but stored other bytes.
+            DiskTimeout: The file's disk is slow or hangs.
         """
-        size_bytes = path.stat().st_size
-        location = self._location(sha256)
-        with path.open("rb") as file:
-            if size_bytes <= PART_BYTES:
-                answer, etag = self._put_whole(location, file, sha256), ""
-            else:
-                answer, etag = self._put_parts(location, file, size_bytes, sha256)
-            self._confirm(Content(etag=etag, size_bytes=size_bytes, sha256=sha256), answer, file)
+        try:
+            self._put_file(sha256, file)
+        except Exception:
+            # The client and its signer replace an error of the file with their own.
+            if file.has_timed_out:
+                raise DiskTimeout from None
+            raise
+
+    def _put_file(self, sha256: str, file: BodyFile) -> None:
+        size_bytes = file.run(partial(os.fstat, file.fileno())).st_size
+        location, whole = self._location(sha256), RangeReader(file, 0, size_bytes)
+        if size_bytes <= PART_BYTES:
+            answer, etag = self._put_whole(location, whole, sha256), ""
+        else:
+            answer, etag = self._put_parts(location, file, size_bytes, sha256)
+        self._confirm(Content(etag=etag, size_bytes=size_bytes, sha256=sha256), answer, whole)
 
     def _put_whole(
-        self, location: Mapping[str, str], body: io.BufferedReader | io.BytesIO, sha256: str
+        self, location: Mapping[str, str], body: RangeReader | io.BytesIO, sha256: str
     ) -> Mapping[str, Any]:
         """Store an object in one request, with its hash unless the endpoint refuses that."""
         checksum = checksum_argument(sha256=sha256)
@@ -124,22 +136,26 @@ class S3Endpoint:
             raise self._failure(f"the file of {sha256} does not match its hash", is_refused=True)
 
     def _put_parts(
-        self, location: Mapping[str, str], file: IO[bytes], size_bytes: int, sha256: str
+        self, location: Mapping[str, str], file: BodyFile, size_bytes: int, sha256: str
     ) -> tuple[Mapping[str, Any], str]:
         """Store a file in parts; return the last response, and the entity tag it should have."""
-
-        def checked_parts() -> Iterator[mmap.mmap]:
-            whole = hashlib.sha256()
-            for part in _map_file_parts(file, size_bytes):
-                whole.update(part)
-                yield part
-            self._check_hash(whole.hexdigest(), sha256)
-
+        whole, parts, md5s = hashlib.sha256(), list[Part](), list[str]()
         with self._translated_errors():
-            answer, md5s = upload_in_parts(self._client, location, checked_parts())
-        return answer, multipart_etag(md5s)
+            upload = MultipartUpload.begin(self._client, location)
+            with upload.aborted_on_error():
+                for number, part in enumerate(_file_parts(file, size_bytes), start=1):
+                    md5 = hashlib.md5(usedforsecurity=False)
+                    while chunk := part.read(READ_BYTES):
+                        md5.update(chunk)
+                        whole.update(chunk)
+                    part.seek(0)
+                    md5s.append(md5.hexdigest())
+                    response = upload.put_part(number, part, md5=md5s[-1])
+                    parts.append(Part(number=number, etag=str(response["ETag"])))
+                self._check_hash(whole.hexdigest(), sha256)
+                return upload.complete(parts) or {}, multipart_etag(md5s)
 
-    def _confirm(self, sent: Content, answer: Mapping[str, Any], file: io.BufferedReader) -> None:
+    def _confirm(self, sent: Content, answer: Mapping[str, Any], file: RangeReader) -> None:
         """Check that a body is stored: by the response, else by HEAD, else by reading it.
 
         Raises:
@@ -377,11 +393,9 @@ class S3Endpoint:
         return self._failure(message, is_refused=refusal is Refusal.FORBIDDEN_ADDRESS)
 
 
-def _map_file_parts(file: IO[bytes], size_bytes: int) -> Iterator[mmap.mmap]:
+def _file_parts(file: BodyFile, size_bytes: int) -> Iterator[RangeReader]:
     """Yield the parts of a file; none of them is read into memory as a whole."""
     pieces = -(-size_bytes // PARTS_MAX) // PART_BYTES + 1
     part_bytes = pieces * PART_BYTES
     for start in range(0, size_bytes, part_bytes):
-        length = min(part_bytes, size_bytes - start)
-        with mmap.mmap(file.fileno(), length, offset=start, access=mmap.ACCESS_READ) as part:
-            yield part
+        yield RangeReader(file, start, min(part_bytes, size_bytes - start))

@@ -2,7 +2,6 @@
 
 import base64
 import hashlib
-import mmap
 from collections.abc import Iterable, Iterator, Mapping, Sized
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -55,7 +54,7 @@ class MultipartUpload:
         )
         return response
 
-    def put_parts(self, bodies: Iterable[bytes | mmap.mmap]) -> tuple[list[Part], list[str]]:
+    def put_parts(self, bodies: Iterable[bytes]) -> tuple[list[Part], list[str]]:
         """Upload all parts in order; return them, and the MD5 of each."""
         parts, md5s = [], []
         for number, body in enumerate(bodies, start=1):
@@ -116,7 +115,7 @@ class MultipartUpload:
 
 
 def upload_in_parts(
-    client: Any, location: Mapping[str, str], bodies: Iterable[bytes | mmap.mmap], **arguments: Any
+    client: Any, location: Mapping[str, str], bodies: Iterable[bytes], **arguments: Any
 ) -> tuple[Response, list[str]]:
     """Upload an object; any error, also one from `bodies`, aborts the upload.
 

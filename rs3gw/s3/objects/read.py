@@ -131,7 +131,10 @@ def _body_response(
         return S3Response(b"".join(chunks)) if is_small else StreamingHttpResponse(chunks)
     response = S3Response()
     part = slice_of(file, *span)
-    part.on_damage = partial(bodies.report_damage, entry.sha256, entry.size_bytes)
+    if file.folder.disk is None:
+        part.on_damage = partial(bodies.report_damage, entry.sha256, entry.size_bytes)
+    else:
+        part.read_other_copy = partial(bodies.read_body_range, entry.sha256, entry.size_bytes)
     response.file_to_stream = part  # type: ignore[attr-defined]
     response._resource_closers.append(file.close)
     return response

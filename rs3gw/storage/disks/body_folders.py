@@ -12,8 +12,9 @@ import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
+from functools import partial
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from django.conf import settings
 
@@ -31,6 +32,7 @@ SLOW_SECONDS = 2.0
 BYTES_PER_SECOND_MIN = 10 * 2**20
 LISTING_SECONDS = 30.0
 READ_ERRORS_MAX = 4
+READ_AHEAD_BYTES = 2**20
 # When each body of a disk could last not be read.
 _read_errors: dict[str, dict[str, float]] = process_state.resettable({})
 _slow_waiters = threading.BoundedSemaphore(8)
@@ -213,6 +215,7 @@ class BodyFile(io.FileIO):
     """An open file that knows its folder. Read and write it only in `run`."""
 
     size_bytes = 0
+    has_timed_out = False
 
     def __init__(
         self, folder: Folder, file: Path | str | int, mode: str = "rb", wait: Wait = Wait.FULLY
@@ -223,7 +226,11 @@ class BodyFile(io.FileIO):
         super().__init__(file, mode)
 
     def run(self, work: Callable[[], T], size_bytes: int = 0) -> T:
-        return self.folder.run(work, size_bytes=size_bytes, wait=self._wait)
+        try:
+            return self.folder.run(work, size_bytes=size_bytes, wait=self._wait)
+        except DiskTimeout:
+            self.has_timed_out = True
+            raise
 
     def close(self) -> None:
         """Close it without waiting: that can hang too."""
@@ -237,6 +244,45 @@ class BodyFile(io.FileIO):
     def __del__(self) -> None:
         """Close a file that was opened after its caller had given up."""
         self.close_now()
+
+
+class RangeReader(io.RawIOBase):
+    """A range of a `BodyFile` as a file that any thread may read; closing it leaves that open."""
+
+    def __init__(self, file: BodyFile, start: int, size_bytes: int) -> None:
+        self._file = file
+        self._start = start
+        self._size_bytes = size_bytes
+        self._position = 0
+        # Readers take a few KiB at a time, which is too little for a call to a disk's threads.
+        self._buffer = memoryview(b"")
+
+    def __len__(self) -> int:
+        return self._size_bytes
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def tell(self) -> int:
+        return self._position
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        origins = {os.SEEK_SET: 0, os.SEEK_CUR: self._position, os.SEEK_END: self._size_bytes}
+        self._position, self._buffer = origins[whence] + offset, memoryview(b"")
+        return self._position
+
+    def readinto(self, target: Any) -> int:
+        if not self._buffer and self._position < self._size_bytes:
+            size_bytes = min(READ_AHEAD_BYTES, self._size_bytes - self._position)
+            read = partial(os.pread, self._file.fileno(), size_bytes, self._start + self._position)
+            self._buffer = memoryview(self._file.run(read))
+        chunk, self._buffer = self._buffer[: len(target)], self._buffer[len(target) :]
+        target[: len(chunk)] = chunk
+        self._position += len(chunk)
+        return len(chunk)
 
 
 def data_folder() -> Folder:

@@ -11,6 +11,7 @@ from rs3gw.common import process_state
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.storage import blobs, checks, endpoint_features, s3_bodies, s3_body_client
 from rs3gw.storage.core.objects import ObjectHeaders
+from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyStoreRefused
 from tests.integration.replication.regions.s3_endpoints.standins import PROVIDERS, StandIn
 
@@ -84,7 +85,7 @@ def test_corrupt_file_is_not_uploaded(keep, monkeypatch, tmp_path, size_bytes):
     rotten = tmp_path / "rotten"
     rotten.write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
     with pytest.raises(BodyStoreRefused):
-        s3_bodies.upload(sha256, rotten)
+        s3_bodies.upload(sha256, data_folder(), rotten)
     assert stored_bodies(server) == {}
     rotten.unlink()
 
