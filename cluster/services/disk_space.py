@@ -11,11 +11,11 @@ from django.conf import settings
 from cluster import selectors
 from cluster.models import Node
 from rs3gw.common import identity
+from rs3gw.common.free_space import STORED_CHANGE_FRACTION_MIN
 from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
 SECTION = "disk"
-STORED_CHANGE_FRACTION_MIN = 0.005
 BYTES_MAX = 2**62
 
 

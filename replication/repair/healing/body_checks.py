@@ -15,10 +15,10 @@ from replication.log.body_holders import holder_ids
 from replication.log.core.body_placement import BodyAction, decide_body_action
 from replication.models import HealingJob, ItemKind, JobKind
 from replication.repair.healing import fetch_and_rebalance
-from replication.repair.healing.body_requests import Body
 from rs3gw.common import database, identity
 from rs3gw.storage import blobs, rows
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import ObjectState, ObjectVersion, PartReference
 
 PAGE_ROWS = 200

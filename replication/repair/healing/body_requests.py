@@ -18,12 +18,11 @@ from replication.models import HealingJob
 from rs3gw.common import clock, process_state
 from rs3gw.storage import blobs
 from rs3gw.storage.blobs import open_local
+from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import DiskUnavailable
 
 HELD_MAX = 500
 READ_TIMEOUT_SECONDS = 10.0
-# The hash of a body and its size in bytes.
-Body = tuple[str, int]
 # Passes chunks on within a job's limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
 

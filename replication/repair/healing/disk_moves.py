@@ -19,7 +19,6 @@ from replication.log.sending.throttling import TransferInterrupted
 from replication.log.tiered_bodies import find_tiered_version
 from replication.models import HealingJob, ItemKind, JobKind, JobState, StorageClass
 from replication.repair.healing import body_requests, fetch_and_rebalance
-from replication.repair.healing.body_requests import Body
 from rs3gw.common import clock
 from rs3gw.storage import blobs, rows, s3_bodies, unused_bodies
 from rs3gw.storage.core.disk_choice import bytes_to_move
@@ -32,6 +31,7 @@ from rs3gw.storage.disks.body_folders import (
     data_folder,
     disk_folder,
 )
+from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.disks.disk_threads import DiskTimeout
 from rs3gw.storage.errors import StorageFull
 from rs3gw.storage.incoming_files import folders_for_writing

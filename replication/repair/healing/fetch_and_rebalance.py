@@ -33,10 +33,11 @@ from replication.models import (
 )
 from replication.repair.core.healing_schedule import retry_seconds
 from replication.repair.healing import body_requests
-from replication.repair.healing.body_requests import EMPTY_INVENTORY, Body, BodyInventory
+from replication.repair.healing.body_requests import EMPTY_INVENTORY, BodyInventory
 from rs3gw.common import clock, database, identity
 from rs3gw.storage import blobs, body_upkeep, commit, rows, unused_bodies
 from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.errors import StorageError
 
 BATCH_ITEMS = 32

@@ -19,11 +19,12 @@ from replication.log.body_holders import current_plan
 from replication.log.errors import ControlError
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair.healing import body_checks, body_requests, fetch_and_rebalance
-from replication.repair.healing.body_requests import EMPTY_INVENTORY, Body
+from replication.repair.healing.body_requests import EMPTY_INVENTORY
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import body_locations
+from rs3gw.storage.disks.body_locations import Body
 
 STALL_SECONDS_MAX = 600.0
 PAUSE_SECONDS = 0.2

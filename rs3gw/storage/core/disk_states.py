@@ -4,8 +4,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-# The free space is stored again when it has changed by one of these parts of the disk or of itself.
-STORED_CHANGE_FRACTION_MIN = 0.005
+from rs3gw.common.free_space import STORED_CHANGE_FRACTION_MIN
+
+# The free space of a nearly full disk is also stored again when it has changed by this part of it.
 STORED_FREE_FRACTION_MIN = 0.1
 # A disk that was slow or had errors stays in that state this long after the last time.
 RECOVERY_MS = 30_000

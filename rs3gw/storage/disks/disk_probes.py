@@ -15,7 +15,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from rs3gw.common import clock, identity, process_state
+from rs3gw.common import clock, disk_check, identity, process_state
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.storage import disk_reserve
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker, Probe, apply_probes
@@ -150,7 +150,7 @@ def _probe(disk: Disk, node_id: str) -> Probe:
         device=device,
     )
     try:
-        _require_writable(disk, marker)
+        _check_writes(disk, marker)
     except OSError as error:
         state = state_after_write_error(error) or DiskState.FAILING
         return replace(found, state=state, problem=f"It cannot be written: {error.strerror}.")
@@ -159,12 +159,11 @@ def _probe(disk: Disk, node_id: str) -> Probe:
     return found
 
 
-def _require_writable(disk: Disk, marker: Marker | None) -> None:
+def _check_writes(disk: Disk, marker: Marker | None) -> None:
     is_own = marker is not None and marker.disk_id == disk.id
     directory = Path(disk_folder(disk).root if is_own else disk.path)
     os.close(os.open(directory, os.O_RDONLY | os.O_DIRECTORY))
-    if not os.access(directory, os.W_OK):
-        raise OSError(errno.EROFS, "it is read-only, or this user may not write there")
+    disk_check.require_writable(directory)
     if os.statvfs(directory).f_favail == 0 < os.statvfs(directory).f_files:
         raise OSError(errno.ENOSPC, "it has no inodes left")
     if is_own and disk.state not in {DiskState.OK, DiskState.FULL}:
