@@ -2,9 +2,11 @@
 
 import json
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from replication.core.pause import Pause
 from replication.core.rules import OPTION_NAMES, may_widen_selection
@@ -12,6 +14,7 @@ from replication.log.sending import lanes, link_breakers, new_rules, paused_rule
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
+    DestinationKind,
     ForeignUpload,
     Lane,
     RegionKind,
@@ -23,7 +26,7 @@ from replication.regions import grant_rows, rule_owners
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage import clock_shards, rows
+from rs3gw.storage import clock_shards, rows, short_transactions
 
 CREDENTIALS = "s3-credentials"
 
@@ -89,11 +92,26 @@ def drop_region(name: str) -> None:
             home="", is_enabled=False, pause=None, sealed_pairing_key=""
         )
         return
+    if any(found[short_transactions.DELETE_ROWS :].exists() for found in _waiting_work(name)):
+        short_transactions.prepare_first(partial(delete_waiting_work, name))
     ReplicationRegion.objects.filter(name=name).delete()
     Lane.objects.filter(destination_kind="region", destination=name).delete()
     CopyJob.objects.filter(region=name).delete()
     UnconfirmedKey.objects.filter(region=name).delete()
     ForeignUpload.objects.filter(region=name).delete()
+
+
+def delete_waiting_work(name: str) -> None:
+    """Delete what waits for a region that is being removed, in short transactions."""
+    for found in _waiting_work(name):
+        short_transactions.delete_in_batches(found)
+
+
+def _waiting_work(name: str) -> tuple[QuerySet[Any], ...]:
+    return (
+        lanes.deliveries_to(DestinationKind.REGION, name),
+        UnconfirmedKey.objects.filter(region=name),
+    )
 
 
 def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) -> None:

@@ -2,16 +2,20 @@
 
 import json
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any
 from uuid import UUID
 
-from django.db.models import Q, QuerySet
+from django.db.models import F, Q, QuerySet
+from django.db.models.lookups import Exact
 
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import conflicts, rows
+from rs3gw.storage import conflicts, rows, short_transactions
 from rs3gw.storage.core.siblings import Stamp
+from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import (
     Bucket,
     BucketState,
@@ -23,6 +27,7 @@ from rs3gw.storage.models import (
 from rs3gw.storage.versions import merge_entry, remove_rows
 
 MOVE_ROWS = 500
+PURGE_ROWS = 50
 # The plus keeps the planner from reading all rows of the bucket.
 _RECENT_DOTS = (
     "SELECT actor, seq, context FROM storage_objectversion WHERE id > %s AND +bucket_id = %s"
@@ -126,15 +131,40 @@ def live_versions(bucket: Bucket) -> QuerySet[ObjectVersion]:
 def _covered_by_clock(seen: VectorClock) -> Q:
     covered = Q(pk__in=[])
     for actor, seq in seen.items():
-        covered |= Q(actor=actor, seq__lte=seq)
+        # The sum keeps the planner from reading this writer's rows in all other buckets.
+        covered |= Q(Exact(F("actor") + 0, actor), seq__lte=seq)
     return covered
 
 
 def purge_versions(bucket: Bucket, seen: VectorClock) -> None:
     """Remove the versions that the deletes of a bucket had seen."""
     covered = ObjectVersion.objects.filter(_covered_by_clock(seen), bucket=bucket)
-    ids_by_key: dict[str, set[int]] = {}
-    for row_id, key in covered.values_list("pk", "key"):
-        ids_by_key.setdefault(key, set()).add(row_id)
-    for key, row_ids in ids_by_key.items():
-        remove_rows(bucket.pk, key, row_ids)
+    count = covered[: PURGE_ROWS + 1].count()
+    if count > PURGE_ROWS:
+        short_transactions.prepare_first(partial(_purge_in_steps, bucket.incarnation, seen))
+    if count:
+        _remove_versions(covered)
+
+
+def _purge_in_steps(incarnation: UUID, seen: VectorClock) -> None:
+    # Not by the bucket's row id: the transaction that was rolled back may have inserted that row.
+    bucket = Bucket.objects.filter(incarnation=incarnation).first()
+    if bucket is None:
+        return
+    covered = ObjectVersion.objects.filter(_covered_by_clock(seen), bucket=bucket)
+    ids = sorted(covered.values_list("pk", flat=True))
+
+    def purge(start: int) -> None:
+        some = ids[start : start + PURGE_ROWS]
+        with suppress(EntryDamaged):
+            _remove_versions(short_transactions.still_matching(covered, some))
+
+    short_transactions.run_each(range(0, len(ids), PURGE_ROWS), purge)
+
+
+def _remove_versions(versions: QuerySet[ObjectVersion]) -> None:
+    ids_by_key: dict[tuple[int, str], set[int]] = {}
+    for row_id, bucket_id, key in versions.values_list("pk", "bucket_id", "key"):
+        ids_by_key.setdefault((bucket_id, key), set()).add(row_id)
+    for (bucket_id, key), row_ids in ids_by_key.items():
+        remove_rows(bucket_id, key, row_ids)

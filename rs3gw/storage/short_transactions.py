@@ -1,19 +1,32 @@
 """Splits long work into short transactions, because all other writes wait for each of them."""
 
 from collections.abc import Callable, Sequence
+from contextvars import ContextVar
 from functools import partial
 from typing import Any, TypeVar
 
-from django.db.models import QuerySet
+from django.db.models import Exists, Model, OuterRef, QuerySet
 
 from rs3gw.common import clock
+from rs3gw.common.database import thread_connection
 from rs3gw.storage import commit
 
 T = TypeVar("T")
 R = TypeVar("R")
+M = TypeVar("M", bound=Model)
 ITEMS_MAX = 100
 SECONDS_MAX = 0.025
 DELETE_ROWS = 500
+PREPARATIONS_MAX = 10
+
+# Set while a change runs that may call `prepare_first`.
+_preparations: ContextVar[list[Callable[[], object]] | None] = ContextVar(
+    "preparations", default=None
+)
+
+
+class _NeedsPreparationError(Exception):
+    """Rolls back a change that has called `prepare_first`."""
 
 
 def run_each(items: Sequence[T], change: Callable[[T], R]) -> list[R]:
@@ -41,9 +54,46 @@ def delete_in_batches(rows: QuerySet[Any]) -> int:
     """Delete the rows of a query and return how many; a query without rows takes no lock."""
     count, ids_of_rows = 0, rows.order_by().values_list("pk", flat=True)
     while ids := list(ids_of_rows[:DELETE_ROWS]):
-        # The query is repeated, because a row may have changed in the meantime.
-        _, by_model = commit.run(rows.filter(pk__in=ids).delete)
+        _, by_model = commit.run(still_matching(rows, ids).delete)
         count += by_model.get(rows.model._meta.label, 0)
         if len(ids) < DELETE_ROWS:
             break
     return count
+
+
+def still_matching(rows: QuerySet[M], ids: Sequence[int]) -> QuerySet[M]:
+    """Return those rows of these ids that the query still selects; it may have run without a lock.
+
+    With `rows.filter(pk__in=ids)`, SQLite may read all rows of the query again.
+    """
+    by_id = QuerySet(rows.model).filter(pk__in=ids).order_by()
+    return by_id.filter(Exists(rows.filter(pk=OuterRef("pk"))))
+
+
+def run_with_preparation(change: Callable[[], T]) -> T:
+    """Run a change as `commit.run` does, and let it move its long work out by `prepare_first`."""
+    for _ in range(PREPARATIONS_MAX):
+        requested: list[Callable[[], object]] = []
+        token = _preparations.set(requested)
+        try:
+            return commit.run(change)
+        except Exception:
+            # The change may have wrapped the error of `prepare_first` in one of its own.
+            if not requested:
+                raise
+        finally:
+            _preparations.reset(token)
+        requested[0]()
+    return commit.run(change)
+
+
+def prepare_first(preparation: Callable[[], object]) -> None:
+    """Roll back the running change, call `preparation` without the lock, and run the change again.
+
+    Outside `run_with_preparation`, and on PostgreSQL, which has no lock for all writes, this does
+    nothing. So the change must still be able to do all of the work itself.
+    """
+    requested = _preparations.get()
+    if requested is not None and thread_connection().vendor == "sqlite":
+        requested.append(preparation)
+        raise _NeedsPreparationError

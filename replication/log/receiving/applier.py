@@ -45,7 +45,14 @@ from replication.log.sending.worker_wakeup import notifier
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
-from rs3gw.storage import clock_shards, commit, rows, version_attributes, versions
+from rs3gw.storage import (
+    clock_shards,
+    commit,
+    rows,
+    short_transactions,
+    version_attributes,
+    versions,
+)
 from rs3gw.storage.core.copy_wanted import HERE, decided_hlc
 from rs3gw.storage.core.siblings import NULL_VERSION, ConcurrentWinner, Dot, Sibling, Stamp
 from rs3gw.storage.errors import EntryDamaged
@@ -190,7 +197,9 @@ def _commit_events(
     events: Sequence[ReplicationEvent], batch: Batch, sender: Sender, gate: Gate | None
 ) -> tuple[list[ItemResult], set[int]]:
     try:
-        return commit.run(lambda: _apply_all(events, _BatchState(batch, sender, gate)))
+        return short_transactions.run_with_preparation(
+            lambda: _apply_all(events, _BatchState(batch, sender, gate))
+        )
     except _ApplyError:
         # This is rare, so only now does each event get a savepoint of its own.
         return commit.run(

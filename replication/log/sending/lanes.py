@@ -7,7 +7,7 @@ from typing import Any
 from uuid import uuid4
 
 from django.conf import settings
-from django.db.models import Count, Exists, F, Min, OuterRef, Q
+from django.db.models import Count, Exists, F, Min, OuterRef, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
@@ -105,14 +105,13 @@ def ensure_lanes() -> None:
             delete_lanes(kind, name)
 
 
-def delete_deliveries(kind: str, destination: str) -> None:
-    """Delete the deliveries of lanes that are about to be deleted, in short transactions."""
+def deliveries_to(kind: str, destination: str) -> QuerySet[Delivery]:
     lanes = Lane.objects.filter(destination_kind=kind, destination=destination)
-    short_transactions.delete_in_batches(Delivery.objects.filter(lane__in=lanes))
+    return Delivery.objects.filter(lane__in=lanes)
 
 
 def delete_lanes(kind: str, destination: str) -> None:
-    delete_deliveries(kind, destination)
+    short_transactions.delete_in_batches(deliveries_to(kind, destination))
     Lane.objects.filter(destination_kind=kind, destination=destination).delete()
 
 

@@ -11,14 +11,12 @@ from django.conf import settings
 
 from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.sending import lanes
 from replication.log.status import selectors
 from replication.log.writes import write_modes
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import (
     Addressing,
     BucketReplicationConfig,
-    DestinationKind,
     RegionKind,
     ReplicationRegion,
     StorageClass,
@@ -37,7 +35,7 @@ from replication.regions.core.shares import (
 from replication.regions.openings import services as openings
 from replication.regions.pauses import region_pauses
 from replication.regions.refusals import services as refusals
-from replication.regions.region_rows import CREDENTIALS, credentials_of
+from replication.regions.region_rows import CREDENTIALS, credentials_of, delete_waiting_work
 from replication.regions.rules.rule_writes import bucket_status, delete_rule
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
@@ -161,7 +159,7 @@ def delete_region(
     grant_rows.publish_unsent(author=author)
     # The register's transaction would delete them all at once.
     write_modes.require_writable()
-    lanes.delete_deliveries(DestinationKind.REGION, region.name)
+    delete_waiting_work(region.name)
     scope, name = register_key(Share.REGIONS, region.name, region.home)
     delete_register(scope=scope, name=name, author=author)
 

@@ -5,15 +5,26 @@ Costs are counted in instructions of SQLite.
 
 from contextlib import closing
 from datetime import timedelta
+from functools import partial
 
 import pytest
 from botocore.exceptions import ClientError
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
+from replication.core.events import EventKind, ReplicationEvent
+from replication.log.core.batch_encoding import Batch
+from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending import lanes
 from replication.log.writes import quorum_reads
-from replication.models import Delivery, Lane, ReplicationEventRecord
+from replication.models import (
+    Delivery,
+    Lane,
+    ReplicationEventRecord,
+    ReplicationRegion,
+    UnconfirmedKey,
+)
+from replication.regions.core.shares import REGION_SCOPE
 from replication.repair import log_and_tombstone_cleanup
 from rs3gw.common import cache, clock, hlc, identity
 from rs3gw.common.sqlite import lock_holds
@@ -26,6 +37,7 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import Expiration, LifecycleRule
 from rs3gw.s3.lifecycle.preview import preview
 from rs3gw.s3.models import S3User
 from rs3gw.storage import (
+    bucket_rows,
     clock_shards,
     commit,
     key_heads,
@@ -38,10 +50,10 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.core.version_at_time import History
-from rs3gw.storage.models import Bucket, MultipartUpload, UploadPart
+from rs3gw.storage.models import Bucket, MultipartUpload, ObjectVersion, UploadPart
 from tests.fixtures.operator_node import no_worker_wakeups  # noqa: F401  (a fixture)
 from tests.integration.s3.in_process import client_of_views
-from tests.large_data import add_buckets, add_objects, add_versions, sqlite_steps
+from tests.large_data import add_buckets, add_objects, add_versions, new_writers, sqlite_steps
 
 DENY_DELETES = (
     '{"Statement": [{"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", '
@@ -168,9 +180,10 @@ def transactions(monkeypatch):
 
     def counted(change, **options):
         with sqlite_steps() as steps:
-            result = run(change, **options)
-        found.append(steps.count)
-        return result
+            try:
+                return run(change, **options)
+            finally:
+                found.append(steps.count)
 
     monkeypatch.setattr(short_transactions, "SECONDS_MAX", 3600)
     monkeypatch.setattr(commit, "run", counted)
@@ -195,6 +208,92 @@ def test_transactions_of_an_emptied_bucket_do_not_grow_with_it(s3, transactions,
             log_and_tombstone_cleanup.purge_obsolete_rows()
         longest.append((deleting, reusing_name, max(transactions)))
     assert all(is_flat(few, many) for few, many in zip(*longest, strict=True)), longest
+
+
+def test_cost_of_reusing_a_bucket_name_does_not_grow_with_other_buckets(s3, transactions):
+    s3.create_bucket(Bucket="other")
+    costs = []
+    for count in (100, 2000):
+        name, writers = f"reused-{count}", new_writers()
+        s3.create_bucket(Bucket=name)
+        bucket = selectors.get_bucket(name)
+        add_versions(selectors.get_bucket("other"), name, count, writers=writers)
+        add_versions(bucket, "k", 0, deleted=1)
+        ObjectVersion.objects.filter(bucket=bucket).update(actor=writers[0], seq=count + 1)
+        s3.delete_bucket(Bucket=name)
+        transactions.clear()
+        s3.create_bucket(Bucket=name)
+        costs.append(max(transactions))
+    assert is_flat(*costs), costs
+
+
+def receive(kind, bucket=None, **fields):
+    """Apply a change from another member, which has not seen anything of this node."""
+    fields["bucket"] = bucket.name if bucket else ""
+    fields["bucket_incarnation"] = str(bucket.incarnation) if bucket else ""
+    stamp = {"actor": new_writers()[0], "seq": 1, "hlc": hlc.pack(clock.now_ms() + 1000)}
+    sender = Sender(node_id="node-2", region="us-east-1")
+    event = ReplicationEvent(kind=kind, origin_region=sender.region, **stamp | fields)
+    batch = Batch(sender_node="node-2", sender_region=sender.region, cluster_id="", events=(event,))
+    assert [result.code for result in apply_batch(batch, sender)] == ["applied"]
+
+
+@pytest.mark.parametrize("comes_first", ["delete", "object"])
+def test_bucket_that_outlives_its_delete_loses_tombstones_in_short_transactions(
+    s3, transactions, monkeypatch, comes_first
+):
+    monkeypatch.setattr(short_transactions, "ITEMS_MAX", 2)
+    longest = []
+    for count in (200, 1000):
+        s3.create_bucket(Bucket=f"emptied-{count}")
+        bucket = selectors.get_bucket(f"emptied-{count}")
+        add_versions(bucket, "often", 0, deleted=count)
+        once = ObjectVersion.objects.filter(bucket=bucket, key__startswith="once")
+        add_objects(bucket, [f"once-{number}" for number in range(count)])
+        once.update(state="tombstone", listed_sum=None, entry_sum=None)
+        seen = {"context": bucket_rows.combined_history(bucket).to_json()}
+        late = {"key": "late", "version_id": "null", "payload": {"etag": "e", "size": 0}}
+        changes = [
+            partial(receive, EventKind.DELETE_BUCKET, bucket, payload=seen),
+            partial(receive, EventKind.PUT_OBJECT, bucket, **late),
+        ]
+        transactions.clear()
+        for change in changes if comes_first == "delete" else reversed(changes):
+            change()
+        longest.append(max(transactions))
+        assert selectors.get_bucket(bucket.name).state == "delete_conflict"
+        assert [row.key for row in ObjectVersion.objects.filter(bucket=bucket)] == ["late"]
+    assert is_flat(*longest), longest
+
+
+def test_member_deletes_what_waits_for_a_removed_region_in_short_transactions(
+    s3, transactions, monkeypatch
+):
+    monkeypatch.setattr(short_transactions, "DELETE_ROWS", 20)
+    longest, now = [], clock.utcnow()
+    for count in (100, 1000):
+        ReplicationRegion.objects.create(name="gone")
+        lane = Lane.objects.create(destination_kind="region", destination="gone", shard=0)
+        events = ReplicationEventRecord.objects.bulk_create(
+            ReplicationEventRecord(
+                shard=0, position=n, actor=77, seq=n, hlc=1, event_id=f"e{n}", created_at=now
+            )
+            for n in range(count, 2 * count)
+        )
+        Delivery.objects.bulk_create(
+            Delivery(lane=lane, event=event, state="parked", created_at=now) for event in events
+        )
+        UnconfirmedKey.objects.bulk_create(
+            UnconfirmedKey(region="gone", bucket="photos", key=f"{n}", next_look_at=now)
+            for n in range(count)
+        )
+        transactions.clear()
+        removal = {"scope": REGION_SCOPE, "name": "gone", "value": None}
+        receive(EventKind.DELETE_REGISTER, payload=removal)
+        longest.append(max(transactions))
+        for model in (ReplicationRegion, Lane, Delivery, UnconfirmedKey):
+            assert not model.objects.exists()
+    assert is_flat(*longest), longest
 
 
 def test_long_work_is_split_into_transactions(db, transactions):
