@@ -17,6 +17,7 @@ M = TypeVar("M", bound=Model)
 ITEMS_MAX = 100
 SECONDS_MAX = 0.025
 DELETE_ROWS = 500
+UPDATE_ROWS = 500
 PREPARATIONS_MAX = 10
 
 # Set while a change runs that may call `prepare_first`.
@@ -59,6 +60,13 @@ def delete_in_batches(rows: QuerySet[Any]) -> int:
         if len(ids) < DELETE_ROWS:
             break
     return count
+
+
+def update_in_batches(rows: QuerySet[Any], **fields: object) -> int:
+    """Update the rows that a query selects now, the oldest first, and return how many."""
+    ids = sorted(rows.order_by().values_list("pk", flat=True))
+    batches = (ids[start : start + UPDATE_ROWS] for start in range(0, len(ids), UPDATE_ROWS))
+    return sum(commit.run(partial(still_matching(rows, some).update, **fields)) for some in batches)
 
 
 def still_matching(rows: QuerySet[M], ids: Sequence[int]) -> QuerySet[M]:

@@ -15,6 +15,7 @@ from replication.log.status import failures, member_progress
 from replication.log.status.failures import WAITING
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState, PeerLink
 from rs3gw.common import clock
+from rs3gw.storage import short_transactions
 
 FORCE_SECONDS_MAX = 7 * 86_400
 FORCE_SECONDS_DEFAULT = 3600
@@ -50,10 +51,8 @@ def retry_lane(lane: Lane) -> None:
 
 def retry_parked(deliveries: Iterable[Delivery]) -> int:
     """Send parked events again; return how many."""
-    now = clock.utcnow()
-    ids = [delivery.pk for delivery in deliveries]
+    now, parked = clock.utcnow(), _still_parked(deliveries)
     with transaction.atomic():
-        parked = Delivery.objects.filter(pk__in=ids, state=DeliveryState.PARKED)
         shards = set(parked.values_list("lane__shard", flat=True))
         count = parked.update(state=DeliveryState.RETRY, next_attempt_at=now, attempts=0)
     for shard in shards:
@@ -63,9 +62,8 @@ def retry_parked(deliveries: Iterable[Delivery]) -> int:
 
 def skip_parked(deliveries: Iterable[Delivery], *, reason: str) -> int:
     """Skip those of these events that are parked, saving who decided and why; return how many."""
-    ids = [delivery.pk for delivery in deliveries]
+    parked = _still_parked(deliveries)
     with transaction.atomic():
-        parked = Delivery.objects.filter(pk__in=ids, state=DeliveryState.PARKED)
         for delivery in parked.select_related("lane", "event"):
             # The member waits for every change of this node, so it must learn of the gap.
             if delivery.lane.destination_kind == DestinationKind.MEMBER:
@@ -73,6 +71,11 @@ def skip_parked(deliveries: Iterable[Delivery], *, reason: str) -> int:
                     delivery.event.actor, [delivery.event.seq], delivery.lane.destination
                 )
         return parked.update(state=DeliveryState.SKIPPED, reason=reason, settled_at=clock.utcnow())
+
+
+def _still_parked(deliveries: Iterable[Delivery]) -> QuerySet[Delivery]:
+    parked = Delivery.objects.filter(state=DeliveryState.PARKED)
+    return short_transactions.still_matching(parked, [delivery.pk for delivery in deliveries])
 
 
 def force_link(link: PeerLink, *, is_open: bool, seconds: float, author: str) -> None:
@@ -136,7 +139,7 @@ def retry_failures(
     )
     # Retries are sent now instead of later.
     waiting = failed.filter(state=DeliveryState.RETRY)
-    count = waiting.update(next_attempt_at=clock.utcnow()) if waiting.exists() else 0
+    count = short_transactions.update_in_batches(waiting, next_attempt_at=clock.utcnow())
     for lane in lanes:
         retry_lane(lane)
     return count + retry_all(failed.filter(state=DeliveryState.PARKED))

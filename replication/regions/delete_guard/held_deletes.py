@@ -146,10 +146,14 @@ def _retry_or_skip_parked(hold: DeleteHold) -> None:
     shards = set(parked.values_list("lane__shard", flat=True))
     now = clock.utcnow()
     if hold.state == HoldState.RELEASED:
-        parked.update(state=DeliveryState.RETRY, next_attempt_at=now, attempts=0)
+        short_transactions.update_in_batches(
+            parked, state=DeliveryState.RETRY, next_attempt_at=now, attempts=0
+        )
     else:
         reason = f"Rejected by {hold.decided_by}."
-        parked.update(state=DeliveryState.SKIPPED, settled_at=now, reason=reason)
+        short_transactions.update_in_batches(
+            parked, state=DeliveryState.SKIPPED, settled_at=now, reason=reason
+        )
     for shard in shards:
         notifier.notify(shard)
 

@@ -15,7 +15,7 @@ from django.test.utils import CaptureQueriesContext
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
-from replication.log.sending import lanes
+from replication.log.sending import lanes, operator_actions
 from replication.log.writes import quorum_reads
 from replication.models import (
     Delivery,
@@ -266,6 +266,45 @@ def test_bucket_that_outlives_its_delete_loses_tombstones_in_short_transactions(
     assert is_flat(*longest), longest
 
 
+def add_deliveries(region, count, **fields):
+    """Give a new lane so many deliveries; return them."""
+    lane = Lane.objects.create(destination_kind="region", destination=region, shard=0)
+    now, numbers = clock.utcnow(), range(count, 2 * count)
+    events = ReplicationEventRecord.objects.bulk_create(
+        ReplicationEventRecord(
+            shard=0, position=n, actor=77, seq=n, hlc=1, event_id=f"e{n}", created_at=now
+        )
+        for n in numbers
+    )
+    return Delivery.objects.bulk_create(
+        Delivery(lane=lane, event=event, created_at=now, **fields) for event in events
+    )
+
+
+def test_retrying_or_skipping_an_event_does_not_read_all_parked_ones(s3):
+    costs = []
+    for count in (100, 1000):
+        parked = add_deliveries(f"region-{count}", count, state="parked")
+        with sqlite_steps() as steps:
+            assert operator_actions.retry_parked(parked[:10]) == 10
+            assert operator_actions.skip_parked(parked[5:20], reason="not needed") == 10
+        costs.append(steps.count)
+    assert is_flat(*costs), costs
+
+
+def test_waiting_events_are_retried_in_short_transactions(s3, transactions, monkeypatch):
+    monkeypatch.setattr(short_transactions, "UPDATE_ROWS", 50)
+    longest = []
+    for count in (100, 1000):
+        region, cause = f"region-{count}", "database_busy"
+        add_deliveries(region, count, state="retry", cause=cause)
+        transactions.clear()
+        retried = operator_actions.retry_failures(cause=cause, kind="region", destination=region)
+        assert retried == count and not Delivery.objects.filter(next_attempt_at=None).exists()
+        longest.append(max(transactions))
+    assert is_flat(*longest), longest
+
+
 def test_member_deletes_what_waits_for_a_removed_region_in_short_transactions(
     s3, transactions, monkeypatch
 ):
@@ -273,16 +312,7 @@ def test_member_deletes_what_waits_for_a_removed_region_in_short_transactions(
     longest, now = [], clock.utcnow()
     for count in (100, 1000):
         ReplicationRegion.objects.create(name="gone")
-        lane = Lane.objects.create(destination_kind="region", destination="gone", shard=0)
-        events = ReplicationEventRecord.objects.bulk_create(
-            ReplicationEventRecord(
-                shard=0, position=n, actor=77, seq=n, hlc=1, event_id=f"e{n}", created_at=now
-            )
-            for n in range(count, 2 * count)
-        )
-        Delivery.objects.bulk_create(
-            Delivery(lane=lane, event=event, state="parked", created_at=now) for event in events
-        )
+        add_deliveries("gone", count, state="parked")
         UnconfirmedKey.objects.bulk_create(
             UnconfirmedKey(region="gone", bucket="photos", key=f"{n}", next_look_at=now)
             for n in range(count)
