@@ -74,7 +74,7 @@ def still_matching(rows: QuerySet[M], ids: Sequence[int]) -> QuerySet[M]:
 
     With `rows.filter(pk__in=ids)`, SQLite may read all rows of the query again.
     """
-    by_id = QuerySet(rows.model).filter(pk__in=ids).order_by()
+    by_id: QuerySet[M] = QuerySet(rows.model).filter(pk__in=ids).order_by()
     return by_id.filter(Exists(rows.filter(pk=OuterRef("pk"))))
 
 
