@@ -231,6 +231,12 @@ def _request(method, target, headers, data):
     return RequestFactory().generic(method, target, data, kind, headers=headers, **more)
 
 
+def _chunks(stream):
+    while size := int(stream.readline(), 16):
+        yield stream.read(size)
+        stream.readline()
+
+
 def _content(response):
     return b"".join(response.streaming_content) if response.streaming else response.content
 
@@ -272,7 +278,10 @@ class _Socket:
     def makefile(self, _):
         sent = io.BytesIO(self._sent)
         method, target, _ = sent.readline().decode().split()
-        request = _request(method, target, http.client.parse_headers(sent), sent.read())
+        headers = http.client.parse_headers(sent)
+        data = b"".join(_chunks(sent)) if "Transfer-Encoding" in headers else sent.read()
+        del headers["Transfer-Encoding"]
+        request = _request(method, target, headers, data)
         try:
             match = resolve(request.path, urlconf="rs3gw.peer_urls")
         except Resolver404:

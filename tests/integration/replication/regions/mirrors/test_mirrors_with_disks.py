@@ -1,0 +1,161 @@
+"""Mirrored regions with disks, and with versions that only history or a lock keeps."""
+
+import re
+from datetime import timedelta
+
+import pytest
+
+from replication.log.sending import large_transfers
+from replication.repair.healing import disk_jobs
+from rs3gw.common import clock
+from rs3gw.storage import unused_bodies
+from rs3gw.storage.disks import disk_changes, disk_probes
+from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror, work
+from tests.integration.storage.disks.disk_helpers import remount, run_jobs, unmount
+from tests.property.regions.sites import key_of
+from tests.servers import wait_until
+
+LOCK = (
+    "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>"
+    "<DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention>"
+    "</Rule></ObjectLockConfiguration>"
+)
+WRITTEN = ["again/new", "photos/deleted", "photos/current", "photos/locked"]
+RESTORED = ["again/new", *["photos/deleted"] * 2, "photos/locked", *WRITTEN[2:]]
+
+
+def large(text):
+    return text.ljust(20_000)
+
+
+def add_disk(region, name):
+    path = region.directory / name
+    path.mkdir()
+    with region.entered():
+        disk_changes.add(str(path))
+
+
+def check_disks(region):
+    with region.entered():
+        disk_probes.check_all()
+        disk_jobs.disk_round()
+
+
+def replicate(*regions):
+    for _ in range(2):
+        work(*regions)
+        for region in regions:
+            with region.entered():
+                for lane_id, stream in large_transfers.due_streams():
+                    large_transfers.send_stream(lane_id, stream)
+
+
+def read_versions(region):
+    """Return the bucket and the text of each version, or the status of the failure."""
+    found = []
+    for bucket, account in (("again", "bob"), ("photos", "alice")):
+        listing = region.s3(key_of(account), "GET", f"/{bucket}", {"versions": ""}).body.decode()
+        for key, version in re.findall("<Version><Key>(.*?)</Key><VersionId>(.*?)<", listing):
+            got = region.s3(key_of(account), "GET", f"/{bucket}/{key}", {"versionId": version})
+            found.append(
+                f"{bucket}/{got.body.decode().strip()}" if got.status == 200 else got.status
+            )
+    return found
+
+
+def lost_keys(region):
+    return sorted(one["key"] for one in region.api("GET", "disks/lost-objects/")["results"])
+
+
+def restore(region, moment):
+    region.api("POST", "buckets/photos/restore/", {"as_of": moment.isoformat()})
+    work(region)
+
+
+@pytest.fixture
+def earlier(regions, monkeypatch):
+    """Write all objects to the disk `a`; the value is a time before the last changes."""
+    monkeypatch.setattr(large_transfers, "wake_streams", lambda _: None)
+    us, _ = regions
+    for region in regions:
+        add_disk(region, "a")
+    assert us.put("again") == us.put("again/key", large("old")) == 200
+    assert us.delete("again/key") == us.delete("again") == 204
+    assert us.put("again", account="bob") == us.put("photos") == 200
+    assert us.put("again/key", large("new"), account="bob") == 200
+    us.api("PUT", "buckets/photos/history/", {"days": 3})
+    assert us.put("photos/history", large("deleted")) == 200
+    assert us.put("photos", LOCK, {"object-lock": ""}) == 200
+    assert us.put("photos/lock", large("locked")) == 200
+    moment = clock.utcnow() + timedelta(milliseconds=2)
+    wait_until(
+        lambda: clock.utcnow() > moment + timedelta(milliseconds=2), seconds=10, what="time passes"
+    )
+    assert (us.put("photos/lock", large("current")), us.delete("photos/history")) == (200, 204)
+    return moment
+
+
+@pytest.fixture
+def mirrored(regions, earlier):
+    mirror(*regions)
+    replicate(*regions)
+    for region in regions:
+        add_disk(region, "b")
+    return regions
+
+
+def test_drain_moves_old_versions_in_both_regions(mirrored, earlier):
+    for region in mirrored:
+        with region.entered():
+            disk_jobs.drain(str(region.directory / "a"))
+            run_jobs()
+            for _ in range(2):
+                unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+        unmount(region.directory / "a")
+        check_disks(region)
+        assert (read_versions(region), lost_keys(region)) == (WRITTEN, [])
+    restore(mirrored[0], earlier)
+    replicate(*mirrored)
+    assert list(map(read_versions, mirrored)) == [RESTORED] * 2
+
+
+def test_old_versions_are_listed_as_lost_until_their_disk_returns(mirrored, earlier):
+    us, _ = mirrored
+    unmount(us.directory / "a")
+    check_disks(us)
+    assert (read_versions(us), lost_keys(us)) == ([503] * 4, ["history", "key", "lock", "lock"])
+    assert us.api("GET", "disks/")["results"][0]["objects_at_risk"] == 4
+    restore(us, earlier)
+    replicate(*mirrored)
+    remount(us.directory / "a")
+    check_disks(us)
+    replicate(*mirrored)
+    assert list(map(read_versions, mirrored)) == [RESTORED] * 2 and not lost_keys(us)
+
+
+@pytest.mark.long
+def test_standby_takes_over_from_region_that_lost_a_disk(mirrored, earlier):
+    us, eu = mirrored
+    unmount(us.directory / "a")
+    check_disks(us)
+    with us.entered():
+        disk_jobs.replace(str(us.directory / "a"))
+    eu.api("POST", "failover/promote", {"region": EU, "force": True})
+    replicate(eu, us)
+    restore(eu, earlier)
+    replicate(eu, us)
+    assert read_versions(eu) == RESTORED
+    # The restored versions have brought back the bytes that they share with the old ones.
+    assert read_versions(us) == [500, *RESTORED[1:4], 500, RESTORED[5]]
+    assert lost_keys(us) == ["key", "lock"]
+
+
+@pytest.mark.long
+def test_standby_that_lost_a_disk_gets_bytes_back_when_they_are_written_again(mirrored):
+    us, eu = mirrored
+    unmount(eu.directory / "a")
+    check_disks(eu)
+    assert lost_keys(eu) == ["history", "key", "lock", "lock"]
+    assert us.put("photos/other", large("locked")) == 200
+    replicate(us, eu)
+    assert read_versions(eu) == [503, 503, 503, "photos/locked", "photos/locked"]
