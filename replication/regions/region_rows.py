@@ -101,10 +101,9 @@ def drop_region(name: str) -> None:
     ForeignUpload.objects.filter(region=name).delete()
 
 
-def delete_waiting_work(name: str) -> None:
-    """Delete what waits for a region that is being removed, in short transactions."""
-    for found in _waiting_work(name):
-        short_transactions.delete_in_batches(found)
+def delete_waiting_work(name: str) -> int:
+    """Delete what waits for a removed region in short transactions; return how many rows."""
+    return sum(map(short_transactions.delete_in_batches, _waiting_work(name)))
 
 
 def _waiting_work(name: str) -> tuple[QuerySet[Any], ...]:

@@ -146,11 +146,11 @@ def purge_versions(bucket: Bucket, seen: VectorClock) -> None:
         _remove_versions(covered)
 
 
-def _purge_in_steps(incarnation: UUID, seen: VectorClock) -> None:
+def _purge_in_steps(incarnation: UUID, seen: VectorClock) -> int:
     # Not by the bucket's row id: the transaction that was rolled back may have inserted that row.
     bucket = Bucket.objects.filter(incarnation=incarnation).first()
     if bucket is None:
-        return
+        return 0
     covered = ObjectVersion.objects.filter(_covered_by_clock(seen), bucket=bucket)
     ids = sorted(covered.values_list("pk", flat=True))
 
@@ -160,6 +160,7 @@ def _purge_in_steps(incarnation: UUID, seen: VectorClock) -> None:
             _remove_versions(short_transactions.still_matching(covered, some))
 
     short_transactions.run_each(range(0, len(ids), PURGE_ROWS), purge)
+    return len(ids)
 
 
 def _remove_versions(versions: QuerySet[ObjectVersion]) -> None:

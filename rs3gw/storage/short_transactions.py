@@ -21,9 +21,7 @@ UPDATE_ROWS = 500
 PREPARATIONS_MAX = 10
 
 # Set while a change runs that may call `prepare_first`.
-_preparations: ContextVar[list[Callable[[], object]] | None] = ContextVar(
-    "preparations", default=None
-)
+_preparations: ContextVar[list[Callable[[], int]] | None] = ContextVar("preparations", default=None)
 
 
 class _NeedsPreparationError(Exception):
@@ -70,10 +68,11 @@ def update_in_batches(rows: QuerySet[Any], **fields: object) -> int:
 
 
 def still_matching(rows: QuerySet[M], ids: Sequence[int]) -> QuerySet[M]:
-    """Return those rows of these ids that the query still selects; it may have run without a lock.
-
-    With `rows.filter(pk__in=ids)`, SQLite may read all rows of the query again.
-    """
+    """Return those rows of these ids that the query still selects; it ran without a lock."""
+    if thread_connection().vendor != "sqlite":
+        # After it has waited for a row, PostgreSQL checks the conditions again, but no subquery.
+        return rows.filter(pk__in=ids).order_by()
+    # Without the subquery, SQLite may read all rows of the query again.
     by_id: QuerySet[M] = QuerySet(rows.model).filter(pk__in=ids).order_by()
     return by_id.filter(Exists(rows.filter(pk=OuterRef("pk"))))
 
@@ -81,7 +80,7 @@ def still_matching(rows: QuerySet[M], ids: Sequence[int]) -> QuerySet[M]:
 def run_with_preparation(change: Callable[[], T]) -> T:
     """Run a change as `commit.run` does, and let it move its long work out by `prepare_first`."""
     for _ in range(PREPARATIONS_MAX):
-        requested: list[Callable[[], object]] = []
+        requested: list[Callable[[], int]] = []
         token = _preparations.set(requested)
         try:
             return commit.run(change)
@@ -91,15 +90,18 @@ def run_with_preparation(change: Callable[[], T]) -> T:
                 raise
         finally:
             _preparations.reset(token)
-        requested[0]()
+        if not requested[0]():
+            # The change itself makes the rows, so no preparation can find them.
+            break
     return commit.run(change)
 
 
-def prepare_first(preparation: Callable[[], object]) -> None:
+def prepare_first(preparation: Callable[[], int]) -> None:
     """Roll back the running change, call `preparation` without the lock, and run the change again.
 
-    Outside `run_with_preparation`, and on PostgreSQL, which has no lock for all writes, this does
-    nothing. So the change must still be able to do all of the work itself.
+    `preparation` returns how many rows it has handled. Outside `run_with_preparation`, and on
+    PostgreSQL, which has no lock for all writes, this does nothing. So the change must still be
+    able to do all of the work itself.
     """
     requested = _preparations.get()
     if requested is not None and thread_connection().vendor == "sqlite":

@@ -326,6 +326,15 @@ def test_member_deletes_what_waits_for_a_removed_region_in_short_transactions(
     assert is_flat(*longest), longest
 
 
+def test_change_is_not_repeated_for_a_preparation_that_finds_nothing(db, transactions):
+    def change():
+        short_transactions.prepare_first(lambda: 0)
+        return "done"
+
+    assert short_transactions.run_with_preparation(change) == "done"
+    assert len(transactions) == 2
+
+
 def test_long_work_is_split_into_transactions(db, transactions):
     assert short_transactions.run_each(range(250), str) == list(map(str, range(250)))
     add_buckets(f"bucket-{number}" for number in range(600))
