@@ -30,6 +30,7 @@ from replication.log.core.batch_encoding import (
     encode_results,
 )
 from replication.log.core.encrypted_streams import BrokenStream, LinkKey
+from replication.log.errors import WriteRefused
 from replication.log.member_endpoints import (
     END_UPLOAD,
     EVENTS,
@@ -136,7 +137,11 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
     if not is_member:
         link_breakers.on_region_message(sender.region)
     started = clock.monotonic()
-    results = applier.apply_batch(batch, sender)
+    try:
+        results = applier.apply_batch(batch, sender)
+    except WriteRefused as error:
+        # The gate must record something, and this node takes no writes of its own yet.
+        return _retry_later("Busy", error.message, BATCH_RETRY_SECONDS)
     headers = {"Content-Type": "application/json"}
     if is_member:
         headers[MEMBERS_HEADER] = _members_header(cluster_selectors.electorate())

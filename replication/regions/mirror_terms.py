@@ -256,7 +256,8 @@ def is_third_region_copy(mirror: Mirror, made_in: str, name: str) -> bool:
     """Return whether a region other than the mirror's origin has sent a copy to this standby."""
     if mirror.origin != mirror.region or made_in in (settings.RS3GW_REGION, mirror.origin):
         return False
-    return registers.read(THIRD_COPY_SCOPE, third_copy_register(mirror, made_in, name)) is not None
+    record = registers.read(THIRD_COPY_SCOPE, third_copy_register(mirror, made_in, name))
+    return record is not None and not record.get("is_agreed")
 
 
 def third_copy_register(mirror: Mirror, made_in: str, name: str) -> str:

@@ -7,7 +7,8 @@ unless the region that made the bucket says that it belongs there.
 from django.conf import settings
 
 from cluster import selectors as cluster
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log import registers
+from replication.log.writes.register_writes import put_register
 from replication.regions import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.gate.core.bucket_admission import Source
@@ -25,14 +26,16 @@ def record_arrival(sender: str, source: Source, *, is_new: bool) -> None:
     for mirror in mirror_terms.active_mirrors():
         if mirror.origin != mirror.region or made_in in (settings.RS3GW_REGION, mirror.origin):
             continue
-        is_agreed = sender == made_in and mirror.origin in source.mirrored_with
-        if is_agreed or (is_new and sender == mirror.origin):
-            if mirror_terms.is_third_region_copy(mirror, made_in, name):
-                register = mirror_terms.third_copy_register(mirror, made_in, name)
-                delete_register(scope=THIRD_COPY_SCOPE, name=register, author=AUTHOR)
-        # An earlier release parks the record. `record_before_claim` covers such a copy later.
-        elif is_new and (mirror.may_have_buckets_of(made_in) or not cluster.nodes_without(FEATURE)):
-            _record(mirror, made_in, name)
+        # An earlier release parks a record. `record_before_claim` covers such a copy later.
+        may_record = mirror.may_have_buckets_of(made_in) or not cluster.nodes_without(FEATURE)
+        is_confirmed = sender == made_in and mirror.origin in source.mirrored_with
+        if is_confirmed or (is_new and sender == mirror.origin):
+            # A standby's bucket may arrive before the origin has named that standby.
+            is_early = is_confirmed and may_record and not mirror.may_have_buckets_of(made_in)
+            if is_early or mirror_terms.is_third_region_copy(mirror, made_in, name):
+                _record(mirror, made_in, name, is_agreed=True)
+        elif is_new and may_record:
+            _record(mirror, made_in, name, is_agreed=False)
 
 
 def record_before_claim(mirror: Mirror) -> None:
@@ -41,17 +44,17 @@ def record_before_claim(mirror: Mirror) -> None:
     earlier = [one for one in history if one.mirror_id == mirror.mirror_id]
     copies = Bucket.objects.filter(state__in=SERVED_STATES)
     for bucket in copies.filter(region__in={terms.region for terms in mirror.standbys}):
-        if mirror_terms.includes_bucket(mirror, bucket) and not any(
-            mirror_terms.includes_bucket(one, bucket) for one in reversed(earlier)
+        register = mirror_terms.third_copy_register(mirror, bucket.region, bucket.name)
+        if (
+            mirror_terms.includes_bucket(mirror, bucket)
+            and not any(mirror_terms.includes_bucket(one, bucket) for one in reversed(earlier))
+            and registers.read(THIRD_COPY_SCOPE, register) is None
         ):
-            _record(mirror, bucket.region, bucket.name)
+            _record(mirror, bucket.region, bucket.name, is_agreed=False)
 
 
-def _record(mirror: Mirror, made_in: str, name: str) -> None:
-    if not (
-        name.startswith(DRILL_PREFIX) or mirror_terms.is_third_region_copy(mirror, made_in, name)
-    ):
-        register = mirror_terms.third_copy_register(mirror, made_in, name)
-        put_register(
-            scope=THIRD_COPY_SCOPE, name=register, value={"made_in": made_in}, author=AUTHOR
-        )
+def _record(mirror: Mirror, made_in: str, name: str, *, is_agreed: bool) -> None:
+    register = mirror_terms.third_copy_register(mirror, made_in, name)
+    value = {"made_in": made_in, "is_agreed": is_agreed}
+    if not name.startswith(DRILL_PREFIX) and registers.read(THIRD_COPY_SCOPE, register) != value:
+        put_register(scope=THIRD_COPY_SCOPE, name=register, value=value, author=AUTHOR)

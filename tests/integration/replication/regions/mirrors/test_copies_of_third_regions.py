@@ -6,7 +6,11 @@ from unittest.mock import patch
 import pytest
 
 from cluster import selectors as cluster_selectors
+from replication.log.errors import WriteRefused
+from replication.log.sending import operator_actions
+from replication.models import Lane
 from replication.regions.core.mirror_agreement import StandbyTerms
+from replication.regions.gate import third_region_copies
 from replication.regions.mirrors import mirror_states, state_exchange
 from rs3gw.people import services as people
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -124,6 +128,32 @@ def test_name_is_free_for_the_mirror_once_the_third_regions_copy_is_removed(thre
     assert ap.put("books", account="bob") == ap.put("books/b", "b", account="bob") == 200
     work(ap, us, eu)
     assert (eu.get("books/b", "bob"), eu.put("books/c", account="bob")) == ("b", 503)
+
+
+def test_standbys_bucket_that_arrives_before_the_standby_is_announced_is_mirrored(three):
+    us, eu, ap = three
+    mirror(us, eu)
+    with patch.object(mirror_states, "announce_standbys"):
+        mirror(us, ap, writes="both")
+        send_by_rule(ap, eu, "books")
+    synchronize(us)
+    assert us.put("books/b", "b") == 200
+    work(us, eu)
+    assert (eu.get("books/b"), eu.put("books/c")) == ("b", 503)
+
+
+def test_standby_that_takes_no_writes_yet_asks_the_third_region_to_retry(three, caplog):
+    us, eu, ap = three
+    mirror(us, eu)
+    assert ap.put("books") == ap.put("books/a", "a") == 200
+    ap.api("POST", "rules/", {"name": "books-to-eu", "bucket": "books", "region": EU})
+    with patch.object(third_region_copies, "put_register", side_effect=WriteRefused("Not yet.")):
+        work(ap)
+    assert eu.get("books/a") == 404 and "answered 429" in caplog.text
+    with ap.entered():
+        operator_actions.retry_lane(Lane.objects.get(destination=EU))
+    work(ap, eu)
+    assert eu.get("books/a") == "a"
 
 
 def test_shared_login_cannot_weaken_a_third_regions_copy(three):
