@@ -293,7 +293,8 @@ def quorum_tile() -> Tile:
     needed = majority(members)
     spare = answering - needed
     if spare < 0:
-        detail, tone = f"only {answering} answer: quorum writes are refused", "bad"
+        verb = "answers" if answering == 1 else "answer"
+        detail, tone = f"only {answering} {verb}: quorum writes are refused", "bad"
     elif members == 1:
         detail, tone = "standalone node", "off"
     elif spare == 0:

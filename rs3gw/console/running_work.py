@@ -27,6 +27,7 @@ from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.undo import Undo, show_success
+from rs3gw.storage.disks import disk_list
 
 ENDED_MAX = 10
 OPEN_MAX = 200
@@ -98,7 +99,7 @@ class JobSummary:
 
     @property
     def tone(self) -> str:
-        return TONES[self.state]
+        return "warn" if self.state is WorkState.DONE and self.failures else TONES[self.state]
 
     @property
     def buttons(self) -> list[Button]:
@@ -125,9 +126,11 @@ class JobSummary:
     def amount_text(self) -> str:
         if not self.total:
             return "nothing to do" if self.ended_at else "counting the objects"
+        # Objects may be written after the job has counted them.
+        total = max(self.done, self.total)
         if self.unit == "bytes":
-            return f"{format_bytes(self.done)} of {format_bytes(self.total)}"
-        return f"{self.done:,} of {self.total:,} {self.unit}".rstrip()
+            return f"{format_bytes(self.done)} of {format_bytes(total)}"
+        return f"{self.done:,} of {total:,} {self.unit}".rstrip()
 
     @property
     def rate_text(self) -> str:
@@ -201,8 +204,11 @@ def _copy_job_fields(job: CopyJob) -> dict[str, Any]:
 
 
 def _healing_job_fields(job: HealingJob) -> dict[str, Any]:
+    title = job.get_kind_display()
+    if job.disk and (disk := disk_list.find(job.disk)) and disk.path:
+        title += f": {disk.path}"
     return _common_job_fields(job) | {
-        "title": job.get_kind_display(),
+        "title": title,
         "done": job.done_bytes,
         "total": job.total_bytes,
         "rate_per_second": job.rate_bytes_per_second,

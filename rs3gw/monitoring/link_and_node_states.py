@@ -125,6 +125,7 @@ def _facts_from_node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
         tone=tone,
         is_self=node.is_self,
         is_up=node.state != NodeState.FAILED,
+        is_suspect=node.liveness == Liveness.SUSPECT,
         is_evicted=is_evicted,
         counts=node.is_member,
         last_seen_at=cluster_selectors.last_seen(node),

@@ -96,6 +96,9 @@ def _seconds_left(disk: Disk, job: HealingJob) -> float | None:
     """Return the time left; None for a job that is paused, only retries, or has no source."""
     if job.state == JobState.PAUSED or job.phase >= PASSES_WITHOUT_PAUSE:
         return None
+    if not (job.total_bodies or job.total_bytes):
+        # The job for a new disk counts its bodies in its first turn.
+        return None
     if job.kind == JobKind.REFILL and not disk.is_readable and not body_requests.reachable_peers():
         return None
     return estimate_seconds_left(

@@ -122,10 +122,11 @@ def _node_findings(
     down = [node for node in nodes if not node.is_up and node.counts]
     if signals.is_refusing:
         counted = sum(node.counts for node in nodes)
+        answering = sum(node.counts and node.is_up and not node.is_suspect for node in nodes)
         yield Finding(
             "bad",
             "Too few nodes answer: this node refuses writes",
-            f"{counted - len(down)} of {counted} registered nodes can be reached. Reads still "
+            f"{answering} of {counted} registered nodes can be reached. Reads still "
             "work from local data. Start a node that is down, or remove one that is lost.",
             [OPEN_NODES],
         )

@@ -142,6 +142,7 @@ class NodeFacts:
 
     Attributes:
         counts: Whether it counts for a majority.
+        is_suspect: Whether it has stopped answering, but does not count as down yet.
         is_evicted: Whether it was down for too long and must join again.
     """
 
@@ -150,6 +151,7 @@ class NodeFacts:
     tone: str
     is_self: bool = False
     is_up: bool = True
+    is_suspect: bool = False
     is_evicted: bool = False
     counts: bool = True
     last_seen_at: datetime | None = None

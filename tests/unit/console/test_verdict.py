@@ -103,6 +103,12 @@ def test_lost_quorum_outranks_lost_node():
     assert "do not answer" in sentence(facts).headline
 
 
+def test_suspect_node_does_not_count_as_reachable():
+    refused = sentence([node("a"), node("b", is_suspect=True)], is_refusing=True)
+
+    assert refused.detail.startswith("1 of 2")
+
+
 def test_parked_changes_require_operator_action():
     found = sentence([node("a")], [link(parked=1, waiting=900, lag_seconds=60)])
 

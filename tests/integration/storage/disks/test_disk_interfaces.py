@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 
 import pytest
 from django.contrib.auth import get_user_model
@@ -125,6 +126,32 @@ def test_unusable_path_is_refused_with_reason(admin, path, message):
     answer = admin.post("/api/disks/", {"path": path}, "application/json")
     assert answer.status_code == 400 and message in answer.json()["message"]
     assert len(disk_list.all_disks()) == 3
+
+
+def test_new_disk_job_names_its_disk_and_has_no_time_left_before_it_counts(admin, tmp_path):
+    (path := tmp_path / "d").mkdir()
+    assert admin.post("/api/disks/", {"path": str(path)}, "application/json").status_code == 201
+
+    assert admin.get(f"/api/disks/{checked(path).id}/").json()["seconds_left"] is None
+    assert f"Move objects to a new disk: {path}" in admin.get("/admin/work/").text
+
+
+def test_progress_values_have_no_decimal_comma_in_a_german_browser(mounts, admin):
+    admin.post(f"/api/disks/{checked(mounts[0]).id}/drain/")
+    amounts = {"total_bodies": 8000, "done_bodies": 1000, "total_bytes": 8000, "done_bytes": 1000}
+    HealingJob.objects.update(**amounts)
+
+    for path in ("/admin/disks/", "/admin/work/"):
+        text = admin.get(path, headers={"Accept-Language": "de-DE"}).text
+        values = re.findall(r'<(?:progress|meter) [^>]*value="([^"]*)"', text)
+        assert values and all(0 <= float(value) <= 100 for value in values)
+
+
+def test_job_that_outgrows_its_count_shows_no_more_than_its_total(mounts, admin):
+    admin.post(f"/api/disks/{checked(mounts[0]).id}/drain/")
+    HealingJob.objects.update(total_bytes=46, done_bytes=66)
+
+    assert "66 B of 66 B" in admin.get("/admin/work/").text
 
 
 def test_operator_may_drain_but_not_name_paths(mounts, tmp_path):
