@@ -4,9 +4,11 @@ from collections.abc import Iterator, Sequence
 from urllib.parse import urlencode
 
 from replication.models import RefusedBucket
+from replication.regions import mirror_terms
 from replication.regions.openings import selectors
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.console.mirror_findings import OPEN_MIRRORS
 
 SHOWN_MAX = 5
 
@@ -18,13 +20,20 @@ def outgoing_refusal_findings(rows: Sequence[RefusedBucket]) -> list[Finding]:
             "bad",
             f"{row.region} refuses the changes of {row.bucket}",
             row.reason,
-            [_rules_button(f"?{urlencode({'q': row.bucket})}")],
+            [_refused_bucket_button(row)],
         )
         for row in rows[:SHOWN_MAX]
     ]
     if (more := len(rows) - SHOWN_MAX) > 0:
         findings.append(Finding("bad", f"Other refused buckets: {more:,}", "", [_rules_button("")]))
     return findings
+
+
+def _refused_bucket_button(row: RefusedBucket) -> Button:
+    mirror = mirror_terms.active_mirror_with(row.region)
+    if mirror and mirror.covers(row.bucket):
+        return OPEN_MIRRORS
+    return _rules_button(f"?{urlencode({'q': row.bucket})}")
 
 
 def _rules_button(query: str) -> Button:
@@ -44,6 +53,8 @@ def incoming_refusal_findings() -> Iterator[Finding]:
             permission="replication.change_replicationregion",
         )
         buttons = [open_bucket, show] if one.can_be_opened else [show]
+        if one.is_name_taken:
+            buttons = [OPEN_MIRRORS]
         yield Finding("warn", one.title, one.fix, buttons)
     if (more := len(problems) - SHOWN_MAX) > 0:
         regions = changelist_button("Open regions", "replication_replicationregion")

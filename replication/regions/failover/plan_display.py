@@ -30,6 +30,7 @@ class PlanDisplay:
     flow: str
     rows: Sequence[FailoverBucket]
     mirrored_count: int
+    copied_count: int
     is_main_for_all: bool
 
 
@@ -53,6 +54,7 @@ def build_display(plan: FailoverPlan) -> PlanDisplay:
         flow=flow if plan.is_reachable else "No connection",
         rows=[*plan.units, *busy[:BUSY_BUCKETS_SHOWN]],
         mirrored_count=len(mirrored),
+        copied_count=len({row.bucket for row in mirrored} - set(plan.buckets_without_remote_copy)),
         is_main_for_all=bool(plan.units) and all(row.main_site == local for row in plan.units),
     )
 

@@ -6,9 +6,17 @@ from datetime import datetime
 
 from replication.log.bucket_owners import current_owners
 from replication.models import BucketOpening, Refusal, RefusalCause, ReplicationRegion
+from replication.regions import mirror_terms
 from replication.regions.openings.services import has_bucket_owner_changed
 from replication.regions.refusals import services as refusals
-from replication.regions.refusals.core import needs_operator, refusal_advice, refusal_title
+from replication.regions.refusals.core import (
+    name_taken_message,
+    name_taken_texts,
+    needs_operator,
+    refusal_advice,
+    refusal_title,
+)
+from rs3gw.storage.selectors import find_bucket
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,6 +51,10 @@ class RefusedChanges:
     first_at: datetime
     last_at: datetime
 
+    @property
+    def is_name_taken(self) -> bool:
+        return self.message == name_taken_message(self.bucket)
+
 
 def openings(*, region: str = "", bucket: str = "") -> list[Opening]:
     """Return the openings for a region and a bucket; "" means all."""
@@ -66,7 +78,26 @@ def refused_changes(*, region: str = "", bucket: str = "") -> list[RefusedChange
     same = ReplicationRegion.objects.filter(has_same_accounts=True).values_list("name", flat=True)
     writers |= {(name, owner, bucket, owner) for name in same for bucket, owner in owners.items()}
     found = (_refused_changes(row, owners.get(row.bucket), writers) for row in rows)
-    return sorted(found, key=lambda one: not one.is_problem)
+    current = (one for one in found if not one.is_name_taken or _is_name_still_taken(one))
+    return sorted(current, key=lambda one: not one.is_problem)
+
+
+def taken_names(*, bucket: str = "") -> list[RefusedChanges]:
+    """Return the refusals of mirrored buckets whose names other buckets have here."""
+    if not mirror_terms.active_mirrors():
+        return []
+    return [one for one in refused_changes(bucket=bucket) if one.is_name_taken]
+
+
+def _is_name_still_taken(refused: RefusedChanges) -> bool:
+    """Return False once the unrelated bucket is gone, or the mirror no longer covers its name."""
+    mirror = mirror_terms.active_mirror_with(refused.region)
+    if mirror is None or not mirror.covers(refused.bucket):
+        return False
+    bucket = find_bucket(refused.bucket)
+    if bucket is None:
+        return False
+    return bucket.owner != refused.account or not mirror_terms.includes_bucket(mirror, bucket)
 
 
 def _refused_changes(
@@ -74,15 +105,21 @@ def _refused_changes(
 ) -> RefusedChanges:
     may_write = (row.region, row.account, row.bucket, owner) in writers
     is_closed = row.cause == RefusalCause.NOT_ALLOWED and owner is not None and not may_write
+    title = refusal_title(row.cause, region=row.region, bucket=row.bucket, account=row.account)
+    fix = refusal_advice(row.cause, region=row.region, owner=owner, may_write=may_write)
+    if row.message == name_taken_message(row.bucket):
+        # A mirror never copies into an unrelated bucket, so opening it would not help.
+        title, fix = name_taken_texts(region=row.region, bucket=row.bucket)
+        is_closed = False
     return RefusedChanges(
         region=row.region,
         bucket=row.bucket,
         account=row.account,
         cause=row.cause,
         is_problem=needs_operator(row.cause, row.message),
-        title=refusal_title(row.cause, region=row.region, bucket=row.bucket, account=row.account),
+        title=title,
         message=row.message,
-        fix=refusal_advice(row.cause, region=row.region, owner=owner, may_write=may_write),
+        fix=fix,
         can_be_opened=is_closed and bool(row.account),
         key=row.key,
         count=row.count,

@@ -33,6 +33,20 @@ def needs_operator(cause: str, message: str) -> bool:
     return cause != SETTINGS_STAY and message != KEPT_BY_HISTORY
 
 
+def name_taken_message(bucket: str) -> str:
+    """Return the gate's message for a mirror's bucket whose name an unrelated bucket has."""
+    return f"the name {bucket} is taken by another bucket"
+
+
+def name_taken_texts(*, region: str, bucket: str) -> tuple[str, str]:
+    """Return the headline and the advice for the region that has the unrelated bucket."""
+    return (
+        f"The bucket {bucket} of {region} has no copy here: its name is taken",
+        f"This region has another bucket named {bucket}, which stays as it is. Delete it to "
+        "receive the copy, or leave the name out of the mirror.",
+    )
+
+
 def refusal_title(cause: str, *, region: str, bucket: str, account: str) -> str:
     """Return the headline of a refusal in the receiving region."""
     sender = f"{account} in {region}" if account else region

@@ -4,13 +4,15 @@ from urllib.parse import unquote
 
 from django.conf import settings
 from django.contrib import messages
+from django.db.models import Exists, OuterRef
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views.decorators.http import require_POST, require_safe
 
 from replication.log.errors import WriteIndeterminate
 from replication.log.status import selectors as replication
-from replication.models import OPEN_STATES, CopyJob
+from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, RefusedBucket
 from replication.regions import bucket_copies, mirror_terms
+from replication.regions.openings.selectors import taken_names
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import quota_checks
@@ -35,7 +37,7 @@ def show_buckets(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
     find = request.GET.get("find", "")
     found, match_count = selectors.find_buckets_with_usage(find, limit=BUCKETS_SHOWN)
-    regions = replication.regions_by_bucket([bucket.name for bucket in found])
+    regions = _destinations_by_bucket([bucket.name for bucket in found])
     shown = [(one, selectors.usage_of(one), regions.get(one.name)) for one in found]
     marks = policy_warnings.badges_by_bucket(bucket for bucket, *_ in shown)
     copies = bucket_copies.statuses_by_name(bucket for bucket, *_ in shown)
@@ -44,10 +46,24 @@ def show_buckets(request: HttpRequest) -> HttpResponse:
         **selectors.bucket_totals(),
         "main_region": _region_that_creates_buckets(),
         "find": find,
+        "taken_names": {one.bucket for one in taken_names()},
         "buckets": [(*row, marks.get(row[0].name, ""), copies.get(row[0].name)) for row in shown],
         "hidden_count": match_count - len(shown),
     }
     return respond(request, "s3/buckets.html", context)
+
+
+def _destinations_by_bucket(names: list[str]) -> dict[str, list[tuple[str, bool]]]:
+    """Return the regions that rules send each bucket to, and whether each refuses the bucket."""
+    refusals = RefusedBucket.objects.filter(
+        bucket=OuterRef("bucket"), region=OuterRef("region__name")
+    )
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, bucket__in=names)
+    rows = rules.values_list("bucket", "region__name", Exists(refusals))
+    destinations: dict[str, list[tuple[str, bool]]] = {}
+    for bucket, region, is_refused in sorted(set(rows)):
+        destinations.setdefault(bucket, []).append((region, is_refused))
+    return destinations
 
 
 def _region_that_creates_buckets() -> str:

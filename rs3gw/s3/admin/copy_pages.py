@@ -1,4 +1,4 @@
-"""What the pages of a bucket show if it is a copy, and the list of writes that only it has."""
+"""The notices about a bucket's copies on its pages, and the list of writes that only a copy has."""
 
 from typing import Any
 
@@ -7,7 +7,9 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views.decorators.http import require_safe
 
 from replication.log.errors import WritesHeld
+from replication.models import RefusedBucket
 from replication.regions import bucket_copies
+from replication.regions.openings.selectors import taken_names
 from replication.regions.standby import held_changes
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
@@ -25,6 +27,8 @@ def replica_page_context(request: HttpRequest, bucket: Bucket) -> dict[str, Any]
     return {
         "copy": copy,
         "is_original_deleted": copy is not None and held_changes.is_original_deleted(bucket),
+        "refused_by": RefusedBucket.objects.filter(bucket=bucket.name),
+        "taken_names": taken_names(bucket=bucket.name),
         "may_write": has_right and not bucket.writes_held_for,
     }
 
