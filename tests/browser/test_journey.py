@@ -42,8 +42,10 @@ PICTURES = {
     "people": "auth/user/",
     "settings": "settings/",
 }
-# The README shows these two, so they are taken from the demo, which has traffic.
-FROM_THE_DEMO = {("overview", "light"), ("overview", "dark")}
+REPLACE_TEXT = """([before, after]) => {
+  const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+  for (let text; (text = texts.nextNode()); ) text.data = text.data.replaceAll(before, after);
+}"""
 
 
 @pytest.fixture(scope="module")
@@ -170,7 +172,12 @@ def test_node_is_drained_and_leaves(chromium, world):
 
 
 def take_pictures(world, admin):
-    """Show every page in light, dark and narrow."""
+    """Show every page in light, dark and narrow, with a usual path in place of the test's."""
+    wait_until(
+        lambda: "copied" in world.api(world.nodes[0], "GET", "/api/overview")["headline"],
+        SECONDS,
+        "all links are reported as resumed",
+    )
     rule = admin.request.get("/admin/replication/bucketreplicationconfig/").text()
     number = rule.partition("/bucketreplicationconfig/")[2].partition("/change/")[0]
     state = admin.context.storage_state()
@@ -181,10 +188,9 @@ def take_pictures(world, admin):
         page = context.new_page()
         page.set_default_timeout(SECONDS * 1000)
         for name, path in PICTURES.items():
-            if (name, kind) in FROM_THE_DEMO:
-                continue
             answer = page.goto("/admin/" + path.format(rule=number.rpartition("/")[2]))
             if answer.ok:
                 page.wait_for_load_state("networkidle")
+                page.evaluate(REPLACE_TEXT, [str(world.directory), "/var/lib/rs3gw"])
                 page.screenshot(path=f"{SHOTS}/{name}-{kind}.png")
         context.close()

@@ -1,4 +1,4 @@
-"""Takes the README's pictures of the demo: `python -m tests.probe.readme_pictures`.
+"""Takes the pictures of the demo and its mirror: `python -m tests.probe.readme_pictures`.
 
 It starts a demo and lets it run for a quarter of an hour, because the chart gets one value a
 minute. With `--dir .demo` it uses a demo that has run for that long already.
@@ -25,23 +25,29 @@ CHART_SECONDS = 900
 TIMEOUT_MS = 120_000
 
 
+def save_both_schemes(page, name):
+    for scheme in ("light", "dark"):
+        page.emulate_media(color_scheme=scheme)
+        page.screenshot(path=ROOT / f"docs/screenshots/{name}-{scheme}.png", animations="disabled")
+
+
 def take_pictures(directory):
     cluster = state.load(directory.resolve())
-    url = f"{cluster['nodes'][0]['admin_url']}?seconds={CHART_SECONDS}"
+    admin_url = cluster["nodes"][0]["admin_url"]
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
         page = browser.new_page(viewport={"width": 1280, "height": 1250})
         page.set_default_timeout(TIMEOUT_MS)
-        page.goto(url)
+        page.goto(f"{admin_url}?seconds={CHART_SECONDS}")
         page.fill("[name=username]", cluster["admin_user"])
         page.fill("[name=password]", cluster["admin_password"])
         page.press("[name=password]", "Enter")
         page.locator(".verdict.tone-ok", has_text="Everything").wait_for()
-        for scheme in ("light", "dark"):
-            page.emulate_media(color_scheme=scheme)
-            page.screenshot(
-                path=ROOT / f"docs/screenshots/demo-{scheme}.png", animations="disabled"
-            )
+        save_both_schemes(page, "demo")
+        page.set_viewport_size({"width": 1280, "height": 720})
+        for name in ("mirrors", "failover"):
+            page.goto(f"{admin_url}{name}/")
+            save_both_schemes(page, name)
         browser.close()
 
 
