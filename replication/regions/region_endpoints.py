@@ -95,6 +95,7 @@ class ContactAnswer(TypedDict):
     has_paused: bool
     has_worker: bool
     nodes: tuple[int, int]
+    has_objects_at_risk: NotRequired[bool]
 
 
 class StrategyQuery(TypedDict):

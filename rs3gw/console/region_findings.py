@@ -139,6 +139,12 @@ def reachability_findings(
             yield Finding("info", f"{name} has paused replication to this region", detail)
         elif name in by_name:
             yield from _incoming_link_findings(by_name[name], watch)
+        if contact.has_objects_at_risk:
+            detail = (
+                "A disk there has failed or objects are damaged, so some may be unreadable there. "
+                f"The overview of {name} lists them, and shows the repair."
+            )
+            yield Finding("warn", f"{name} has lost copies of some objects", detail)
         if contact.nodes_up < contact.nodes:
             headline = f"{name} has {contact.nodes_up} of {contact.nodes} nodes up"
             yield Finding(

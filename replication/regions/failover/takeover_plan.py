@@ -31,6 +31,7 @@ from replication.regions.failover.core import (
     parse,
 )
 from replication.regions.mirror_terms import Mirror
+from replication.repair.healing import body_health
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.storage import selectors
@@ -256,6 +257,11 @@ def _plan_notes(
 ) -> Iterator[str]:
     if left_out := [row.bucket for row in rows if row.is_left_out or (has_mirror and row.unfit)]:
         yield f"A fail-over leaves out: {', '.join(left_out)}."
+    if body_health.has_objects_at_risk():
+        yield (
+            "This region has lost copies of some objects, which may be unreadable after a "
+            "fail-over. Its overview lists them, and shows the repair."
+        )
     shares = pairing_keys.agreed_shares(region)
     if Share.USERS not in shares:
         yield "The regions do not share users: applications need access keys in both."

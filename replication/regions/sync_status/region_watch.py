@@ -27,6 +27,7 @@ from replication.regions.sync_status.core.region_contact import (
     ContactState,
     ContactTracker,
 )
+from replication.repair.healing import body_health
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.background_tasks import status_socket, task_states
 from rs3gw.common.background_tasks.task_states import TaskStatus
@@ -205,7 +206,12 @@ def _contact_from_error(error: PeerError) -> Contact:
 
 def _contact_from_response(answer: ContactAnswer) -> Contact:
     nodes_up, nodes = (min(NODES_MAX, max(0, count)) for count in answer["nodes"])
-    contact = Contact(has_paused=answer["has_paused"], nodes_up=min(nodes_up, nodes), nodes=nodes)
+    contact = Contact(
+        has_paused=answer["has_paused"],
+        has_objects_at_risk=answer.get("has_objects_at_risk", False),
+        nodes_up=min(nodes_up, nodes),
+        nodes=nodes,
+    )
     if not answer["has_worker"]:
         return replace(contact, state=ContactState.NO_WORKER)
     state = ContactState.ANSWERING if answer["reaches_caller"] else ContactState.ONE_WAY
@@ -222,4 +228,5 @@ def handle_probe(caller: Caller, _: None) -> ContactAnswer:
             status_socket.Role.SCHEDULER, WORKER_CHECK_SECONDS
         ),
         "nodes": (sum(node.state != NodeState.FAILED for node in members), len(members)),
+        "has_objects_at_risk": body_health.has_objects_at_risk(),
     }

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from django.conf import settings
-from django.db.models import Count, Sum
+from django.db.models import Count, QuerySet, Sum
 
 from cluster.core.placement import SHARDS, shard_of
 from replication.log.body_holders import current_plan, current_violations
@@ -21,8 +21,9 @@ from replication.models import (
     JobKind,
     JobState,
 )
-from replication.repair.healing import fetch_and_rebalance
+from replication.repair.healing import disk_reports, fetch_and_rebalance
 from rs3gw.common import database
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage import rows
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import total_usage
@@ -67,7 +68,7 @@ def summary() -> Summary:
     plan = current_plan()
     fetch = HealingItem.objects.filter(kind=ItemKind.FETCH)
     missing = fetch.aggregate(count=Count("pk"), size=Sum("size_bytes"))
-    damaged = DamagedBody.objects.filter(repaired_at__isnull=True, is_needed=True)
+    damaged = _unrepaired()
     return Summary(
         violations=current_violations(),
         withheld=plan.withheld,
@@ -78,6 +79,21 @@ def summary() -> Summary:
         damaged=damaged.filter(entry_row__isnull=True).count(),
         damaged_entries=damaged.filter(entry_row__isnull=False).count(),
     )
+
+
+def _unrepaired() -> QuerySet[DamagedBody]:
+    return DamagedBody.objects.filter(repaired_at__isnull=True, is_needed=True)
+
+
+def has_objects_at_risk() -> bool:
+    """Return whether a failed disk of any member had objects, or this node has unreadable ones."""
+    problems = disk_reports.problems_by_node().values()
+    return any(one["objects_at_risk"] for own in problems for one in own) or _has_unreadable()
+
+
+@cached_while_quiet
+def _has_unreadable() -> bool:
+    return _unrepaired().exists() or fetch_and_rebalance.lost_body_count() > 0
 
 
 def healing_counts() -> dict[str, Load]:

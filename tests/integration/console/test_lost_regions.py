@@ -90,6 +90,7 @@ def test_lost_region_stays_lost_over_restart_until_it_answers(probe, api):
         ({"reaches_caller": False}, "critical", "cannot reach this region"),
         ({"has_worker": False}, "critical", "its workers are down"),
         ({"has_paused": True}, "ok", "has paused replication"),
+        ({"has_objects_at_risk": True}, "warning", "eu-west-1 has lost copies of some objects"),
         ({"nodes": [1, 2]}, "ok", "has 1 of 2 nodes up"),
     ],
 )

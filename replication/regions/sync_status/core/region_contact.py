@@ -36,6 +36,7 @@ class Contact:
         since_ms: While the contact is lost, when it last worked.
         error: Why the requests failed.
         has_paused: Whether that region has paused its replication to this one.
+        has_objects_at_risk: Whether objects there lack copies because of a disk, or are damaged.
         nodes: The number of its nodes; 0 if it does not report them.
     """
 
@@ -43,6 +44,7 @@ class Contact:
     since_ms: int = 0
     error: str = ""
     has_paused: bool = False
+    has_objects_at_risk: bool = False
     nodes_up: int = 0
     nodes: int = 0
 

@@ -6,8 +6,10 @@ from datetime import timedelta
 import pytest
 
 from replication.log.sending import large_transfers
+from replication.regions.sync_status import region_watch
 from replication.repair.healing import disk_jobs
 from rs3gw.common import clock
+from rs3gw.common.background_tasks import status_socket
 from rs3gw.storage import unused_bodies
 from rs3gw.storage.disks import disk_changes, disk_probes
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror, work
@@ -159,3 +161,24 @@ def test_standby_that_lost_a_disk_gets_bytes_back_when_they_are_written_again(mi
     assert us.put("photos/other", large("locked")) == 200
     replicate(us, eu)
     assert read_versions(eu) == [503, 503, 503, "photos/locked", "photos/locked"]
+
+
+@pytest.mark.long
+def test_main_region_and_failover_plan_warn_while_the_standby_lacks_a_disk(mirrored, monkeypatch):
+    us, eu = mirrored
+    monkeypatch.setattr(status_socket, "is_role_running", lambda *_: True)
+
+    def warnings():
+        check_disks(eu)
+        with us.entered():
+            region_watch.probe_regions()
+        state = us.api("GET", "overview")
+        texts = [state["headline"], *(one["headline"] for one in state["findings"])]
+        texts += eu.api("GET", "failover/")["notes"]
+        return [text.partition(" has lost")[0] for text in texts if "has lost copies" in text]
+
+    assert warnings() == []
+    unmount(eu.directory / "a")
+    assert warnings() == [EU, "This region"]
+    remount(eu.directory / "a")
+    assert warnings() == []
