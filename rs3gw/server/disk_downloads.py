@@ -72,14 +72,17 @@ def _send_by_kernel(channel: Channel, file: BodyFile, start: int, end: int) -> i
     transfer = _Transfer(channel.socket, file, start, end)
     try:
         while transfer.position < end:
-            if not transfer.wait_for_client(channel.send_timeout_seconds):
-                raise ClientGoneError("the client stopped reading the response")
+            before = transfer.position
+            is_ready = transfer.wait_for_client(channel.send_timeout_seconds)
             try:
                 file.run(transfer.send_step, transfer.step_bytes)
             except OSError as error:
                 if isinstance(error, ConnectionError):
                     raise
                 break
+            # A socket is ready only when much of its buffer is free; a slow client frees less.
+            if not is_ready and transfer.position == before:
+                raise ClientGoneError("the client stopped reading the response")
     finally:
         transfer.stop()
     return transfer.position

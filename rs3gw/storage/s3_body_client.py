@@ -91,6 +91,8 @@ class S3Endpoint:
         """
         try:
             self._put_file(sha256, file)
+        except StoredBodyMismatch:
+            raise
         except Exception:
             # The client and its signer replace an error of the file with their own.
             if file.has_timed_out:

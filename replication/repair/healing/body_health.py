@@ -87,8 +87,7 @@ def _unrepaired() -> QuerySet[DamagedBody]:
 
 def has_objects_at_risk() -> bool:
     """Return whether a failed disk of any member had objects, or this node has unreadable ones."""
-    problems = disk_reports.problems_by_node().values()
-    return any(one["objects_at_risk"] for own in problems for one in own) or _has_unreadable()
+    return disk_reports.has_objects_on_failed_disks() or _has_unreadable()
 
 
 @cached_while_quiet

@@ -16,6 +16,7 @@ from replication.repair.core.copy_time import estimate_seconds_left
 from replication.repair.healing import body_requests, disk_jobs, lost_objects
 from replication.repair.healing.disk_moves import PASSES_WITHOUT_PAUSE
 from rs3gw.common import identity
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, sharing_file_system, space_of
 from rs3gw.storage.disks import body_locations, disk_list
 
@@ -127,7 +128,7 @@ def has_failed(disk: Disk) -> bool:
 def _objects_at_risk(disk: Disk, job: HealingJob | None) -> int:
     if disk.is_working or not disk.has_marker:
         return 0
-    if len(body_locations.bodies_on(disk.id, limit=EXACT_COUNT_MAX)) < EXACT_COUNT_MAX:
+    if not _has_many_bodies(disk.id):
         return lost_objects.versions_on([disk.id]).count()
     if job is not None and job.kind == JobKind.REFILL:
         count = max(EXACT_COUNT_MAX, job.total_bodies - job.done_bodies)
@@ -196,10 +197,31 @@ def _warning(path: str, kind: str, problem: str = "") -> DiskProblem:
 
 def problems_by_node() -> dict[str, list[DiskProblem]]:
     """Return the problems of this node's disks now, and those that the others last reported."""
+    return {identity.load().node_id: local_problems(), **_reported_problems()}
+
+
+def _reported_problems() -> dict[str, list[DiskProblem]]:
     rows = cluster.snapshot().rows
     peers = [node.node_id for node in cluster.registered_members() if not node.is_self]
-    found = {node_id: rows[node_id].disk_problems or [] for node_id in peers if node_id in rows}
-    return {identity.load().node_id: local_problems(), **found}
+    return {node_id: rows[node_id].disk_problems or [] for node_id in peers if node_id in rows}
+
+
+def has_objects_on_failed_disks() -> bool:
+    """Return whether a failed disk of any member has objects; they are not counted for this."""
+    failed = (disk for disk in disk_list.all_disks() if has_failed(disk) and disk.has_marker)
+    reported = (one for own in _reported_problems().values() for one in own)
+    return any(_has_objects(disk.id) for disk in failed) or any(
+        one["objects_at_risk"] for one in reported
+    )
+
+
+@cached_while_quiet
+def _has_objects(disk_id: str) -> bool:
+    return _has_many_bodies(disk_id) or lost_objects.versions_on([disk_id]).exists()
+
+
+def _has_many_bodies(disk_id: str) -> bool:
+    return len(body_locations.bodies_on(disk_id, limit=EXACT_COUNT_MAX)) >= EXACT_COUNT_MAX
 
 
 def gossip_section() -> list[DiskProblem]:

@@ -2,7 +2,9 @@
 
 import errno
 import os
+import select
 import ssl
+from types import SimpleNamespace
 
 import pytest
 from django.db import connections
@@ -74,7 +76,7 @@ def short_timeout(reads, settings, monkeypatch):
     def open_and_shorten(*arguments):
         file = local_file(*arguments)
         if file is not None:
-            settings.RS3GW_DISK_TIMEOUT_SECONDS = 0.3
+            settings.RS3GW_DISK_TIMEOUT_SECONDS = 1.0
         return file
 
     monkeypatch.setattr(bodies, "local_file", open_and_shorten)
@@ -116,6 +118,25 @@ def test_ranges_from_healthy_disk_share_one_connection(connect, reads):
         for first, last in ((0, len(DATA) - 1), (7, 7), (3, 100_000), (MIB, 9 * MIB + 5)):
             answer = client.ask(get("large", range=f"bytes={first}-{last}"))
             assert answer.body == DATA[first : last + 1]
+
+
+def test_client_that_reads_too_slowly_to_make_its_socket_ready_is_served(
+    connect, reads, monkeypatch
+):
+    class NeverReady:
+        def register(self, descriptor, _):
+            self.writable = select.poll()
+            self.writable.register(descriptor, select.POLLOUT)
+
+        def poll(self, milliseconds):
+            self.writable.poll(milliseconds)
+            return []
+
+    polling = SimpleNamespace(poll=NeverReady, POLLOUT=select.POLLOUT)
+    monkeypatch.setattr("rs3gw.server.disk_downloads.select", polling)
+    reads.folder = None
+    with connect()() as client:
+        assert client.ask(get("large")).body == DATA
 
 
 def test_client_that_stops_reading_frees_its_thread(connect, reads):
