@@ -132,6 +132,9 @@ bench: setup ## compare three nodes with MinIO and Garage; BEFORE=commit adds a 
 bench-nodes: setup ## measure how throughput grows from 1 to 3 and 5 nodes; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.node_count_bench --write-docs $(WORDS)
 
+bench-consistency: setup ## what it costs that every node shows every write; BEFORE=commit compares, WORDS=--help lists options; writes into docs/benchmarks.md
+	$(BIN)/python -m tests.bench.consistency_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
+
 bench-single: setup .venv-3.14/.installed .venv-foreign/.installed .venv-bench/.installed ## compare a single node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.server_bench --write-docs
 	$(BIN)/python -m tests.bench.s3_bench --write-docs $(if $(PEERS),--peers $(PEERS))

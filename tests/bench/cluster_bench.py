@@ -21,21 +21,11 @@ ROWS = [*LOADS, "idle"]
 PACKAGES = {"minio": "minio-server", "garage": "garage"}
 
 
-def _some_of(choices):
-    def parse(text):
-        names = text.split(",")
-        if unknown := [name for name in names if name not in choices]:
-            raise argparse.ArgumentTypeError(f"{unknown[0]!r} is not one of {', '.join(choices)}")
-        return [name for name in choices if name in names]
-
-    return {"type": parse, "default": choices, "help": f"some of {','.join(choices)}"}
-
-
 def parse_options(words):
     """Return the options of a command line."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--servers", **_some_of(SERVERS))
-    parser.add_argument("--rows", **_some_of(ROWS))
+    parser.add_argument("--servers", **report.some_of(SERVERS))
+    parser.add_argument("--rows", **report.some_of(ROWS))
     parser.add_argument("--before", metavar="COMMIT", help="add a column for this commit of rs3gw")
     parser.add_argument("--rounds", type=report.positive(int), default=3)
     parser.add_argument(

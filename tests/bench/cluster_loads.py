@@ -121,8 +121,7 @@ class Turn:
         if not self._small_keys:
             self._put()
         requests = self._requests(method, self._small_keys)
-        options = {"has_body": method != "HEAD", "repeats": method != "DELETE"}
-        return self._send(requests, seconds=self._seconds, **options)[0]
+        return self._send(requests, seconds=self._seconds, repeats=method != "DELETE")[0]
 
     def _put_large(self, connections, *, signs_payload=False):
         keys = [

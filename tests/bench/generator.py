@@ -26,13 +26,13 @@ class Load:
     Attributes:
         requests: For each connection, its whole requests in order.
         seconds: How long they repeat; None to send each once.
-        has_body: Whether answers have bodies: those to HEAD have none.
+        allows_missing: Whether 404 is a good answer, as it is where others delete the keys.
         repeats: Whether a connection that has time left starts its requests again.
     """
 
     requests: list[list[bytes]]
     seconds: float | None = None
-    has_body: bool = True
+    allows_missing: bool = False
     repeats: bool = True
 
 
@@ -61,9 +61,9 @@ class Result:
 class _Connection:
     """One keep-alive connection; it is opened again when the server closes it."""
 
-    def __init__(self, port, requests, *, repeats, has_body):
+    def __init__(self, port, requests, *, repeats, allows_missing):
         self._port, self._requests = port, requests
-        self._repeats, self._has_body = repeats, has_body
+        self._repeats, self._allows_missing = repeats, allows_missing
         self._next = 0
         self.answers = self.failures = 0
         self.sock = None
@@ -82,6 +82,7 @@ class _Connection:
             self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.sock.setblocking(False)
         self._unsent = memoryview(self._requests[self._next])
+        self._is_head = self._unsent[:5] == b"HEAD "
         self._next += 1
         self._buffer.clear()
         self._left = None
@@ -124,9 +125,9 @@ class _Connection:
 
     def _length(self, head):
         status = head[9:12]
-        self._is_good = status[:1] == b"2"
+        self._is_good = status[:1] == b"2" or (self._allows_missing and status == b"404")
         self._closes = head.startswith(b"http/1.0") or b"\r\nconnection: close" in head
-        has_body = self._has_body and status not in (b"204", b"304")
+        has_body = not self._is_head and status not in (b"204", b"304")
         self._is_chunked = has_body and b"\r\ntransfer-encoding: chunked" in head
         if not has_body or self._is_chunked:
             return 0
@@ -164,7 +165,7 @@ def _drive(ports, load, start, results):
 def _answers(ports, load, start):
     repeats = load.repeats and load.seconds is not None
     connections = [
-        _Connection(port, requests, repeats=repeats, has_body=load.has_body)
+        _Connection(port, requests, repeats=repeats, allows_missing=load.allows_missing)
         for port, requests in zip(ports, load.requests, strict=True)
     ]
     scratch = memoryview(bytearray(READ_BYTES))

@@ -46,7 +46,7 @@ def _all_succeed(ports, requests):
 def _have_arrived(cluster, keys):
     """Whether every node has the last key of every connection: nodes apply changes in order."""
     heads = [[signed(port, "HEAD", own[-1]) for own in keys] for port in cluster.ports]
-    return not generator.run_on(cluster.ports, generator.Load(heads, has_body=False)).failures
+    return not generator.run_on(cluster.ports, generator.Load(heads)).failures
 
 
 def _idle_share(cluster):

@@ -35,6 +35,18 @@ def positive(kind):
     return positive_number
 
 
+def some_of(choices):
+    """Return the arguments of an option that takes some of the choices, with commas."""
+
+    def parse(text):
+        names = text.split(",")
+        if unknown := [name for name in names if name not in choices]:
+            raise argparse.ArgumentTypeError(f"{unknown[0]!r} is not one of {', '.join(choices)}")
+        return [name for name in choices if name in names]
+
+    return {"type": parse, "default": choices, "help": f"some of {','.join(choices)}"}
+
+
 def table(columns, rows):
     """Return a Markdown table; all but the first column are numbers."""
     lines = [f"| {' | '.join(columns)} |", "|---|" + "---:|" * (len(columns) - 1)]

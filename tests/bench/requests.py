@@ -118,7 +118,7 @@ class Round:
 
     def _send(self, name, requests, seconds=None, size_bytes=None):
         busy = processor_seconds([self._server.pid])
-        load = generator.Load(requests, seconds, has_body=name != "HEAD")
+        load = generator.Load(requests, seconds)
         result = generator.run(self._port, load)
         busy = processor_seconds([self._server.pid]) - busy
         count = sum(result.answers)

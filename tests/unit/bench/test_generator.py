@@ -62,6 +62,18 @@ def test_error_response_counts_as_failure(serve):
     assert (result.answers, result.failures) == ([4], 4)
 
 
+@pytest.mark.parametrize(("allows_missing", "failures"), [(False, 2), (True, 0)])
+def test_missing_key_is_a_failure_unless_allowed(serve, allows_missing, failures):
+    port = serve(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
+    load = generator.Load([[REQUEST] * 2], allows_missing=allows_missing)
+    assert generator.run(port, load).failures == failures
+
+
+def test_response_to_head_ends_without_its_body(serve):
+    load = generator.Load([[REQUEST.replace(b"GET", b"HEAD")] * 2])
+    assert generator.run(serve(PLAIN.removesuffix(b"ok")), load).answers == [2]
+
+
 def test_closed_connection_raises_load_error(serve):
     with pytest.raises(generator.LoadError, match="closed in the middle"):
         generator.run(serve(b"HTTP"), generator.Load([[REQUEST]]))
