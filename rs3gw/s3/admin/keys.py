@@ -98,6 +98,8 @@ class AccessKeyAdmin(ServiceModelAdmin):
             author=request.user.get_username(),
         )
         self.adopt(obj, key)
+        for warning in review(key.policy).warnings:
+            messages.warning(request, warning)
         request.new_secret = secret  # type: ignore[attr-defined]
 
     def response_add(

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.http import HttpResponse
 
-from rs3gw.s3 import bucket_settings
+from rs3gw.s3 import bucket_settings, policy_notices
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.buckets.setting_writes import put_json_setting, put_setting
 from rs3gw.s3.core import xml
@@ -132,7 +132,10 @@ def put_policy(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     body = read_document(request)
     bucket_settings.check_policy(bucket, body)
-    return put_setting(request, "policy", body.decode(), 204)
+    response = put_setting(request, "policy", body.decode(), 204)
+    for name, text in policy_notices.report(body.decode(), bucket=bucket.name).items():
+        response[name] = text
+    return response
 
 
 def get_policy_status(request: S3Request) -> HttpResponse:

@@ -9,7 +9,7 @@ from django.conf import settings
 from cluster import selectors as cluster
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3 import authentication, authorization, ignored_headers
+from rs3gw.s3 import authentication, authorization, ignored_headers, policy_notices
 from rs3gw.s3.accounts import cached_users, group_claim, sessions
 from rs3gw.s3.accounts.sessions import Session
 from rs3gw.s3.core import known_headers, signature_v4, xml
@@ -69,6 +69,7 @@ def handle_request(request: S3Request) -> tuple[str, S3Response]:
     ignored_headers.count_ignored(
         known_headers.check_headers(action, request.headers, is_read=True)
     )
+    headers |= policy_notices.report(parameters.get("Policy", ""))
     return action, S3Response(content, headers=headers)
 
 

@@ -295,6 +295,28 @@ def test_unknown_action_is_refused_in_bucket_and_session_policies(s3):
         session({"Effect": "Deny", "Action": "s3:DeleteObjects", "Resource": "*"})
 
 
+def test_unknown_action_of_an_allow_is_reported_in_a_header_and_the_log(s3, caplog):
+    actions = ["s3:ListBucket", "s3:HeadBucket"]
+    allow = {"Sid": "€\n", "Effect": "Allow", "Action": actions, "Resource": "*"}
+    for_bucket = json.dumps({"Statement": [allow | {"Principal": {"AWS": "other"}}] * 30})
+    answers = [
+        s3.put_bucket_policy(Bucket=BUCKET, Policy=for_bucket),
+        client_with(ACCESS_KEY, SECRET_KEY, service="sts").assume_role(
+            RoleArn="arn:aws:iam::root:role/default",
+            RoleSessionName="test",
+            Policy=json.dumps({"Statement": [allow]}),
+        ),
+    ]
+    for answer in answers:
+        warning = answer["ResponseMetadata"]["HTTPHeaders"]["x-rs3gw-warning"]
+        assert "s3:HeadBucket matches no action. Did you mean s3:ListBucket?" in warning
+        assert len(warning) <= 1000
+        assert warning in caplog.text
+    limited = session(allow)
+    assert outcome(limited.head_bucket, Bucket=BUCKET) == "allowed"
+    assert outcome(limited.put_object, Bucket=BUCKET, Key="a") == DENIED
+
+
 def test_creating_a_bucket_with_object_lock_needs_two_more_actions(s3):
     actions = ["s3:CreateBucket", "s3:PutBucketVersioning", "s3:PutBucketObjectLockConfiguration"]
     for allowed, expected in ((actions[:2], DENIED), (actions[::2], DENIED), (actions, "allowed")):

@@ -70,3 +70,9 @@ def test_bucket_policy_with_wildcard_can_be_saved():
 def test_deny_of_an_action_that_only_minio_has_is_dropped():
     statement = ALL | {"Effect": "Deny", "Action": ["s3:ForceDeleteBucket", "s3:PutObject"]}
     assert decide(statement, "s3:PutObject") == ("deny", False)
+
+
+def test_allow_of_an_action_that_only_minio_has_is_noted():
+    statement, notes = ALL | {"Effect": "Allow", "Action": ["s3:HeadBucket", "s3:PutObject"]}, []
+    assert "s3:PutObject" in convert({"Statement": [statement]}, notes)
+    assert "s3:HeadBucket is left out" in notes[0]

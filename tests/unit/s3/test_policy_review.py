@@ -51,8 +51,38 @@ def test_unknown_action_is_refused_with_suggestion(written, likely, bucket):
     assert f"Did you mean {likely}? (line 8, column 5)" in message
 
 
-def test_unknown_action_is_refused_in_not_action_too():
-    assert "s3:GetObject?" in refusal(text("s3:GetObjects").replace('"Action', '"NotAction'))
+@pytest.mark.parametrize("effect", ["Allow", "Deny"])
+def test_unknown_action_is_refused_in_not_action_too(effect):
+    policy = text("s3:GetObjects", effect).replace('"Action', '"NotAction')
+    assert "s3:GetObject?" in refusal(policy)
+
+
+@pytest.mark.parametrize(
+    "parts",
+    [
+        {"action": ["s3:GetObject", "s3:HeadBucket"]},
+        {"action": "s3:HeadObject"},
+        {"action": "s3:ListenBucketNotification"},
+        {"action": "s3:Head*"},
+        {"action": ["s3:ListBucket", "s3:ListAllMyBuckets", "s3:CreateBucket"]},
+        {"action": "s3:ListBucket", "Resource": OBJECTS},
+        when("s3:prefix"),
+        when("s3:prefixes"),
+        when("ldap:user"),
+    ],
+)
+def test_mistake_that_only_grants_less_is_a_warning(parts):
+    for bucket in ("b", ""):
+        review.validate_policy(text(**parts, effect="Allow", bucket=bucket), bucket=bucket)
+    assert review.warnings(text(**parts, effect="Allow"), bucket="b")
+    assert refusal(text(**parts, effect="Deny"))
+
+
+@pytest.mark.parametrize(
+    "operator", ["StringNotEquals", "StringEqualsIfExists", "ForAllValues:StringEquals"]
+)
+def test_unknown_key_that_widens_an_allow_is_refused(operator):
+    assert "always holds" in refusal(text(effect="Allow", **when("s3:prefixes", operator)))
 
 
 @pytest.mark.parametrize("bucket", ["b", ""])
@@ -83,7 +113,6 @@ def test_unknown_condition_key_is_refused_with_suggestion(written, likely, bucke
         ({"action": "s3:ListAllMyBuckets"}, "policy for users"),
         ({"action": "s3:DeleteObject", "Resource": BUCKET}, "such as arn:aws:s3:::b/*"),
         ({"action": ["s3:DeleteObject", "s3:DeleteBucket"], "Resource": OBJECTS}, "not apply"),
-        ({"action": "s3:ListBucket", "effect": "Allow", "Resource": OBJECTS}, "not apply"),
         (when("s3:prefix"), "Conditions do not apply"),
         ({"action": "s3:PutObject", **when("s3:ExistingObjectTag/a")}, "Conditions do not apply"),
         (when("ldap:user"), "invalid condition key"),
@@ -176,7 +205,7 @@ def test_stored_invalid_policy_loads_is_flagged_and_can_be_resaved():
     parse_bucket_policy(stored, bucket="b")
     assert review.review(stored, bucket="b").never_matches
     review.validate_policy(json.dumps(json.loads(stored)), bucket="b", stored=stored)
-    assert refusal(text("s3:DeleteObjects", "Allow"), stored=stored)
+    assert refusal(text("s3:DeleteObjects", Resource=OBJECTS), stored=stored)
 
 
 def test_messages_quoting_lone_surrogates_are_encodable():

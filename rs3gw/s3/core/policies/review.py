@@ -1,7 +1,8 @@
 """Finds the parts of a well-formed policy that cannot have an effect.
 
-Those that Amazon refuses are refused when a policy is saved; the others are warnings. A stored
-policy is never refused: an earlier release accepted it.
+A mistake that can only grant less is a warning: vendors publish such policies. Of the others, those
+that Amazon refuses are refused when a policy is saved. A stored policy is never refused: an earlier
+release accepted it.
 """
 
 import json
@@ -155,7 +156,8 @@ def _findings(statement: Statement, bucket: str) -> Iterator[Finding]:
     yield from _review_variables(statement)
     for operator, key, condition in statement.conditions_with_spelling():
         for finding in _review_condition(key, condition, actions, bucket):
-            yield replace(finding, path=("Condition", operator, key))
+            refusal = "" if statement.allows and finding.never_matches else finding.refusal
+            yield replace(finding, path=("Condition", operator, key), refusal=refusal)
 
 
 def _actions_of(pattern: str, bucket: str) -> list[Action]:
@@ -165,6 +167,7 @@ def _actions_of(pattern: str, bucket: str) -> list[Action]:
 
 def _review_actions(statement: Statement, bucket: str) -> Iterator[Finding]:
     """Policies of users may name the actions of other services, which are not checked."""
+    refusal = "" if statement.allows and not statement.not_actions else _BAD_ACTION
     for text, path in _element_values(statement, "Action"):
         if _actions_of(text, bucket) or not (bucket or text.lower().startswith(_OWN_SERVICES)):
             continue
@@ -172,7 +175,7 @@ def _review_actions(statement: Statement, bucket: str) -> Iterator[Finding]:
             problem = "is not about one bucket or its objects. Put it into a policy for users."
         else:
             problem = f"matches no action.{did_you_mean(suggest_action(text))}"
-        yield Finding(f"{text[:100]} {problem}", path, _BAD_ACTION)
+        yield Finding(f"{text[:100]} {problem}", path, refusal)
 
 
 def _review_principals(statement: Statement) -> Iterator[Finding]:
@@ -202,8 +205,7 @@ def _review_resources(statement: Statement, actions: set[Action], bucket: str) -
     never_matches = all(action.scope not in scopes for action in actions)
     if statement.not_actions:
         return
-    # Programs written for MinIO allow listings and downloads on `bucket/*` in one statement.
-    is_refused = bool(bucket) and (never_matches or not statement.allows)
+    is_refused = bool(bucket) and not statement.allows
     for text, path in _element_values(statement, "Action"):
         named = _actions_of(text, bucket)
         if named and all(action.scope not in scopes for action in named):

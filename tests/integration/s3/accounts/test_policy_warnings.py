@@ -60,6 +60,8 @@ def test_rest_refuses_unknown_policy_action_and_warns_of_unset_condition_key(
     assert (refused.status_code, HINT in refused.text) == (400, True)
     [warning] = save("s3:DeleteObject", **VPC).json()[warnings]
     assert "aws:SourceVpce is never set here" in warning
+    [warning] = save("s3:DeleteObjects", Effect="Allow").json()[warnings]
+    assert HINT in warning
 
 
 def test_config_file_policy_errors_give_line_number_and_warnings_are_reported():
@@ -69,6 +71,21 @@ def test_config_file_policy_errors_give_line_number_and_warnings_are_reported():
         config.plan_file(text)
     [warning] = config.plan({"policies": {"p": {"policy": document("s3:*", **VPC)}}}).warnings
     assert "aws:SourceVpce" in warning
+    [warning] = config.plan_file(text.replace("Deny", "Allow")).warnings
+    assert HINT in warning
+
+
+def test_admin_saves_unknown_action_of_an_allow_and_warns_on_the_next_page(admin_client, shop):
+    text = WRONG.replace("Deny", "Allow")
+    users.put_user_policy(shop, "own", json.dumps(document("s3:*")))
+    for url, fields in (
+        (reverse("admin:s3_s3user_change", args=[shop.pk]), {"policy:own": text}),
+        (reverse("admin:s3_s3policy_add"), {"name": "p", "document": text}),
+        (reverse("admin:s3_accesskey_add"), {"name": "k", "user": "shop", "policy": text}),
+    ):
+        assert HINT in admin_client.post(url, fields, follow=True).text, url
+    assert users.get_user("shop").policies["own"] == text
+    assert S3Policy.objects.get().document == AccessKey.objects.get().policy == text
 
 
 def test_stored_invalid_policies_do_not_block_other_changes(stored, api, admin_client):
@@ -84,7 +101,7 @@ def test_stored_invalid_policies_do_not_block_other_changes(stored, api, admin_c
     assert admin_client.post(url, {"display_name": "New", "policy:old": WRONG}).status_code == 302
     url = reverse("admin:s3_s3policy_change", args=[S3Policy.objects.get().pk])
     assert admin_client.post(url, {"document": WRONG}).status_code == 302
-    assert HINT in admin_client.post(url, {"document": WRONG.replace("Deny", "Allow")}).text
+    assert HINT in admin_client.post(url, {"document": WRONG.replace("*", "arn:*")}).text
 
 
 def test_admin_flags_stored_policies_with_ineffective_statements(stored, admin_client):
