@@ -3,22 +3,29 @@
 import json
 import os
 import pwd
+import re
 import secrets
 import shutil
 import subprocess
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from django.conf import settings
 
+from rs3gw.common.environment import env_file
 from rs3gw.common.environment.systemd_node import DATA_DIR, SETTINGS, USER
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import HOME, management_command_line
+from rs3gw.common.text_files import decode_text
 from rs3gw.storage.disks import disk_list
 
 UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
 UNIT_DIR = Path("/etc/systemd/system")
+# Always writable, so that a disk can be added there while the services run.
+MOUNTS = "/mnt"
+_WRITABLE_LINE = re.compile(r"^[ \t]*(ReadWritePaths *= *\S(?:.*\\\n)*.*)", re.MULTILINE)
 # `ProtectHome` hides them from the services. `Path.expanduser` fails where passwd lacks the user.
 HOMES = (Path("/home"), Path(os.path.expanduser("~root")), Path("/run/user"))  # noqa: PTH111
 SECRET_BYTES = {
@@ -41,17 +48,40 @@ def unit(name: str) -> str:
     """Return the text of a service that runs this installation."""
     text = (HOME / "docker" / "systemd" / name).read_text(encoding="utf-8")
     text = text.replace("/usr/local/bin/rs3gw", " ".join(management_command_line()))
-    text = text.replace("\nUMask=", f"\n{_writable_disks()}UMask=")
+    text = text.replace("\nUMask=", f"\n{_writable_lines(name)}UMask=")
     return text.replace("/opt/rs3gw/docs", str(HOME / "docs"))
 
 
-def _writable_disks() -> str:
-    """Let the service write to each disk; with "-", it starts although one is missing."""
-    paths = dict.fromkeys(settings.RS3GW_BODY_DIRS)
-    with suppress(OSError):
-        paths |= {disk.path: None for disk in disk_list.all_disks() if disk.path}
-    quoted = (json.dumps(f"-{path}", ensure_ascii=False).replace("%", "%%") for path in paths)
-    return "".join(f"ReadWritePaths={path}\n" for path in quoted)
+def _writable_lines(name: str) -> str:
+    """Let a service write to the node's folders, and wherever it may write already.
+
+    With "-", it starts although a folder is missing.
+    """
+    quoted = (json.dumps(f"-{path}", ensure_ascii=False).replace("%", "%%") for path in _folders())
+    lines = [f"ReadWritePaths={path}" for path in quoted]
+    with suppress(FileNotFoundError):
+        lines += _WRITABLE_LINE.findall((UNIT_DIR / name).read_text(encoding="utf-8"))
+    return "".join(f"{line}\n" for line in dict.fromkeys(lines))
+
+
+def _folders() -> list[str]:
+    """Return the folders of the node that the services run, and the disks of this process.
+
+    The services' settings are not loaded as a whole: they name secrets that may not exist yet.
+    """
+    values = env_file.read(str(SETTINGS)) if os.access(SETTINGS, os.R_OK) else {}
+    data_dir = Path(_setting(values, "RS3GW_DATA_DIR") or DATA_DIR)
+    paths = [MOUNTS, *settings.RS3GW_BODY_DIRS, *_setting(values, "RS3GW_BODY_DIRS").split(",")]
+    for folder in (data_dir, settings.RS3GW_DATA_DIR):
+        with suppress(OSError):
+            paths += [disk.path for disk in disk_list.all_disks(folder)]
+    folders = [data_dir, *(Path(path.strip()) for path in paths)]
+    return [str(folder) for folder in folders if folder.is_absolute() and folder != DATA_DIR]
+
+
+def _setting(values: Mapping[str, str], name: str) -> str:
+    file = values.get(f"{name}_FILE")
+    return decode_text(Path(file).read_bytes()).strip() if file else values.get(name, "")
 
 
 def install() -> None:

@@ -27,15 +27,19 @@ def load(name: str) -> None:
         SettingError: The file cannot be read, or a line of it.
     """
     os.environ.pop(VARIABLE, None)
-    if not name:
-        return
+    if name:
+        add(read(name), os.environ)
+
+
+def read(name: str) -> dict[str, str]:
+    """Return a file's variables; raise `SettingError` as `load` does."""
     try:
         text = decode_text(Path(name).read_bytes())
     except (OSError, UnicodeDecodeError) as error:
         why = f"the file cannot be read as text in UTF-8: {error}"
         raise SettingError(VARIABLE, name, why) from None
     try:
-        add(parse(text), os.environ)
+        return parse(text)
     except ValueError as error:
         raise SettingError(VARIABLE, name, str(error)) from None
 

@@ -121,7 +121,8 @@ def _claim(path: str, old: Disk | None) -> Disk:
         try:
             disk_folder(new).run(partial(disk_probes.write_marker, new, node_id))
         except OSError as error:
-            raise DiskError(f"{path} cannot be written: {error.strerror}.") from None
+            why = disk_probes.why_not_written(error)
+            raise DiskError(f"{path} cannot be written: {why}") from None
         return new
     if old is not None and found.marker.disk_id == old.id:
         raise DiskError(f"The old disk is still at {path}. Mount the new one there first.")

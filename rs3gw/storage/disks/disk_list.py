@@ -32,13 +32,13 @@ class _Loaded:
 _loaded: dict[str, _Loaded] = process_state.resettable({})
 
 
-def all_disks() -> tuple[Disk, ...]:
+def all_disks(data_dir: Path | None = None) -> tuple[Disk, ...]:
     """Return the disks; none if this node keeps its bodies in the data directory.
 
     Raises:
         DiskError: The file is damaged.
     """
-    path = f"{settings.RS3GW_DATA_DIR}/{FILE_NAME}"
+    path = f"{data_dir or settings.RS3GW_DATA_DIR}/{FILE_NAME}"
     version = _file_version(path)
     loaded = _loaded.get(path)
     if loaded is None or loaded.file_version != version:

@@ -80,8 +80,14 @@ def _set_up_listed(disk: Disk, node_id: str) -> None:
             disk_list.update_disk(disk.id, use=DiskUse.IN_USE)
     except OSError as error:
         state = state_after_write_error(error) or DiskState.FAILING
-        problem = f"Its marker cannot be written: {error.strerror}."
+        problem = f"Its marker cannot be written: {why_not_written(error)}"
         disk_list.update_disk(disk.id, state=state, problem=problem)
+
+
+def why_not_written(error: OSError) -> str:
+    """Return the cause as a sentence; to a service, all folders but its own are read-only."""
+    hint = " Under systemd, the services may lack this folder: see docs/disks.md."
+    return f"{error.strerror}.{hint if error.errno == errno.EROFS else ''}"
 
 
 def write_marker(disk: Disk, node_id: str) -> None:
@@ -153,7 +159,9 @@ def _probe(disk: Disk, node_id: str) -> Probe:
         _check_writes(disk, marker)
     except OSError as error:
         state = state_after_write_error(error) or DiskState.FAILING
-        return replace(found, state=state, problem=f"It cannot be written: {error.strerror}.")
+        return replace(
+            found, state=state, problem=f"It cannot be written: {why_not_written(error)}"
+        )
     if usage.free < disk_reserve.reserve_bytes(usage.total):
         return replace(found, state=DiskState.FULL, problem="Only its reserve is free.")
     return found

@@ -1,12 +1,43 @@
 """The systemd services and the compose files give a node its disks."""
 
+import json
 from pathlib import Path
 
+import pytest
 import yaml
 
 from rs3gw.server import systemd
 
 DOCKER = Path(__file__).parents[4] / "docker"
+
+
+@pytest.fixture(autouse=True)
+def machine(tmp_path, monkeypatch):
+    monkeypatch.setattr(systemd, "SETTINGS", tmp_path / "rs3gw.env")
+    monkeypatch.setattr(systemd, "UNIT_DIR", tmp_path)
+
+
+def test_services_may_write_to_the_folders_of_their_settings_file_and_to_added_disks(tmp_path):
+    data = tmp_path / "elsewhere"
+    data.mkdir()
+    added = {"id": "c", "path": "/srv/added", "use": "in_use", "state": "ok"}
+    (data / "disks.json").write_text(json.dumps([added]))
+    systemd.SETTINGS.write_text(
+        f"RS3GW_DATA_DIR={data}\nRS3GW_BODY_DIRS='/srv/a, /srv/b/'\nRS3GW_SECRET_KEY_FILE=/none\n"
+    )
+    for name in systemd.UNITS:
+        for path in (data, "/srv/a", "/srv/b", "/srv/added", "/mnt"):
+            assert f'\nReadWritePaths="-{path}"\n' in systemd.unit(name)
+
+
+def test_upgrade_keeps_the_folders_that_a_service_may_write_to(tmp_path):
+    name, own = systemd.UNITS[0], "\nReadWritePaths=/srv/one \\\n  /srv/two\n"
+    (tmp_path / name).write_text(f"[Service]{own}#ReadWritePaths=/srv/old\n")
+    upgraded = systemd.unit(name)
+    assert own in upgraded
+    assert "/srv/old" not in upgraded
+    (tmp_path / name).write_text(upgraded)
+    assert systemd.unit(name) == upgraded
 
 
 def test_services_may_write_to_each_disk_and_start_without_one(settings):
