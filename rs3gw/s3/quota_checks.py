@@ -5,7 +5,7 @@ So writes that overlap or arrive within the same second may exceed a quota toget
 other nodes are never refused. Parts of unfinished uploads count on the node that has them.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -16,13 +16,16 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import S3User
 from rs3gw.s3.request import S3Request
 from rs3gw.storage import multipart_parts, selectors
+from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
+from rs3gw.storage.core.siblings import NULL_VERSION
 from rs3gw.storage.live_usage import LiveUsage
 from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.quota_usage import QuotaUsage
 
 CACHE_SECONDS = 1.0
 CACHE_ENTRIES_MAX = 10_000
+_NOTHING = Amount()
 
 
 @dataclass(slots=True)
@@ -63,18 +66,10 @@ class _Scope:
 _usage_cache: dict[str, _CachedUsage] = process_state.resettable({})
 
 
-def check_request(request: S3Request, key: str = "") -> None:
-    """Refuse a body that does not fit, before it is received.
-
-    Args:
-        request: Its headers say how long the body is.
-        key: Of the object, where the request's address does not name it.
-
-    Raises:
-        S3Error: QuotaExceeded.
-    """
+def check_request(request: S3Request) -> None:
+    """Refuse a body that does not fit, before it is received; see `check_write`."""
     if _has_quota(request.bucket):
-        check_write(request.bucket, key or request.target.key, declared_bytes(request))
+        check_write(request.bucket, request.target.key, declared_bytes(request))
 
 
 def declared_bytes(request: S3Request) -> int:
@@ -86,26 +81,42 @@ def declared_bytes(request: S3Request) -> int:
     return int(size) if size.isdecimal() and len(size) < 19 else 0
 
 
-def check_write(bucket: Bucket, key: str, size_bytes: int, *, objects: int = 1) -> None:
-    """Refuse new objects that do not fit.
+def check_write(bucket: Bucket, key: str, size_bytes: int) -> None:
+    """Refuse an object that does not fit in place of the one that it replaces, or else count it.
 
     Raises:
         S3Error: QuotaExceeded.
     """
-    for held, added in _check_quotas(bucket, key, Amount(objects, size_bytes)):
+    check_writes(bucket, [(key, size_bytes)])
+
+
+def check_writes(bucket: Bucket, writes: Sequence[tuple[str, int]]) -> None:
+    """Refuse objects, given by key and size, that do not fit together; see `check_write`."""
+    last = dict(writes)
+    kept = writes if bucket.versioning == "Enabled" else last.items()
+    amount = Amount(len(last), sum(size_bytes for _, size_bytes in kept))
+    for held, added in _check_quotas(bucket, last, amount):
         held.amount += added
 
 
-def check_new_upload(bucket: Bucket, key: str) -> None:
-    """Refuse an upload if not even an empty object would fit; see `check_write`."""
-    _check_quotas(bucket, key, Amount(1, 0))
+def check_move(source: Bucket, entry: Entry, target: Bucket, key: str) -> None:
+    """Refuse an object from another bucket that does not fit; see `check_write`."""
+    freed = _replaced_amount(source, entry.key) if source.owner == target.owner else _NOTHING
+    amount = Amount(1, entry.size_bytes)
+    for held, added in _check_quotas(target, [key], amount, freed_in_account=freed):
+        held.amount += added
+
+
+def check_new_upload(bucket: Bucket, key: str, size_bytes_min: int = 0) -> None:
+    """Refuse an upload of unknown size if not even its least size would fit; nothing is counted."""
+    _check_quotas(bucket, [key], Amount(1, size_bytes_min))
 
 
 def check_part(bucket: Bucket, upload: MultipartUpload, number: int, size_bytes: int) -> None:
     """Refuse a part that does not fit; see `check_write`. It replaces the part with its number."""
     if _has_quota(bucket):
         growth = size_bytes - multipart_parts.bytes_of_parts(upload=upload, number=number)
-        for held, _ in _check_quotas(bucket, upload.key, Amount(1, growth), upload):
+        for held, _ in _check_quotas(bucket, [upload.key], Amount(1, growth), upload):
             # The object that the upload will replace is still there, and the new one is not.
             held.amount += Amount(0, growth)
 
@@ -131,16 +142,23 @@ def _has_quota(bucket: Bucket) -> bool:
 
 
 def _check_quotas(
-    bucket: Bucket, key: str, amount: Amount, upload: MultipartUpload | None = None
+    bucket: Bucket,
+    keys: Collection[str],
+    amount: Amount,
+    upload: MultipartUpload | None = None,
+    freed_in_account: Amount = _NOTHING,
 ) -> list[tuple[_CachedUsage, Amount]]:
     """Return each quota's usage and the amount that a write adds, or raise QuotaExceeded."""
     accepted = []
     for scope in _applicable_quotas(bucket):
-        added, quota = amount, scope.quota
+        quota = scope.quota
+        added = amount - freed_in_account if scope.kind == "account" else amount
         held = _cached_usage(scope, is_exact=False)
-        if quota.problem(held.amount, added):
+        # An exact figure must stay exact, because the next write may be refused by it.
+        if held.is_exact or quota.problem(held.amount, added):
             held = _cached_usage(scope, is_exact=True)
-            added -= _replaced_amount(bucket, key)
+            for key in keys:
+                added -= _replaced_amount(bucket, key)
             # Users know the size of their file, not that of the part that was refused.
             received = multipart_parts.bytes_of_parts(upload=upload) if upload else None
             if problem := quota.problem(held.amount, added, received_bytes=received):
@@ -191,9 +209,12 @@ def _cached_usage(scope: _Scope, *, is_exact: bool) -> _CachedUsage:
 
 
 def _replaced_amount(bucket: Bucket, key: str) -> Amount:
-    """Return the object that a write replaces; in a bucket with versions its bytes stay."""
-    former = selectors.find_entry(bucket, key)
-    return Amount() if former is None else Amount(1, 0 if bucket.versioning else former.size_bytes)
+    """Return what a write frees: the current object, and the bytes of a replaced version."""
+    current = selectors.find_entry(bucket, key)
+    replaced = None if bucket.versioning else current
+    if bucket.versioning == "Suspended":
+        replaced = selectors.find_entry(bucket, key, NULL_VERSION)
+    return Amount(int(current is not None), replaced.size_bytes if replaced else 0)
 
 
 def account_quotas() -> dict[str, str]:

@@ -34,8 +34,15 @@ _END_OF_STEP = (
     f"SELECT key FROM storage_objectversion WHERE {_SHOWN} "  # noqa: S608  (our own columns)
     "ORDER BY bucket_id, key LIMIT 1 OFFSET %s"
 )
-# Concurrent writes that lost are kept, but do not count as versions.
-_IS_VERSION = "(is_latest OR version_id <> 'null')"
+_SAME_KEY = (
+    "SELECT 1 FROM storage_objectversion o WHERE o.bucket_id = v.bucket_id AND o.key = v.key"
+)
+# Concurrent writes that lost are kept, but do not count. A null version below others does.
+_IS_VERSION = (
+    f"(is_latest OR version_id <> 'null' OR (EXISTS ({_SAME_KEY} AND o.version_id <> 'null') "
+    f"AND NOT EXISTS ({_SAME_KEY} AND o.version_id = 'null' "
+    "AND (o.is_latest OR (o.hlc, o.actor) > (v.hlc, v.actor)))))"
+)
 _OBJECTS = "COUNT(CASE WHEN is_latest AND state = 'live' THEN 1 END)"
 _BYTES = "COALESCE(SUM(CASE WHEN state = 'live' THEN size_bytes END), 0)"
 # A stand-in has this region as its origin, but represents another region's write.
@@ -46,17 +53,18 @@ _ORIGINS = (
     f"MIN(CASE WHEN {_IS_REMOTE} THEN hlc END), MIN(CASE WHEN {_IS_REMOTE} THEN origin_region END)"
 )
 _SUMS = (
-    f"SELECT {_OBJECTS}, COUNT(*), {_BYTES}, {_ORIGINS} FROM storage_objectversion "  # noqa: S608
+    f"SELECT {_OBJECTS}, COUNT(*), {_BYTES}, {_ORIGINS} FROM storage_objectversion v "  # noqa: S608
     f"WHERE {_SHOWN} AND {_IS_VERSION} AND id <= %s {{upper}}"
 )
-_AMOUNT = f"SELECT {_OBJECTS}, {_BYTES} FROM storage_objectversion WHERE {_IS_VERSION}"  # noqa: S608
+_AMOUNT = f"SELECT {_OBJECTS}, {_BYTES} FROM storage_objectversion v WHERE {_IS_VERSION}"  # noqa: S608
 # A plus keeps the planner from using the index of that column.
 _RECENT_ROWS = f"{_AMOUNT} AND id > %s AND +bucket_id = %s"
 _BUCKET_ROWS = f"{_AMOUNT} AND +id > %s AND bucket_id = %s"
 UNCOUNTED_ROWS_MAX = 2000
 _UNCOUNTED_LOCAL = (
     "SELECT v.bucket_id, COUNT(*) FROM "  # noqa: S608
-    '(SELECT id, bucket_id, state, is_latest, version_id, origin_region, "placing" '
+    "(SELECT id, bucket_id, key, hlc, actor, state, is_latest, version_id, "
+    'origin_region, "placing" '
     f"FROM storage_objectversion ORDER BY id DESC LIMIT {UNCOUNTED_ROWS_MAX}) v "
     "LEFT JOIN storage_bucketusage u ON u.bucket_id = v.bucket_id "
     f"WHERE v.id > COALESCE(u.counted_to_id, 0) AND state <> 'tombstone' AND {_IS_VERSION} "

@@ -46,13 +46,13 @@ def extract_archive(request: S3Request) -> HttpResponse:
     key = secrets.token_bytes(encrypted_bodies.KEY_BYTES)
     archive = receive_body(request, key=key)
     try:
-        count = size_bytes = 0
+        files = []
         for member in _members(request, archive, key):
             authorization.authorize_put(request.as_put(bucket, member.key, headers))
-            count, size_bytes = count + 1, size_bytes + member.size_bytes
-        if not count:
+            files.append((member.key, member.size_bytes))
+        if not files:
             raise S3Error("InvalidRequest", "The archive contains no files.")
-        quota_checks.check_write(bucket, "", size_bytes, objects=count)
+        quota_checks.check_writes(bucket, files)
         for member in _members(request, archive, key):
             put = request.as_put(bucket, member.key, headers)
             _store_member(put, member, list(archive.checksums))

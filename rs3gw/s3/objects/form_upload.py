@@ -54,6 +54,8 @@ _SIGNING = frozenset(
         "x-amz-signature",
     }
 )
+# So much of a form's length may be its fields and boundaries, and not its file.
+ENVELOPE_BYTES = 64 * 1024
 
 
 def post_object(request: S3Request) -> HttpResponse:
@@ -87,9 +89,10 @@ def post_object(request: S3Request) -> HttpResponse:
         encryption.check_transport(sent, request.environ)
     sealing = encryption.for_new_object(write.headers, bucket)
     headers = new_object_headers(write, sealing)
-    quota_checks.check_request(request, write.target.key)
+    size_bytes_min = max(0, quota_checks.declared_bytes(request) - ENVELOPE_BYTES)
+    quota_checks.check_new_upload(bucket, write.target.key, size_bytes_min)
     bucket_consistency.preflight(bucket)
-    body = receive_file(write, _enforce_size_range(form.file, policy), key=sealing.data_key)
+    body = receive_file(write, _enforce_size(write, form.file, policy), key=sealing.data_key)
     entry = object_writes.put_object(
         bucket=bucket, key=write.target.key, body=body, headers=headers
     )
@@ -141,8 +144,10 @@ def _form_to_put_request(request: S3Request, fields: Mapping[str, str]) -> S3Req
     return request.as_put(request.bucket, fields["key"], headers)
 
 
-def _enforce_size_range(pieces: Iterator[bytes], policy: PostPolicy | None) -> Iterator[bytes]:
-    """Pass a file on, and refuse it as soon as its size is outside the policy's range."""
+def _enforce_size(
+    write: S3Request, pieces: Iterator[bytes], policy: PostPolicy | None
+) -> Iterator[bytes]:
+    """Pass a file on, and refuse it if its size is outside the policy's range or the quota."""
     size_bytes = 0
     for piece in pieces:
         size_bytes += len(piece)
@@ -151,6 +156,7 @@ def _enforce_size_range(pieces: Iterator[bytes], policy: PostPolicy | None) -> I
         yield piece
     if policy is not None:
         policy.check_size(size_bytes)
+    quota_checks.check_write(write.bucket, write.target.key, size_bytes)
 
 
 def _success_response(request: S3Request, fields: Mapping[str, str], entry: Entry) -> HttpResponse:

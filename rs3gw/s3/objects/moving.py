@@ -87,7 +87,7 @@ def move_object(
     bucket_consistency.preflight(target)
     read_repair.prepare_read(target, key)
     if target.pk != bucket.pk:
-        quota_checks.check_write(target, key, entry.size_bytes)
+        quota_checks.check_move(bucket, entry, target, key)
 
     def check_free(current: Entry | None) -> None:
         if current is None:

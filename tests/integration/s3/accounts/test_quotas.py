@@ -7,12 +7,15 @@ import tarfile
 import pytest
 from botocore.exceptions import ClientError
 from django.core.management import CommandError, call_command
+from django.test import RequestFactory
 
 from replication.log.status import link_samples
 from rs3gw.alerts import measuring
 from rs3gw.common import process_state
 from rs3gw.s3.models import S3User
-from rs3gw.storage import quota_usage, usage
+from rs3gw.s3.objects import moving
+from rs3gw.s3.views import endpoint
+from rs3gw.storage import quota_usage, selectors, usage
 from rs3gw.storage.models import Bucket
 from tests.integration.s3.in_process import client_of_views
 from tests.servers import wait_until
@@ -78,6 +81,77 @@ def test_noncurrent_versions_count_toward_byte_quota(api, s3):
     assert fits(s3, "a", 10)
     assert fits(s3, "a", 10)
     assert not fits(s3, "a", 1)
+
+
+def set_versioning(s3, status):
+    s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": status})
+
+
+@pytest.mark.parametrize("limited", ["buckets/photos", "s3-users/root"])
+def test_write_may_use_the_room_of_the_null_version_while_suspended(api, s3, limited):
+    set_versioning(s3, "Suspended")
+    patch(api, limited, quota_bytes=1500)
+    here = {"Bucket": "photos", "Key": "a"}
+    assert fits(s3, "a", 1000)
+    s3.copy_object(**here, CopySource=here, MetadataDirective="REPLACE")
+    assert fits(s3, "a", 900)
+    upload = begin_upload(s3, "a")
+    tag = s3.upload_part(**upload, PartNumber=1, Body=b"x" * 1500)["ETag"]
+    parts = {"Parts": [{"PartNumber": 1, "ETag": tag}]}
+    s3.complete_multipart_upload(**upload, MultipartUpload=parts)
+    assert not fits(s3, "a", 1501)
+
+
+def test_noncurrent_null_version_counts_until_it_is_replaced(api, s3):
+    assert fits(s3, "a", 1000)
+    set_versioning(s3, "Enabled")
+    assert fits(s3, "a", 400)
+    patch(api, "buckets/photos", quota_bytes=1500)
+    assert not fits(s3, "a", 101)
+    set_versioning(s3, "Suspended")
+    assert not fits(s3, "a", 1101)
+    assert fits(s3, "a", 1100)
+
+
+def test_overwrites_in_quick_succession_use_no_room(api, s3):
+    patch(api, "buckets/photos", quota_bytes=1000)
+    assert not fits(s3, "b", 1001)
+    assert all(fits(s3, "a", 300) for _ in range(3))
+    assert fits(s3, "b", 700)
+
+
+def test_archive_may_use_the_room_of_the_objects_that_it_replaces(api, s3):
+    patch(api, "buckets/photos", quota_bytes=1000, quota_objects=2)
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for member in map(tarfile.TarInfo, "aba"):
+            member.size = 500
+            archive.addfile(member, io.BytesIO(bytes(500)))
+    sent = {"Body": packed.getvalue(), "Metadata": {"snowball-auto-extract": "true"}}
+    for _ in range(2):
+        s3.put_object(Bucket="photos", Key="t", **sent)
+    assert not fits(s3, "a", 501)
+
+
+@pytest.mark.parametrize("limit", [1000, 100_000])
+def test_only_the_file_of_a_form_counts(api, s3, limit):
+    patch(api, "buckets/photos", quota_bytes=limit)
+    fields = s3.generate_presigned_post("photos", "a")["fields"]
+    for size, status in ((limit, 204), (limit, 204), (limit + 1, 403), (10**6, 403)):
+        request = RequestFactory().post("/photos", fields | {"file": io.BytesIO(bytes(size))})
+        request.META["wsgi.input"] = io.BytesIO(request.body)
+        assert endpoint(request).status_code == status
+    assert s3.head_object(Bucket="photos", Key="a")["ContentLength"] == limit
+
+
+def test_full_account_can_move_an_object_between_its_buckets(api, s3):
+    s3.create_bucket(Bucket="other")
+    patch(api, "s3-users/root", quota_bytes=1000, quota_objects=1)
+    assert fits(s3, "a", 1000)
+    source, target = map(selectors.get_bucket, ("photos", "other"))
+    entry = selectors.find_entry(source, "a")
+    moving.move_object(source, entry, target, "a", started_at=entry.last_modified)
+    assert s3.head_object(Bucket="other", Key="a")["ContentLength"] == 1000
 
 
 def test_background_usage_scan_does_not_double_count(api, s3):
