@@ -38,6 +38,8 @@ SHARED_SETTINGS = {
 UNSPECIFIED_HOSTS = frozenset({"0.0.0.0", "[::]", ""})  # noqa: S104  (compared, not bound)
 
 WRITE_MODES = {mode.value: mode for mode in ReplicationMode}
+# The feature of nodes that know why a value was written.
+WRITE_CAUSES = "write-causes"
 
 
 def default_write_mode() -> ReplicationMode:
@@ -134,7 +136,7 @@ def configured_labels() -> Mapping[str, str]:
     labels[LABEL_FEATURES] = (
         "failover gate history mail minio notifications people read-through sts timed-pauses"
         " endpoint-class mirror notification_formats people-shares forwarded-bodies"
-        " third-region-copies"
+        f" {WRITE_CAUSES} third-region-copies"
     )
     labels[LABEL_SETTINGS] = to_label(shared_settings())
     return labels

@@ -41,6 +41,7 @@ from replication.regions import (
     rule_owners,
     share_agreements,
 )
+from replication.regions.conflicts import dismissals
 from replication.regions.connections import pairing
 from replication.regions.copying import copy_removal, single_object
 from replication.regions.copying.compare_and_copy import copy_or_compare
@@ -248,6 +249,7 @@ def _define_registers() -> None:
     token_registers.define_registers()
     used_codes.define_registers()
     registers.define(targets.SCOPE, targets.apply_register)
+    registers.define(dismissals.SCOPE, dismissals.apply_register)
     registers.define(classes.SCOPE, classes.apply_register)
 
 

@@ -131,6 +131,13 @@ groups:
         annotations:
           summary: "Conflicts that wait for a decision: {{ $value }}."
           runbook: docs/alerts.md#rs3gwconflictswait
+      - alert: Rs3gwConflictHidesWrite
+        expr: rs3gw_conflicts_hiding_writes > 0
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "Conflicts on {{ $labels.instance }} in which a confirmed write was set aside: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwconflicthideswrite
       - alert: Rs3gwConflictResolverFails
         expr: increase(rs3gw_conflict_resolver_errors_total[15m]) > 0
         labels: { severity: warning }

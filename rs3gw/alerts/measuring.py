@@ -164,6 +164,7 @@ def _measure_node() -> dict[Key, float]:
         "no_quorum": not cluster.is_quorum_available(),
         "held_deletes": failures.held_deletes(),
         "open_conflicts": failures.open_conflicts().count,
+        "set_aside_writes": failures.set_aside_writes(),
         "bodies_lost": bodies.lost + bodies.damaged + bodies.damaged_entries,
         "placement_broken": len(bodies.violations),
         "rebuild_withheld": bool(bodies.withheld),

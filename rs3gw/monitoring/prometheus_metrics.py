@@ -312,6 +312,11 @@ def _conflict_metrics() -> Iterator[Metric]:
         "Conflicts that wait for a decision.",
         failures.open_conflicts().count,
     )
+    yield _gauge(
+        "rs3gw_conflicts_hiding_writes",
+        "Open conflicts of conditional writes, or of an expiry with tags or locks.",
+        failures.set_aside_writes(),
+    )
     resolved = sum(done for _, done, _ in counts.values())
     yield _counter("rs3gw_conflicts_resolved", "Conflicts that were resolved.", resolved)
     errors = sum(failed for _, _, failed in counts.values())

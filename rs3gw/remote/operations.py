@@ -334,6 +334,10 @@ OPERATIONS: Sequence[Operation] = (
     ),
     Operation("conflicts show", "GET", "/api/conflicts/{identity}/", "Show a conflict."),
     Operation(
+        "conflicts dismiss", "POST", "/api/conflicts/{identity}/dismiss/",
+        "Close a conflict whose key has changed.",
+    ),
+    Operation(
         "targets", "GET", "/api/notification-targets/", "List targets of bucket notifications.",
         columns="name arn state waiting lag_seconds error",
     ),

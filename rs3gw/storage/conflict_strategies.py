@@ -19,6 +19,7 @@ from django.utils.module_loading import import_string
 from rs3gw.common import database, hlc
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import key_heads, rows
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.conflict_preferences import Candidate
 from rs3gw.storage.core.conflict_winner import Decision, Resolver, Strategy, decide
 from rs3gw.storage.core.objects import Entry
@@ -148,8 +149,22 @@ def winner_picker(bucket_id: int) -> PickWinner:
 
 
 def apply_strategy(text: str, siblings: Sequence[Sibling]) -> Decision:
-    """Apply a strategy to values that are in the index, or about to be stored."""
-    return decide(text, siblings, _candidates, find_resolver)
+    """Apply a strategy to values that are in the index, or about to be stored.
+
+    An expiry competes only with other expiries: no strategy lets it beat what it had not seen.
+    """
+    rivals = [s for s in siblings if not _is_expiry(s)] or siblings
+    if len(rivals) == 1 < len(siblings):
+        return Decision(winner=rivals[0])
+    return decide(text, rivals, _candidates, find_resolver)
+
+
+def _is_expiry(sibling: Sibling) -> bool:
+    if isinstance(sibling.payload, Entry):
+        return write_causes.is_expiry(sibling.payload)
+    return sibling.is_delete() and any(
+        map(write_causes.is_expiry, rows.read_entries([sibling.row_id]))
+    )
 
 
 def _candidates(siblings: Sequence[Sibling]) -> list[Candidate]:

@@ -4,6 +4,8 @@ A conflict is active (`is_standing`) while the index holds its concurrent values
 seen them all resolves it, and says so in its event. So all nodes get the same records, in whatever
 order the writes arrive. A further concurrent value replaces the record by a new one.
 
+A record with a `reason` stays open, and keeps its values, until a person has decided.
+
 All functions run in the caller's transaction.
 """
 
@@ -16,19 +18,22 @@ from django.db.models import F, QuerySet
 
 from rs3gw.common import clock, hlc
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.storage import conflict_strategies, rows
+from rs3gw.storage import conflict_strategies, rows, version_attributes
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.conflict_ids import conflict_id, entry_from_json, entry_to_json
 from rs3gw.storage.core.conflict_winner import ConflictResolution, parse_strategy
-from rs3gw.storage.core.objects import Entry, ResolvedConflict
+from rs3gw.storage.core.objects import AUTHOR_CHARS_MAX, Entry, ResolvedConflict
 from rs3gw.storage.core.siblings import Sibling, Stamp
 from rs3gw.storage.models import (
     Bucket,
     ConflictCount,
+    ConflictReason,
     ConflictRecord,
     ConflictState,
     ConflictValue,
     KeptBody,
 )
+from rs3gw.storage.version_attributes import VersionDot
 
 BATCH_ROWS = 200
 
@@ -40,7 +45,7 @@ class KeyChange:
     Attributes:
         before: The values that were in conflict; () for none.
         after: The values that are in conflict now.
-        gone: Entries that left the index.
+        gone: The entries of the conflict that `write` has ended.
         write: What was written; None when values were forgotten.
     """
 
@@ -67,7 +72,7 @@ def update_records(move: KeyChange) -> None:
         _open_record(new_identity, move, former)
     if former is None:
         return
-    if move.after or move.write is not None:
+    if _has_successor(former, move):
         _increment_counters(
             former.strategy, resolved=not move.after and former.state == ConflictState.OPEN
         )
@@ -76,15 +81,28 @@ def update_records(move: KeyChange) -> None:
         _close_record(former, clock.utcnow())
 
 
+def _has_successor(former: ConflictRecord, move: KeyChange) -> bool:
+    """Return whether the record of a key's earlier values is no longer needed."""
+    if not former.reason:
+        return bool(move.after) or move.write is not None
+    settled = move.write.settles.writes if move.write and move.write.settles else ()
+    is_settled = all(one.stamp in settled for one in move.before)
+    return is_settled or bool(_reason_for(_sibling_entries(move.after)))
+
+
+def _reason_for(concurrent: Iterable[Entry]) -> str:
+    return ConflictReason.CONDITIONS if write_causes.has_rival_conditions(concurrent) else ""
+
+
 def _open_record(identity: str, move: KeyChange, former: ConflictRecord | None) -> None:
     if ConflictRecord.objects.filter(identity=identity).exists():
         return
     record = ConflictRecord(identity=identity, bucket_id=move.bucket_id, key=move.key)
-    stamps = [s.stamp for s in move.after]
-    record.detected_at = _latest_write_time(stamps)
+    stamps, entries = [s.stamp for s in move.after], _sibling_entries(move.after)
+    record.detected_at, record.reason = _latest_write_time(stamps), _reason_for(entries)
     _apply_strategy(record, conflict_strategies.strategy_text(move.bucket_id), move.after)
     record.save()
-    _add_conflict_values(record, stamps, _sibling_entries(move.after))
+    _add_conflict_values(record, stamps, entries)
     # A conflict that gains a value is not counted again.
     was_waiting = former is None or former.state == ConflictState.OPEN
     _increment_counters(
@@ -102,7 +120,7 @@ def _apply_strategy(record: ConflictRecord, rule: str, siblings: Sequence[Siblin
     record.rule, record.strategy = rule, _strategy_kind(rule)
     record.winner_actor, record.winner_seq = stamp.actor, stamp.seq
     record.error = decision.error
-    record.state = ConflictState.OPEN if decision.is_open else ConflictState.AUTO
+    record.state = ConflictState.OPEN if decision.is_open or record.reason else ConflictState.AUTO
 
 
 def _strategy_kind(rule: str) -> str:
@@ -159,10 +177,53 @@ def record_resolution(
     if record is None:
         record = _create_resolved_record(identity, write, settlement.writes, gone)
     order = [write.hlc, write.actor, write.seq]
-    if record.settled_order and record.settled_order > order:
+    is_awaited = record.state == ConflictState.OPEN and settlement.by
+    if record.settled_order > order and not is_awaited:
         return
-    record.settled_order, record.settled_by = order, settlement.by
-    _close_record(record, written_at, is_by_person=bool(settlement.by))
+    # An ordinary write does not take back a decision that the record has waited for.
+    if settlement.by or not (record.reason and record.settled_by):
+        record.settled_order, record.settled_by = order, settlement.by
+    _close_record(record, written_at)
+
+
+def record_dismissal(identity: str, *, author: str) -> None:
+    """Record that a person has closed a conflict without writing its key."""
+    if record := ConflictRecord.objects.filter(identity=identity, state=ConflictState.OPEN).first():
+        record.settled_order, record.settled_by = [], author[:AUTHOR_CHARS_MAX]
+        _close_record(record, clock.utcnow())
+
+
+def keep_wrongly_expired(expiry: Entry, siblings: Sequence[Sibling]) -> None:
+    """Keep the version that an arriving expiry removes or hides, if it has missed a change."""
+    for old in siblings:
+        is_hit = old.version_id == expiry.version_id or (expiry.is_delete_marker and old.is_latest)
+        if not is_hit or not expiry.context.covers(old.stamp.actor, old.stamp.seq):
+            continue
+        changes = version_attributes.read(VersionDot(*old.row_dot))
+        for version in rows.read_entries([old.row_id] if changes and not old.is_delete() else []):
+            if write_causes.has_missed_change(expiry, version, changes):
+                _open_expiry_record(expiry, version.as_written())
+
+
+def _open_expiry_record(expiry: Entry, version: Entry) -> None:
+    stamps = [Stamp(one.actor, one.seq, one.hlc) for one in (version, expiry)]
+    record, is_new = ConflictRecord.objects.get_or_create(
+        identity=conflict_id(expiry.key, stamps),
+        defaults={
+            "bucket_id": expiry.bucket_id,
+            "key": expiry.key,
+            "state": ConflictState.OPEN,
+            "reason": ConflictReason.EXPIRY,
+            "is_standing": False,
+            "strategy": _strategy_kind(conflict_strategies.strategy_text(expiry.bucket_id)),
+            "winner_actor": expiry.actor,
+            "winner_seq": expiry.seq,
+            "detected_at": _latest_write_time(stamps),
+        },
+    )
+    if is_new:
+        _add_conflict_values(record, stamps, [version, expiry])
+        _increment_counters(record.strategy, detected=True)
 
 
 def _create_resolved_record(
@@ -179,8 +240,20 @@ def _create_resolved_record(
         detected_at=_latest_write_time(stamps),
     )
     _add_conflict_values(record, stamps, [*_entries_of_other_records(stamps), *gone])
-    _increment_counters(record.strategy, detected=True, resolved=True)
+    _open_if_needed(record)
+    _increment_counters(record.strategy, detected=True, resolved=not record.reason)
     return record
+
+
+def _open_if_needed(record: ConflictRecord) -> None:
+    """Let an ended conflict wait for a person, if the values that have arrived ask for that."""
+    if not record.reason and (
+        reason := _reason_for(filter(None, map(read_entry, record.values.all())))
+    ):
+        record.reason = reason
+        if not record.settled_by:
+            record.state, record.settled_at = ConflictState.OPEN, None
+        record.save()
 
 
 def _entries_of_other_records(stamps: Iterable[Stamp]) -> Iterable[Entry]:
@@ -193,12 +266,13 @@ def _entries_of_other_records(stamps: Iterable[Stamp]) -> Iterable[Entry]:
             yield entry
 
 
-def _close_record(record: ConflictRecord, at: datetime, *, is_by_person: bool = False) -> None:
-    _increment_counters(
-        record.strategy, resolved=record.is_standing and record.state == ConflictState.OPEN
-    )
-    record.is_standing, record.settled_at = False, at
-    record.state = ConflictState.RESOLVED if is_by_person else ConflictState.AUTO
+def _close_record(record: ConflictRecord, at: datetime) -> None:
+    """Record that the index no longer holds a conflict; only a person ends one with a reason."""
+    record.is_standing = False
+    if record.settled_by or not record.reason:
+        _increment_counters(record.strategy, resolved=record.state == ConflictState.OPEN)
+        record.state = ConflictState.RESOLVED if record.settled_by else ConflictState.AUTO
+        record.settled_at = at
     record.save()
 
 
@@ -209,6 +283,7 @@ def add_value_after_resolution(entry: Entry) -> None:
         value.entry = entry_to_json(entry)
         value.save(update_fields=["entry"])
         _pin_bodies(value.record, entry)
+        _open_if_needed(value.record)
 
 
 def read_entry(value: ConflictValue) -> Entry | None:

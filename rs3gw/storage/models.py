@@ -297,6 +297,13 @@ class ConflictState(models.TextChoices):
     RESOLVED = "resolved", "Resolved by a person"
 
 
+class ConflictReason(models.TextChoices):
+    """Why a conflict waits for a person under every strategy, even after its key has changed."""
+
+    CONDITIONS = "conditions", "Conditional writes both succeeded"
+    EXPIRY = "expiry", "An expiry missed a change of tags or locks"
+
+
 class ConflictRecord(models.Model):
     """Concurrent writes of one key.
 
@@ -316,6 +323,9 @@ class ConflictRecord(models.Model):
     key = KeyField()
     state = models.CharField(max_length=8, choices=ConflictState.choices)
     is_standing = models.BooleanField("stands", default=True)
+    reason = models.CharField(
+        max_length=16, choices=ConflictReason.choices, blank=True, default="", db_default=""
+    )
     strategy = models.CharField(max_length=24)
     rule = models.TextField(blank=True, default="")
     winner_actor = models.BigIntegerField(default=0)

@@ -24,6 +24,7 @@ from rs3gw.storage import (
 )
 from rs3gw.storage.clock_shards import shard_of
 from rs3gw.storage.conflicts import KeyChange
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.core.objects import NULL_VERSION, Entry, ResolvedConflict
 from rs3gw.storage.core.siblings import (
@@ -137,6 +138,8 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> MergeResult:
     """
     siblings = key_heads.read_heads(entry.bucket_id, entry.key, [entry.version_id])
     complete = version_attributes.with_stored_attributes(entry)
+    if entry.headers.cause and write_causes.is_expiry(entry):
+        conflicts.keep_wrongly_expired(entry.as_written(), siblings)
     if _supersedes_all_siblings(complete, siblings):
         if siblings:
             rows.delete_versions([siblings[0].row_id])
@@ -150,6 +153,9 @@ def merge_entry(entry: Entry, *, inline: bytes | None) -> MergeResult:
         if entry.settles is not None:
             conflicts.record_resolution(complete.as_written(), entry.settles)
         return MergeResult(outcome)
+    if entry.headers.cause and not stored.is_latest:
+        # In a bucket with versions, a write is stored even after the one that ended its conflict.
+        conflicts.add_value_after_resolution(complete.as_written())
     is_seen = outcome == "applied" and stored.is_latest
     return MergeResult(outcome, None if is_seen else concurrent_winner_of(complete))
 
@@ -206,7 +212,8 @@ def _join_and_store(
     if result.outcome != "applied":
         return entry, result.outcome
     others = [s for s in siblings if s not in result.dropped]
-    gone = rows.read_entries([s.row_id for s in result.dropped]) if entry.settles else []
+    settled = entry.settles.writes if entry.settles else ()
+    gone = rows.read_entries([s.row_id for s in siblings if s.stamp in settled])
     for sibling in result.dropped:
         # A copy that a rule removes keeps its attributes, because it may come back.
         is_same = sibling.row_dot == incoming.row_dot

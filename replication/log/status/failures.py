@@ -264,7 +264,12 @@ def quarantined_count() -> int:
 
 
 def _unresolved_conflicts() -> QuerySet[ConflictRecord]:
-    return ConflictRecord.objects.filter(state=ConflictState.OPEN, is_standing=True)
+    return ConflictRecord.objects.filter(state=ConflictState.OPEN)
+
+
+def set_aside_writes() -> int:
+    """Return how many open conflicts hold a change that its client believes to be in effect."""
+    return _unresolved_conflicts().exclude(reason="").count()
 
 
 def open_conflicts() -> OpenConflicts:

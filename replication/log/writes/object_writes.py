@@ -34,6 +34,7 @@ from rs3gw.storage import (
     versions,
 )
 from rs3gw.storage.blobs import StagedBody
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.attribute_merging import Attribute, apply_attributes
 from rs3gw.storage.core.objects import (
     MODIFIED_MS,
@@ -230,6 +231,7 @@ class DeleteRequest:
     imported: Mapping[str, str] | None = None
     result: DeleteResult | Rs3gwError | None = None
     is_missing: bool = False
+    cause: str = ""
 
     def make(self, bucket: Bucket) -> Entry:
         """Check the condition, and return the tombstone or delete marker."""
@@ -245,6 +247,7 @@ class DeleteRequest:
         was = NO_HEADERS if found is None else found.headers
         headers = ObjectHeaders.of(
             owner=bucket.owner,
+            cause=self.cause,
             imported=self.imported or {},
             content_type=was.content_type,
             metadata=was.metadata,
@@ -252,8 +255,7 @@ class DeleteRequest:
         )
         entry = _new_entry(bucket, self.key, headers, size_bytes=found.size_bytes if found else 0)
         if self.version_id is None and bucket.versioning:
-            entry = _new_version(entry, None, bucket)
-            entry.is_delete_marker = True
+            entry.version_id, entry.is_delete_marker = _new_version_id(bucket), True
             self.result = DeleteResult(entry.version_id, is_delete_marker=True)
         else:
             entry.version_id, entry.is_tombstone = self.version_id or NULL_VERSION, True
@@ -307,6 +309,11 @@ def delete_object(
         _write_and_replicate(bucket, key, make, is_exclusive=is_exclusive)
     assert isinstance(delete.result, DeleteResult)
     return delete.result
+
+
+def expire_object(bucket: Bucket, delete: DeleteRequest) -> None:
+    """Store a delete that no client has asked for; raises as `delete_object` does."""
+    _write_and_replicate(bucket, delete.key, delete.make)
 
 
 def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
@@ -385,9 +392,15 @@ def _new_version(entry: Entry, condition: Condition | None, bucket: Bucket) -> E
     """Check the condition of a write, and give its entry the version id that the bucket needs."""
     if condition is not None:
         condition(selectors.find_entry(bucket, entry.key))
-    entry.bucket_id = bucket.id
-    entry.version_id = ids.new_version_id() if bucket.versioning == "Enabled" else NULL_VERSION
+    cause = "" if condition is None else write_causes.CONDITION
+    if entry.headers.cause != cause:
+        entry.headers = replace(entry.headers, cause=cause)
+    entry.bucket_id, entry.version_id = bucket.id, _new_version_id(bucket)
     return entry
+
+
+def _new_version_id(bucket: Bucket) -> str:
+    return ids.new_version_id() if bucket.versioning == "Enabled" else NULL_VERSION
 
 
 def current_bucket(bucket: Bucket) -> Bucket:
@@ -454,6 +467,8 @@ class _UnconfirmedWrite:
 
     def restamp(self, newer: ConcurrentWinner, dots: Collection[Dot]) -> ReplicationEvent | None:
         """Store the write again, with a later timestamp than another node's newer value."""
+        if write_causes.is_expiry(self.entry):
+            return None
 
         def change() -> tuple[Entry, ReplicationEvent | None]:
             rows.observe_clock(self.shard, newer.hlc)

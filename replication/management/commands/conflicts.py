@@ -7,7 +7,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from replication.regions.conflicts import resolving
+from replication.regions.conflicts import dismissals, resolving
 from replication.regions.conflicts.api import ConflictSerializer
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
 from rs3gw.common.typed_arguments import Number, add_json_to_subcommands
@@ -45,7 +45,9 @@ class Command(ReportCommand):
         )
         resolve.add_argument("--prefix", default="", help="only keys with this prefix")
         resolve.add_argument("--limit", type=Number(), default=100, help="maximum number to decide")
-        add_json_to_subcommands(parser, (listing, show, resolve))
+        dismiss = commands.add_parser("dismiss", help="close a conflict whose key has changed")
+        dismiss.add_argument("conflict", help="the conflict's name, or its first characters")
+        add_json_to_subcommands(parser, (listing, show, resolve, dismiss))
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["command"] in (None, "list"):
@@ -53,6 +55,9 @@ class Command(ReportCommand):
         elif options["command"] == "show":
             conflict = _as_json(record := _find(options["conflict"]))
             self.show(conflict, _conflict_lines(record, conflict["writes"]))
+        elif options["command"] == "dismiss":
+            dismissals.dismiss(record := _find(options["conflict"]), author=AUTHOR)
+            self.show(_as_json(_find(record.identity)), ["Closed. The key stays as it is."])
         elif bool(options["conflict"]) == bool(options["bucket"]):
             raise CommandError("Name one conflict, or a bucket with --bucket.")
         elif options["bucket"]:
@@ -117,6 +122,8 @@ def _as_json(record: ConflictRecord) -> dict[str, Any]:
 
 def _conflict_lines(record: ConflictRecord, writes: list[dict[str, Any]]) -> Iterator[str]:
     yield f"{record.bucket}/{record.key}: {record.get_state_display()}"
+    if record.reason:
+        yield f"{record.get_reason_display()}."
     if record.error:
         yield record.error
     yield from table(VALUE_COLUMNS, map(_cells, writes))

@@ -6,7 +6,7 @@ from typing import Any
 from django import forms
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 from django.urls import URLPattern, path, reverse
@@ -15,7 +15,7 @@ from django.views.decorators.http import require_POST
 
 from replication.log.errors import ControlError
 from replication.log.writes.quorum_reads import local_versions
-from replication.regions.conflicts import resolving
+from replication.regions.conflicts import dismissals, resolving
 from replication.regions.tracing.core.trace_summary import summarise
 from replication.regions.tracing.key_trace import TraceQuery, trace
 from rs3gw.common.errors import Rs3gwError
@@ -89,7 +89,11 @@ def heading(writes: Sequence[Mapping[str, Any]]) -> str:
 
 def undo_write_name(record: ConflictRecord) -> str:
     """Return the name of the write that restored the value a decision replaced; else ""."""
-    if record.state != ConflictState.RESOLVED or resolving.can_undo(record):
+    if (
+        record.state != ConflictState.RESOLVED
+        or not record.settled_order
+        or resolving.can_undo(record)
+    ):
         return ""
     former = record.values.filter(actor=record.winner_actor, seq=record.winner_seq).first()
     before = read_entry(former) if former else None
@@ -151,6 +155,9 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     ordering = ["-pk"]
     actions = ["keep_shown"]
 
+    def get_queryset(self, request: HttpRequest) -> QuerySet[ConflictRecord]:
+        return super().get_queryset(request).prefetch_related("values")
+
     def has_decide_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("storage.change_conflictrecord")
 
@@ -159,6 +166,7 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         return [
             path("<int:pk>/keep/", wrap(require_POST(self.keep)), name="conflict-keep"),
             path("<int:pk>/undo/", wrap(require_POST(self.undo)), name="conflict-undo"),
+            path("<int:pk>/dismiss/", wrap(require_POST(self.dismiss)), name="conflict-dismiss"),
             path("<int:pk>/served/", wrap(self.served), name="conflict-served"),
             *super().get_urls(),
         ]
@@ -175,6 +183,10 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Readers see", ordering="strategy")
     def chosen(self, record: ConflictRecord) -> str:
+        if record.reason and not record.is_standing:
+            return "a later change"
+        if resolving.has_expiry(record):
+            return "a client's write, not the expiry"
         return STRATEGIES.get(record.strategy, record.strategy)
 
     def change_view(
@@ -230,6 +242,9 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     def undo(self, request: HttpRequest, pk: int) -> HttpResponse:
         return self._act(request, pk, self._undo)
 
+    def dismiss(self, request: HttpRequest, pk: int) -> HttpResponse:
+        return self._act(request, pk, self._dismiss)
+
     def _act(self, request: HttpRequest, pk: int, action: Callable[..., None]) -> HttpResponse:
         if not self.has_decide_permission(request):
             raise PermissionDenied
@@ -239,6 +254,10 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
         except Rs3gwError as error:
             messages.error(request, error.message)
         return HttpResponseRedirect(reverse("admin:storage_conflictrecord_change", args=[pk]))
+
+    def _dismiss(self, request: HttpRequest, record: ConflictRecord) -> None:
+        dismissals.dismiss(record, author=request.user.get_username())
+        messages.success(request, "Closed. The key stays as it is.")
 
     def _undo(self, request: HttpRequest, record: ConflictRecord) -> None:
         resolving.undo_decision(record=record, author=request.user.get_username())
@@ -281,12 +300,9 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
     @admin.action(description="Keep what readers see", permissions=["decide"])
     def keep_shown(self, request: HttpRequest, queryset: QuerySet[ConflictRecord]) -> None:
         done = 0
-        for record in queryset.filter(is_standing=True).select_related("bucket"):
+        for record in queryset.filter(Q(is_standing=True) | Q(state=ConflictState.OPEN)):
             try:
-                value = resolving.find_conflict_value(record, resolving.winning_write(record))
-                resolving.resolve_with_value(
-                    record=record, value=value, author=request.user.get_username()
-                )
+                resolving.keep_shown(record, author=request.user.get_username())
                 done += 1
             except Rs3gwError as error:
                 messages.error(request, f"{record.key}: {error.message}")

@@ -15,7 +15,7 @@ from rest_framework.response import Response
 from replication.log import bodies
 from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.errors import ControlError
-from replication.regions.conflicts import resolving
+from replication.regions.conflicts import dismissals, resolving
 from replication.regions.conflicts.core import Line
 from replication.regions.conflicts.resolving import BULK_CONFLICTS_MAX, TextDiff
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -62,6 +62,7 @@ class ConflictSerializer(ModelSerializer):
             "key",
             "state",
             "is_standing",
+            "reason",
             "strategy",
             "error",
             "detected_at",
@@ -154,6 +155,7 @@ class ConflictViewSet(ReadOnlyViewSet):
         "bucket__name": ["exact"],
         "key": ["exact", "startswith"],
         "state": ["exact"],
+        "reason": ["exact"],
         "strategy": ["exact"],
         "is_standing": ["exact"],
     }
@@ -197,6 +199,13 @@ class ConflictViewSet(ReadOnlyViewSet):
             )
         failed = [{"key": key, "reason": reason} for key, reason in result.failed]
         return {"count": count, "done": result.done, "failed": failed, "has_more": result.has_more}
+
+    @operation(answer=ConflictSerializer)
+    @action(detail=True, methods=["post"])
+    def dismiss(self, request: Request, identity: str) -> Any:
+        """Close an open conflict whose key has changed since, and leave the key as it is."""
+        dismissals.dismiss(self.get_object(), author=request.user.get_username())
+        return self.get_object()
 
     @operation(answer=ConflictSerializer)
     @action(detail=True, methods=["post"])

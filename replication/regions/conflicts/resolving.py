@@ -19,6 +19,7 @@ from replication.log.writes import bucket_consistency, write_modes
 from replication.log.writes.bucket_writes import delete_bucket_setting, put_bucket_setting
 from replication.log.writes.object_writes import copy_object, write_conflict_winner
 from replication.log.writes.quorum_reads import local_versions
+from replication.regions.conflicts import dismissals
 from replication.regions.conflicts.core import (
     Line,
     collapse_unchanged,
@@ -31,6 +32,7 @@ from replication.regions.region_endpoints import STRATEGY, StrategyQuery
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import conflict_strategies, conflicts, selectors
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.conflict_preferences import parse_rule, preferred_index
 from rs3gw.storage.core.conflict_winner import Strategy, make_strategy, parse_strategy
 from rs3gw.storage.core.key_order import successor
@@ -194,7 +196,24 @@ def resolve_with_value(
             raise StaleEdit
 
     source = _strip_source_headers(entry)
-    return write_conflict_winner(bucket=bucket, source=source, author=author, check=check)
+    written = write_conflict_winner(bucket=bucket, source=source, author=author, check=check)
+    if not record.is_standing:
+        dismissals.dismiss(record, author=author)
+    return written
+
+
+def keep_shown(record: ConflictRecord, *, author: str) -> None:
+    """Decide a conflict for what readers see now; raises as `resolve_with_value` does."""
+    if record.is_standing:
+        value = find_conflict_value(record, winning_write(record))
+        resolve_with_value(record=record, value=value, author=author)
+    else:
+        dismissals.dismiss(record, author=author)
+
+
+def has_expiry(record: ConflictRecord) -> bool:
+    entries = filter(None, map(conflicts.read_entry, record.values.all()))
+    return any(map(write_causes.is_expiry, entries))
 
 
 def is_delete(entry: Entry) -> bool:

@@ -156,6 +156,12 @@ DEFAULTS = (
         for_seconds=15 * _MINUTE,
     ),
     _critical(
+        "Rs3gwConflictHidesWrite",
+        "A conflict hides a confirmed write",
+        "set_aside_writes",
+        for_seconds=0.0,
+    ),
+    _critical(
         "Rs3gwBodiesLost", "Objects without a readable copy", "bodies_lost", for_seconds=_HOUR
     ),
     Rule(

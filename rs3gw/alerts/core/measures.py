@@ -126,6 +126,13 @@ _ALL = (
         is_on_overview=True,
     ),
     Measure(
+        name="set_aside_writes",
+        title="Conflicts of conditional writes, or of an expiry with tags or locks",
+        unit=Unit.COUNT,
+        sentence="Conflicts on {node} in which a confirmed write was set aside: {value}",
+        is_on_overview=True,
+    ),
+    Measure(
         name="bodies_lost",
         title="Objects without a readable copy",
         unit=Unit.COUNT,

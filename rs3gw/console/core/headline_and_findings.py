@@ -230,7 +230,7 @@ def _attention_findings(signals: ProblemSignals, now: datetime) -> Iterator[Find
         )
     if signals.conflicts:
         age_seconds = (now - (signals.conflicts_since or now)).total_seconds()
-        query = "?state__exact=open&is_standing__exact=1"
+        query = "?state__exact=open"
         yield Finding(
             "warn",
             f"{format_waiting_count(signals.conflicts, 'conflict')} for your decision",

@@ -28,6 +28,7 @@ TEXT_FIELDS = (
     "website_redirect",
     "owner",
     "tier",
+    "cause",
 )
 STRUCTURED_FIELDS = ("acl", "lock", "encryption", "source", "imported", "original")
 _MAPPING_FIELDS = (*STRUCTURED_FIELDS, "metadata", "tags")
@@ -40,6 +41,7 @@ class ObjectHeaders:
     Attributes:
         storage_class: The label that its writer chose.
         tier: The storage class that this region has moved it to, copied from its `Mark`.
+        cause: Why it was written; see `write_causes`. A copy does not inherit it.
         owner: Canonical id of the account that wrote it; "" for the bucket's owner.
         acl: Access control list as JSON; empty for private.
         lock: `mode` and `until` of its retention, `hold` of a legal hold, where set.
@@ -61,6 +63,7 @@ class ObjectHeaders:
     website_redirect: str = ""
     owner: str = ""
     tier: str = ""
+    cause: str = field(default="", compare=False)
     acl: Mapping[str, Any] = field(default_factory=dict)
     lock: Mapping[str, str] = field(default_factory=dict)
     encryption: Mapping[str, str] = field(default_factory=dict)

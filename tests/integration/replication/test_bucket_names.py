@@ -56,6 +56,7 @@ ELSEWHERE = {
     "storage_class:",
 }
 SCOPES_WITHOUT_BUCKETS = {
+    "dismissed-conflict:",
     "alert:",
     "alert_channel:",
     "alert_rule:",

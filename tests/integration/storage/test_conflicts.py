@@ -6,6 +6,7 @@ same after each, and the same as when the writes replicate without delay.
 
 import random
 from dataclasses import replace
+from itertools import permutations
 
 import pytest
 from django.db import transaction
@@ -290,3 +291,13 @@ def test_entry_round_trips_through_json(bucket):
     again = entry_from_json(entry_to_json(entry), bucket.pk, entry.last_modified)
     assert again == replace(entry, is_latest=False)
     assert Stamp(1, 1, entry.hlc) == versions.sibling_of(again).stamp
+
+
+@pytest.mark.parametrize("version_ids", [("null",) * 3, ("a", "b", "c")])
+def test_overwritten_conditional_writes_wait_for_a_person_in_any_order(bucket, version_ids):
+    headers = ObjectHeaders(cause="condition")
+    rivals = [entry_of(bucket, n, 1, n, headers=headers, version_id=version_ids[n]) for n in (1, 2)]
+    later = entry_of(bucket, 3, 1, 3, follows=rivals, version_id=version_ids[0])
+    for order in permutations([*rivals, later]):
+        [(_, state, is_standing, *_)], _ = state_after(order)
+        assert (state, is_standing) == (ConflictState.OPEN, False)

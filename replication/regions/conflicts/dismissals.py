@@ -1,0 +1,37 @@
+"""Closes a conflict that waits for a person although its key has changed since.
+
+Nothing is written to the key, so the decision reaches the other members as a register.
+"""
+
+from cluster import selectors as cluster_selectors
+from cluster.conf import WRITE_CAUSES
+from replication.log import registers
+from replication.log.errors import ControlError
+from replication.log.writes.register_writes import put_register
+from rs3gw.storage import commit, conflicts
+from rs3gw.storage.models import ConflictRecord, ConflictState
+
+SCOPE = "dismissed-conflict"
+
+
+def dismiss(record: ConflictRecord, *, author: str) -> None:
+    """Close a conflict in this region, and leave its key as it is now.
+
+    Raises:
+        ControlError: The key still holds the concurrent writes.
+    """
+    if record.is_standing:
+        raise ControlError("The key still holds these writes. Choose the one to keep.")
+    if record.state != ConflictState.OPEN:
+        return
+    value = {"author": author}
+    if cluster_selectors.nodes_without(WRITE_CAUSES):
+        # They would refuse the register.
+        commit.run(lambda: apply_register(record.identity, value))
+    else:
+        put_register(scope=SCOPE, name=record.identity, value=value, author=author)
+
+
+def apply_register(identity: str, value: registers.Value) -> None:
+    if value is not None:
+        conflicts.record_dismissal(identity, author=str(value.get("author", "")))
