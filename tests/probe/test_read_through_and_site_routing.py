@@ -223,41 +223,40 @@ def test_documented_proxy_setups_handle_partition_failover_and_site_loss(sites, 
                 return None
             return found["status"] == 200 and found["x-amz-id-2"].rpartition("-")[0]
 
-        def expect(*, writes, reads):
+        def expect(*, writes):
             for s3 in clients:
                 wait_until(
                     lambda c=s3: site_of(c.put_object, Body=b"x" * 50_000) == writes,
                     SECONDS,
                     f"{s3.meta.endpoint_url} writes",
                 )
-                wait_until(
-                    lambda c=s3: site_of(c.head_object) == reads,
-                    SECONDS,
-                    f"{s3.meta.endpoint_url} reads",
-                )
+                assert site_of(s3.head_object) == writes
+                upload = {"Bucket": "photos", "Key": "open"}
+                upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+                assert answer(s3.list_parts, **upload)["status"] == 200
+                s3.abort_multipart_upload(**upload)
             wait_until(
                 lambda: region_of(DOMAIN) == region_of(f"photos.{DOMAIN}") == writes, SECONDS, "DNS"
             )
 
-        expect(writes=US, reads=US)
+        expect(writes=US)
         with cut(sites):
             missing = answer(sites.s3(sites.us).head_object, Bucket="photos", Key="nowhere")
             assert (missing["status"], missing["x-rs3gw-unreachable"]) == (404, EU)
-            for s3 in clients:
-                wait_until(lambda c=s3: site_of(c.head_object) == EU, SECONDS, "reads move")
-            assert health(sites.us, "photos", "writable").ok
+            wait_until(lambda: not health(sites.us, "photos", "fresh").ok, SECONDS, "it is stale")
+            expect(writes=US)
 
         order = {"region": EU, "buckets": ["photos"]}
         wait_until(lambda: health(sites.us, "photos", "fresh").ok, SECONDS, "the link is back")
         sites.api(sites.eu, "POST", "/api/failover/promote", order)
-        expect(writes=EU, reads=US)
+        expect(writes=EU)
 
         # The old site switches its rule off, so the main site cannot lag behind it.
         wait_until(lambda: not sources(sites, sites.eu, "photos"), SECONDS, "the rule is off")
         sites.api(sites.us, "POST", "/api/failover/release", {})
         wait_until(lambda: US in sources(sites, sites.eu, "photos"), SECONDS, "it is on again")
-        expect(writes=US, reads=US)
+        expect(writes=US)
 
         sites.cluster.kill(sites.us["node_id"])
         wait_until(lambda: not health(sites.eu, "photos", "fresh").ok, SECONDS, "silence is lag")
-        expect(writes=EU, reads=EU)
+        expect(writes=EU)
