@@ -221,6 +221,12 @@ def reads_go_forward(
     return broken
 
 
+def reads_see_all_writes(history: Iterable[Op], *, until: float) -> list[str]:
+    """Until the first fault, a read sees what any node acknowledged before it, in every mode."""
+    ops = [op for op in history if (op.start if op.is_write else op.end) < until]
+    return [f"stale read: {one}" for one in reads_go_forward(ops, is_strong=True, is_global=True)]
+
+
 def _known_before(order: KeyOrder, reads: Iterable[Op], read: Op, *, is_global: bool) -> list[Op]:
     known = [
         write

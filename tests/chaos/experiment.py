@@ -1,10 +1,14 @@
 """One experiment: clients work, something happens, it passes, and what is left is checked."""
 
+import math
+import random
 import time
+from collections import Counter
 from dataclasses import dataclass, field
 
 from tests.chaos import checkers
 from tests.chaos.history import to_lines
+from tests.chaos.one_store.tour import Tour
 from tests.chaos.region import HEARTBEAT_SECONDS, TIMEOUT_SECONDS
 from tests.chaos.workload import (
     Load,
@@ -20,7 +24,8 @@ from tests.probe.cluster import KEEP, wait_until
 BUSY_SECONDS = 60
 DETECTION_SECONDS_MAX = TIMEOUT_SECONDS + 3 * HEARTBEAT_SECONDS + BUSY_SECONDS
 CONVERGENCE_SECONDS_MAX = 120
-SHOWN_MAX = 12
+SHOWN_MAX = 24
+OLD_OBJECTS = 4
 
 
 @dataclass(slots=True)
@@ -39,7 +44,10 @@ class Figures:
 
 
 class Experiment:
-    """A context manager in which clients work on two buckets, the second one with versions."""
+    """A context manager in which clients work on two buckets, the second one with versions.
+
+    The region must behave as one store on entry, and on exit if it has recovered.
+    """
 
     def __init__(self, cluster, name, *, seed=1, **load):
         self.cluster, self.mode = cluster, cluster.plan.mode
@@ -53,6 +61,9 @@ class Experiment:
         self.last = []
         # Whether the region is one to go on with.
         self.is_spoiled = False
+        self.has_recovered = False
+        self.tour = Tour(cluster, name)
+        self._healthy_until = -math.inf
 
     @property
     def history(self):
@@ -61,10 +72,23 @@ class Experiment:
 
     def __enter__(self):
         self.workload.__enter__()
+        # A deliberate fault is active from the start.
+        if not self.cluster.plan.mutant:
+            try:
+                self.require(f"{found} (at the start)" for found in self.tour.run())
+            except BaseException:
+                self.workload.__exit__()
+                raise
+            self._healthy_until = time.monotonic()
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, error_type, *_):
         self.workload.__exit__()
+        if self.has_recovered and error_type is None:
+            used = sorted({(op.bucket, op.key) for op in self.history if op.key})
+            old_objects = random.Random(self.name).sample(used, min(OLD_OBJECTS, len(used)))
+            broken = self.tour.run(old_objects=old_objects)
+            self.require(f"{found} (after recovery)" for found in broken)
         if KEEP:
             file = self.cluster.directory / f"{self.name}.history"
             file.write_text(to_lines(self.history))
@@ -126,6 +150,7 @@ class Experiment:
         seconds = wait_converged(self.cluster, self.buckets, deadline_seconds)
         self.figures.convergence_seconds = seconds
         self.show()
+        self.has_recovered = True
 
     def show(self, nodes=None):
         """Take what nodes, all by default, show now for what they show in the end."""
@@ -139,15 +164,16 @@ class Experiment:
         while checkers.nodes_agree(self.last) and time.monotonic() < deadline:
             self.show(nodes)
 
-    def check(self, *, history=None, but=()):
+    def check(self, *, history=None, but=(), had_faults=True):
         """Ask all checkers; fail with what they found.
 
         Args:
             history: What to take for certain; everything that was told when None.
             but: Nodes whose disk was replaced.
+            had_faults: If not, the whole history must be that of one store.
         """
         told = self.history if history is None else history
-        order = {"is_strong": self.is_strong}
+        order = {"is_strong": self.is_strong or not had_faults}
         is_sync = self.mode == "sync"
         self.require(checkers.bodies_certify(told))
         self.require(checkers.refused_writes_stay_away(told, self.last))
@@ -155,7 +181,19 @@ class Experiment:
         self.require(checkers.nodes_agree(self.last))
         self.require(checkers.reads_go_forward(told, **order, is_global=is_sync, but=but))
         self.require(checkers.versions_are_made_once(told, self.last))
-        assert not self.broken, "\n".join(
-            [f"{len(self.broken)} violations:", *self.broken[:SHOWN_MAX]]
-        )
+        if len(self.cluster.plan.regions) == 1:
+            until = self._healthy_until if had_faults else math.inf
+            self.require(checkers.reads_see_all_writes(self.history, until=until))
+        assert not self.broken, _summary(self.broken)
         self.figures.operations = len(told)
+
+
+def _summary(broken):
+    """Return the count of violations and some of them, the first of each kind before the rest."""
+    counts, ranked = Counter(), []
+    for sentence in broken:
+        kind = sentence.partition(":")[0]
+        counts[kind] += 1
+        ranked.append((counts[kind], len(ranked), sentence))
+    shown = [sentence for *_, sentence in sorted(ranked)[:SHOWN_MAX]]
+    return "\n".join([f"{len(broken)} violations:", *shown])

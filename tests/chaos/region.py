@@ -71,7 +71,7 @@ class Plan:
     mutant: str = ""
     settings: tuple[tuple[str, str], ...] = ()
     is_hasty: bool = True
-    disk_mib: int = 128
+    disk_mib: int = 256
     body_disks: int = 0
     regions: tuple[str, ...] = (REGION,)
 

@@ -40,6 +40,7 @@ def end(experiment):
     experiment.figures.convergence_seconds = wait_converged(cluster, buckets, EQUAL_SECONDS)
     experiment.figures.conflicts = conflicts_of(cluster, EAST[0], buckets)
     experiment.show()
+    experiment.has_recovered = True
 
 
 def shown(cluster, node, bucket, key):

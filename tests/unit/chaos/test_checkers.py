@@ -13,6 +13,7 @@ from tests.chaos.checkers import (
     finals_are_explained,
     nodes_agree,
     reads_go_forward,
+    reads_see_all_writes,
     refused_writes_stay_away,
     versions_are_made_once,
     write_gap_seconds,
@@ -248,3 +249,14 @@ def test_write_order_of_key_is_transitive():
     order = KeyOrder(ops, is_strong=False)
     assert order.is_before(first, third)
     assert not order.is_before(third, first)
+
+
+def test_read_before_a_fault_must_see_the_writes_of_all_nodes():
+    history = [put("a", 0, 1, 2), put("b", 1, 3, 4), read("a", 0, 5, 6)]
+    assert reads_see_all_writes(history, until=7)
+    assert not reads_see_all_writes(history, until=5.5)
+
+
+def test_read_before_a_fault_may_show_a_delete_that_is_answered_later():
+    history = [put("a", 0, 1, 2), delete(1, 3, 9), read("", 2, 4, 5)]
+    assert not reads_see_all_writes(history, until=6)
