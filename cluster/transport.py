@@ -122,6 +122,7 @@ class PeerClient:
         secret: Secret of that scope.
         node_id: The member that must respond there; "" for any.
         is_harmless: Its requests change nothing there, so an unconfirmed node may send them.
+        waits_for_sync: False if its requests say nothing that a loss of power could undo here.
     """
 
     def __init__(
@@ -132,7 +133,9 @@ class PeerClient:
         secret: str | None = None,
         node_id: str = "",
         is_harmless: bool = False,
+        waits_for_sync: bool = True,
     ) -> None:
+        self._waits_for_sync = waits_for_sync
         self._is_harmless = is_harmless
         self.address = address
         self.name = node_id or address
@@ -285,7 +288,8 @@ class PeerClient:
         return read(connection)
 
     def _send_head(self, connection: http.client.HTTPConnection, call: _Call) -> None:
-        database.wait_for_sync()
+        if self._waits_for_sync:
+            database.wait_for_sync()
         headers = {**call.headers, **self._signature(call)}
         if trace_parent := request_ids.trace_parent():
             headers[request_ids.HEADER] = trace_parent

@@ -29,6 +29,8 @@ LONG_RUNNING = {
     "cluster/services/leaving.py",
     # Gathers the writes for each member into batches.
     "replication/log/writes/quorum_writes.py",
+    # Renews the members' promises while this node has clients.
+    "replication/log/visibility/promise_requests.py",
     # Runs whole drills and fail-overs.
     "replication/regions/failover/supervision.py",
     # Notices that this process was suspended.

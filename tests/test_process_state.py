@@ -25,7 +25,7 @@ NOT_RESET = {
         catch_up._monitor socket_io.buffers commit_detection._wal_indexes database._own
         feature_detection._detection_locks file_sums._buffer peer_threads.threads
         postgresql_session._configured process_metrics._wakeup_fds quorum_writes.pusher
-        disk_downloads._null_device spans.exporter
+        disk_downloads._null_device spans.exporter change_notes._rounds promise_requests.renewer
         status_socket._own_socket worker_wakeup.notifier
     """,
     "work in progress, which removes its own entry": """

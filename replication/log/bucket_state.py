@@ -153,11 +153,18 @@ def mark_deleted(bucket: Bucket, *, stamp: Stamp, seen: VectorClock) -> list[str
     return sorted(str(generation.incarnation) for generation in group)
 
 
-def delete_context(history: VectorClock) -> VectorClock | None:
-    """Return the context for deleting a bucket with this history; None if changes are missing."""
+def delete_context(history: VectorClock, fetched: Mapping[int, int]) -> VectorClock | None:
+    """Return the context for deleting a bucket with this history; None if changes are missing.
+
+    `fetched` has the numbers up to which this bucket's changes were fetched ahead of their lanes.
+    """
     frontiers = selectors.frontiers()
     members = {node.actor for node in cluster_selectors.members()}
-    of_members = {a: frontiers.get(a, 0) for a in history if a & ~SHARD_MASK in members}
+    of_members = {
+        a: max(frontiers.get(a, 0), fetched.get(a, 0))
+        for a in history
+        if a & ~SHARD_MASK in members
+    }
     return bucket_delete_context([history], of_members)
 
 

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from replication.core.events import EventKind, ReplicationEvent
+from replication.log.entry_conversion import KEY_KINDS
+from replication.log.member_endpoints import ChangesRequest
 from replication.models import ReplicationEventRecord
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
@@ -81,6 +83,26 @@ def read_rows(row_ids: Sequence[int]) -> list[LogEntry]:
         return []
     marks = ", ".join(["%s"] * len(row_ids))
     return _entries_from_rows(database.fetch_all(f"{_BY_ID}({marks}) ORDER BY id", row_ids))
+
+
+def read_changes(wanted: ChangesRequest, limit: int) -> list[ReplicationEvent]:
+    """Return the first events of one writer that a member asks for, in order."""
+    kinds = ", ".join(f"'{kind}'" for kind in sorted(KEY_KINDS))
+    values: list[object] = [wanted["actor"], wanted["after"], wanted["through"]]
+    if not wanted["bucket"]:
+        condition = f"kind NOT IN ({kinds})"
+    elif wanted["is_prefix"]:
+        condition = "bucket = %s AND SUBSTR(key, 1, %s) = %s"
+        values += [wanted["bucket"], len(wanted["key"]), wanted["key"]]
+    else:
+        condition = "bucket = %s AND key = %s"
+        values += [wanted["bucket"], wanted["key"]]
+    statement = (
+        f"SELECT id, {_COLUMNS} FROM replication_replicationeventrecord "  # noqa: S608
+        f"WHERE actor = %s AND seq > %s AND seq <= %s AND {condition} ORDER BY seq LIMIT %s"
+    )
+    found = database.fetch_all(statement, [*values, limit])
+    return [entry.event for entry in _entries_from_rows(found)]
 
 
 def logged_dots(dots: Iterable[tuple[int, int]]) -> frozenset[tuple[int, int]]:

@@ -8,6 +8,7 @@ from typing import Any, NotRequired, TypedDict
 
 from cluster.rpc import (
     ACKNOWLEDGED,
+    EMPTY,
     JSON_OBJECT,
     MEMBERS_AND_REGIONS,
     Endpoint,
@@ -19,6 +20,7 @@ from cluster.rpc import (
     text_of,
 )
 from replication.log.core.batch_encoding import decode_results, encode_results
+from replication.log.core.promises import Note, Promise
 
 BATCH_CONTENT_TYPE = "application/x-rs3gw-batch"
 FRAMES_CONTENT_TYPE = "application/x-rs3gw-frames"
@@ -184,6 +186,7 @@ class ClaimRequest(TypedDict):
     bucket: str
     key: str
     token: str
+    seconds: NotRequired[int]
 
 
 _IS_GRANTED: Format[bool] = text_of().converted(
@@ -213,6 +216,38 @@ RELEASE_KEY = Endpoint(
     answer=constant(b"released"),
     timeout_seconds=QUICK_SECONDS,
 )
+
+
+class ChangeNotes(TypedDict):
+    notes: list[Note]
+
+
+class ChangesRequest(TypedDict):
+    """Asks for a writer's events about a key or a prefix; without a bucket, about no object."""
+
+    actor: int
+    after: int
+    through: int
+    bucket: str
+    key: str
+    is_prefix: bool
+
+
+PROMISE = Endpoint(
+    "POST",
+    "/_cluster/promise",
+    request=EMPTY,
+    answer=json_of(Promise),
+    timeout_seconds=QUICK_SECONDS,
+)
+NOTE_CHANGES = Endpoint(
+    "POST",
+    "/_cluster/notes",
+    request=json_of(ChangeNotes),
+    answer=EMPTY,
+    timeout_seconds=QUICK_SECONDS,
+)
+READ_CHANGES = Endpoint("POST", "/_cluster/changes", request=json_of(ChangesRequest), answer=_BATCH)
 
 
 class UploadOutcomeReport(TypedDict):

@@ -39,13 +39,12 @@ from replication.log.member_endpoints import (
 )
 from replication.log.receiving import copy_on_join
 from replication.log.status import member_progress, selectors
-from replication.log.writes import quorum_reads
-from replication.log.writes.quorum_reads import claims
+from replication.log.writes import key_claims, quorum_reads
 from replication.models import DropMark, HealingItem
 from replication.repair import catch_up, index_repair, returned_members
 from replication.repair.anti_entropy import index_queries
 from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
-from rs3gw.common import clock
+from rs3gw.common import database
 from rs3gw.storage import blobs, rows, unused_bodies
 from rs3gw.storage import selectors as storage_selectors
 
@@ -200,9 +199,11 @@ def read_key(_: Caller, request: KeyRequest) -> bytes:
 def claim_key(_: Caller, claim: ClaimRequest) -> bool:
     if not cluster_selectors.has_vote():
         raise NotVotingMember
-    return claims.grant(claim["bucket"], claim["key"], claim["token"], clock.monotonic())
+    database.answer_without_sync()
+    return key_claims.grant(claim)
 
 
 @serve(RELEASE_KEY)
 def release_key(_: Caller, claim: ClaimRequest) -> None:
-    claims.release(claim["bucket"], claim["key"], claim["token"])
+    database.answer_without_sync()
+    key_claims.claims.release(claim["bucket"], claim["key"], claim["token"])

@@ -1,8 +1,9 @@
 """Fetches entries from other members before a request is answered from the local index.
 
-Reads are local, so a node that was down would answer 404 for objects written meanwhile. While it is
-behind, it asks the reachable members first. That state is kept in memory, so an up-to-date node
-makes no extra query. The members answer from their own index and do not forward the request.
+`latest_changes` brings what the members that are up have written themselves. A node that was down
+may also lack the changes of other regions and of members that are down now. While it is behind, it
+asks the reachable members, which answer from their own index. That state is kept in memory, so an
+up-to-date node makes no extra query.
 """
 
 import logging
@@ -22,6 +23,7 @@ from replication.log.member_endpoints import READ_REGISTERS, ControlSnapshot, Re
 from replication.log.receiving import copy_on_join
 from replication.log.sending import link_breakers
 from replication.log.status.selectors import frontiers
+from replication.log.visibility import latest_changes
 from replication.log.writes import bucket_consistency, quorum_reads
 from replication.repair import catch_up
 from replication.repair.core.missing_changes import LagTracker
@@ -145,7 +147,10 @@ def prepare_read(bucket: Bucket, key: str, *, is_behind: bool = False) -> None:
         ReadRefused: Too few members answer, and the bucket's reads ask a majority, or this node was
             down and has not caught up yet.
     """
-    if bucket_consistency.consistency_of(bucket).read == ReadMode.QUORUM:
+    mode = bucket_consistency.consistency_of(bucket).read
+    if mode != ReadMode.LOCAL:
+        latest_changes.fetch_key(bucket.name, key)
+    if mode == ReadMode.QUORUM:
         quorum_reads.refresh_key(bucket, key)
     elif not catch_up.is_caught_up():
         catch_up.refresh_key(bucket, key)
@@ -153,7 +158,7 @@ def prepare_read(bucket: Bucket, key: str, *, is_behind: bool = False) -> None:
         quorum_reads.refresh_from_all_members(bucket, key)
 
 
-def prepare_listing(bucket: Bucket) -> None:
+def prepare_listing(bucket: Bucket, prefix: str = "") -> None:
     """Fetch what a listing of a bucket must show.
 
     Raises:
@@ -162,6 +167,8 @@ def prepare_listing(bucket: Bucket) -> None:
     """
     if not catch_up.wait_until_caught_up():
         raise ReadRefused(catch_up.NOT_CAUGHT_UP)
+    if not bucket_consistency.has_local_reads(bucket):
+        latest_changes.fetch_prefix(bucket.name, prefix)
     if bucket_consistency.consistency_of(bucket).read == ReadMode.QUORUM:
         catch_up.wait_for_confirmed_writes()
 
@@ -184,6 +191,7 @@ def prepare_condition(bucket: Bucket, key: str) -> None:
     if bucket_consistency.requires_acks(bucket):
         quorum_reads.refresh_key(bucket, key)
     else:
+        latest_changes.fetch_key(bucket.name, key)
         prepare_delete(bucket, key)
 
 

@@ -62,6 +62,11 @@ def wait_for_sync() -> None:
         wrapper.wait_for_sync()
 
 
+def answer_without_sync() -> None:
+    """Let the current response leave at once: nothing in it can be lost with the power."""
+    thread_connection().has_read = False  # type: ignore[attr-defined]
+
+
 def fetch_all(statement: str, parameters: Sequence[Any]) -> list[Row]:
     """Return the rows of a query that both databases understand; `%s` marks its parameters."""
     try:

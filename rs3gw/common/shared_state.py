@@ -5,6 +5,7 @@ must survive a web process that dies. So it lives in the supervisor that forks t
 or in memory that they inherit. A worker that runs by itself, a command or a test has its own.
 """
 
+import errno
 import fcntl
 import importlib
 import mmap
@@ -107,6 +108,34 @@ def shared_integers(count: int = 1) -> memoryview:
 def bump_version(version: memoryview) -> None:
     """Give the first shared integer a new value, so that all processes drop their caches."""
     version[0] = int.from_bytes(os.urandom(7))
+
+
+class ProcessLock:
+    """Locks shared memory against other threads, and against processes that are forked later."""
+
+    def __init__(self) -> None:
+        self._threads = threading.Lock()
+        # The kernel releases a lock when its process dies. A pipe can be locked, and needs no disk.
+        reading_end, self._file = os.pipe()
+        os.close(reading_end)
+
+    def __enter__(self) -> None:
+        self._threads.acquire()
+        while True:
+            try:
+                fcntl.lockf(self._file, fcntl.LOCK_EX)
+            except OSError as error:
+                # Linux sees a deadlock when unrelated threads of two processes wait for two locks.
+                if error.errno != errno.EDEADLK:
+                    self._threads.release()
+                    raise
+                os.sched_yield()
+            else:
+                return
+
+    def __exit__(self, *_: object) -> None:
+        fcntl.lockf(self._file, fcntl.LOCK_UN)
+        self._threads.release()
 
 
 @contextmanager

@@ -11,6 +11,8 @@ from django.conf import settings
 from django.http import HttpRequest
 from django.utils.functional import cached_property
 
+from replication.log.visibility import latest_changes
+from replication.log.writes import bucket_consistency
 from replication.regions.importing import fetch_on_read
 from replication.regions.read_through import remote_reads
 from replication.repair import read_repair
@@ -218,6 +220,14 @@ class S3Request:
             is_signed="authorization" in headers
             or not {"X-Amz-Signature", signature_v2.KEY_PARAMETER}.isdisjoint(query),
         )
+
+    def fetch_latest_settings(self) -> None:
+        """Fetch the buckets, settings and keys that other nodes have acknowledged."""
+        name = self.target.bucket
+        found = _bucket_with_settings(name) if name else None
+        if found is None or not bucket_consistency.has_local_reads(found[0]):
+            is_read = found is None or self.method in operation_routing.READS
+            latest_changes.fetch_settings(is_read=is_read)
 
     @cached_property
     def bucket(self) -> Bucket:

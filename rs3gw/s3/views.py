@@ -61,6 +61,8 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     operation = UNKNOWN
     response: HttpResponseBase
     try:
+        if settings.RS3GW_CLUSTER_ENABLED:
+            s3_request.fetch_latest_settings()
         if (
             s3_request.raw_path == "/"
             and not s3_request.target.bucket

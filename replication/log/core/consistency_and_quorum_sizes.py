@@ -16,6 +16,7 @@ DEGRADE_SECONDS_MAX = 7 * 24 * 3600
 
 
 class ReadMode(StrEnum):
+    LATEST = "latest"
     LOCAL = "local"
     QUORUM = "quorum"
 
@@ -30,21 +31,30 @@ class Consistency:
 
     Attributes:
         write: Who must confirm a write; None for the cluster's default.
-        read: `local` answers from this node, `quorum` asks a majority first.
+        read: `latest` sees what any reachable member has acknowledged, `local` only what has
+            arrived here. `quorum` is `latest`, and also needs the answers of a majority.
         degrade_after_seconds: If a member has been down for this long, a synchronous bucket takes
             writes asynchronously until all members are back; 0 for never.
     """
 
     write: ReplicationMode | None = None
-    read: ReadMode = ReadMode.LOCAL
+    read: ReadMode = ReadMode.LATEST
     degrade_after_seconds: int = 0
 
-    def to_text(self) -> str:
-        value = {
+    def to_fields(self) -> dict[str, object]:
+        return {
             "write": str(self.write or ""),
             "read": str(self.read),
             "degrade_after_seconds": self.degrade_after_seconds,
         }
+
+    def to_text(self) -> str:
+        """Return the stored form, in which the default is `local`, as in earlier releases."""
+        value = self.to_fields()
+        if self.read == ReadMode.LATEST:
+            value["read"] = str(ReadMode.LOCAL)
+        elif self.read == ReadMode.LOCAL:
+            value["only_local"] = True
         return json.dumps(value, separators=(",", ":"))
 
 
@@ -52,7 +62,7 @@ DEFAULT = Consistency()
 
 
 def make_consistency(
-    write: str = "", read: str = "local", degrade_after_seconds: int = 0
+    write: str = "", read: str = "latest", degrade_after_seconds: int = 0
 ) -> Consistency:
     """Validate and return consistency settings from a form or a request.
 
@@ -68,7 +78,9 @@ def make_consistency(
     try:
         read_mode = ReadMode(read)
     except ValueError:
-        raise BadConsistency(f"There is no read mode {read!r}: use local or quorum.") from None
+        raise BadConsistency(
+            f"There is no read mode {read!r}: use latest, local or quorum."
+        ) from None
     if not 0 <= degrade_after_seconds <= DEGRADE_SECONDS_MAX:
         raise BadConsistency(f"degrade_after_seconds must be 0 to {DEGRADE_SECONDS_MAX}.")
     if degrade_after_seconds and mode != ReplicationMode.SYNCHRONOUS:
@@ -80,9 +92,9 @@ def parse(text: str) -> Consistency:
     """Read what `to_text` wrote; raise `BadConsistency` for anything else."""
     try:
         value = json.loads(text)
-        return make_consistency(
-            str(value["write"]), str(value["read"]), int(value["degrade_after_seconds"])
-        )
+        is_default = value["read"] == ReadMode.LOCAL and not value.get("only_local")
+        read = ReadMode.LATEST if is_default else str(value["read"])
+        return make_consistency(str(value["write"]), read, int(value["degrade_after_seconds"]))
     except (ValueError, KeyError, TypeError):
         raise BadConsistency("The consistency of a bucket must be a JSON object.") from None
 

@@ -14,11 +14,13 @@ from replication.log.core.consistency_and_quorum_sizes import (
     DEFAULT,
     BadConsistency,
     Consistency,
+    ReadMode,
     effective_write_mode,
     is_degraded,
     parse,
 )
 from replication.log.errors import WritesHeld
+from replication.log.visibility import latest_changes
 from replication.log.writes import write_modes
 from replication.models import Register
 from rs3gw.common import clock, process_state
@@ -50,6 +52,16 @@ def _cached_consistency(pk: int, _incarnation: UUID, _revision: int) -> Consiste
         # A newer version may have written it. Ask too many nodes rather than too few.
         logger.error("the consistency setting of bucket %s cannot be read: %s", bucket.name, error)  # noqa: TRY400
         return Consistency(write=ReplicationMode.QUORUM)
+
+
+def has_local_reads(bucket: Bucket) -> bool:
+    return consistency_of(bucket).read == ReadMode.LOCAL
+
+
+def fetch_key_before_write(bucket: Bucket, key: str) -> None:
+    """Fetch a key's acknowledged changes, so that a write follows them whatever the clocks say."""
+    if not has_local_reads(bucket):
+        latest_changes.fetch_key(bucket.name, key, is_read=False)
 
 
 def write_mode(bucket: Bucket) -> ReplicationMode:

@@ -18,6 +18,7 @@ from replication.log import bucket_state, event_log, notification_hooks, region_
 from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency_and_quorum_sizes import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
+from replication.log.visibility import latest_changes
 from replication.log.writes import bucket_consistency, member_backlog, write_modes
 from replication.log.writes.register_writes import local_event
 from replication.models import AppliedActor, Register
@@ -109,6 +110,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
     mode = bucket_consistency.write_mode(bucket)
     write_modes.preflight(mode)
     shard = clock_shards.shard_of(bucket.name, "")
+    fetched = latest_changes.fetch_bucket(bucket.name)
 
     def check() -> int:
         # Lock every shard, so that no object is written to the bucket at the same time.
@@ -125,7 +127,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
     # An emptied bucket may have millions of tombstones. They are read without the lock.
     newest_id = commit.run(check)
     history = bucket_rows.combined_history(bucket)
-    if bucket_state.delete_context(history) is None:
+    if bucket_state.delete_context(history, fetched) is None:
         raise BucketStillFilling
     short_transactions.delete_in_batches(UploadPart.objects.filter(upload__bucket=bucket))
     short_transactions.delete_in_batches(MultipartUpload.objects.filter(bucket=bucket))
@@ -134,7 +136,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
         check()
         stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         recent = bucket_rows.combined_history(bucket, after_id=newest_id)
-        seen = bucket_state.delete_context(history.merge(recent))
+        seen = bucket_state.delete_context(history.merge(recent), fetched)
         if seen is None:
             raise BucketStillFilling
         MultipartUpload.objects.filter(bucket=bucket).delete()
@@ -265,8 +267,8 @@ def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: s
         mode=mode,
         restamp=lambda newer, _: commit.run(lambda: change(newer.hlc)),
     )
-    if name == notification_hooks.SETTING:
-        # The node that takes a write applies the rules, and the next write may go to any node.
+    if name in (notification_hooks.SETTING, bucket_consistency.SETTING):
+        # These must apply to the next request at any node, also in a bucket with local reads.
         write_modes.wait_for_members(event)
 
 

@@ -17,7 +17,8 @@ from replication.log.entry_conversion import attribute_event, event_from_entry
 from replication.log.errors import WritesHeld
 from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import importing_buckets
-from replication.log.writes import bucket_consistency, quorum_reads, write_modes
+from replication.log.visibility import change_notes
+from replication.log.writes import bucket_consistency, key_claims, write_modes
 from replication.models import AppliedActor
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.errors import Rs3gwError
@@ -287,8 +288,7 @@ def delete_object(
         version_id: The version; None for the key.
         condition: Called in the transaction with the version that would be deleted or hidden, or
             None; raises to refuse the delete.
-        is_exclusive: The condition compares with what the key holds. Where other members confirm
-            writes, nobody else may change the key meanwhile.
+        is_exclusive: The condition compares with what the key holds, so it needs a claim.
         imported: For a delete that an import brings; see `ObjectHeaders`.
 
     Raises:
@@ -329,6 +329,7 @@ def delete_objects(bucket: Bucket, deletes: Sequence[DeleteRequest]) -> None:
         delete.result = DeleteResult(delete.version_id)
     for delete in deletes:
         if delete.result is None:
+            bucket_consistency.fetch_key_before_write(bucket, delete.key)
             by_shard[clock_shards.shard_of(bucket.name, delete.key)].append(delete)
     sent = []
     for shard, some in by_shard.items():
@@ -426,8 +427,7 @@ def _write_and_replicate(
     Args:
         inline: The small body, if the caller has it in memory.
         also: Called in the transaction with the stored entry.
-        is_exclusive: `make` compares with what the key holds. Where other members confirm writes,
-            nobody else may change the key meanwhile.
+        is_exclusive: `make` compares with what the key holds, so it needs a claim.
     """
     mode = bucket_consistency.write_mode(bucket)
     shard = clock_shards.shard_of(bucket.name, key)
@@ -442,11 +442,14 @@ def _write_and_replicate(
             also(stored)
         return stored, _append_to_log(stored, current, shard, position)
 
+    bucket_consistency.fetch_key_before_write(bucket, key)
     if mode == ReplicationMode.ASYNCHRONOUS:
-        stored, event = commit.run(change, then=worker_wakeup.notify_callback(shard))
+        with key_claims.lock_key_at_live_members(bucket, key) if is_exclusive else nullcontext():
+            stored, event = commit.run(change, then=worker_wakeup.notify_callback(shard))
+            change_notes.add(event)
         request_ids.record_write(event.actor, event.seq)
         return stored
-    with quorum_reads.lock_key(bucket, key) if is_exclusive else nullcontext():
+    with key_claims.lock_key(bucket, key) if is_exclusive else nullcontext():
         stored, event = commit.run(change, may_wait=True)
         write = _UnconfirmedWrite(bucket, shard, stored)
         # A write that beats one under a claim is concurrent with it, so their order is free.
@@ -550,6 +553,7 @@ def set_attribute(
     def restamp(newer: ConcurrentWinner, _: object) -> ReplicationEvent:
         return commit.run(lambda: change(newer.hlc))[1]
 
+    bucket_consistency.fetch_key_before_write(bucket, key)
     entry, event = commit.run(change)
     write_modes.replicate_and_wait(
         event, shard=shard, mode=bucket_consistency.write_mode(bucket), restamp=restamp

@@ -84,6 +84,11 @@ class PendingWrite:
     _showing_newer: set[str] = field(default_factory=set)
     _with_new_disk: set[str] = field(default_factory=set)
 
+    @property
+    def confirmed_by(self) -> Collection[str]:
+        """The members that have the write; more may be added after the wait has ended."""
+        return self._confirmed
+
     def confirm(self, node_id: str) -> None:
         with self._lock:
             if node_id in self._with_new_disk:

@@ -8,6 +8,7 @@ from django.conf import settings
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import event_log, registers
 from replication.log.sending.worker_wakeup import notifier
+from replication.log.visibility import change_notes
 from replication.log.writes import write_modes
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.logs import request_ids
@@ -46,6 +47,8 @@ def put_registers(
     events = commit.run(lambda: [write(name, value) for name, value in values.items()])
     # Settings never wait for a quorum: an operator must be able to act while nodes are down.
     notifier.notify(CONTROL_SHARD)
+    for event in events:
+        change_notes.add(event)
     return events
 
 

@@ -19,6 +19,7 @@ from replication.log.errors import ControlError, WriteIndeterminate, WriteRefuse
 from replication.log.sending import link_breakers
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status.selectors import replication_stats
+from replication.log.visibility import change_notes
 from replication.log.writes.quorum_writes import PendingWrite, pusher
 from rs3gw.common import clock, identity
 from rs3gw.common.logs import request_ids
@@ -131,6 +132,7 @@ def replicate_and_wait(
     waits = mode != ReplicationMode.ASYNCHRONOUS
     if not waits or not cluster_selectors.registered_peers():
         notifier.notify(shard)
+        change_notes.add(event)
         if waits and (needed := needed_acks(mode)) > 1:
             raise WriteIndeterminate(version_id=event.version_id, acked=1, needed=needed)
         return
@@ -155,6 +157,7 @@ def replicate_and_wait(
     # time from writers.
     lagging = any(not link_breakers.is_breaker_open(node_id) for node_id in write.failed_members)
     notifier.notify(shard, regions_only=not lagging)
+    change_notes.add(write.event, write.confirmed_by)
     if outcome != "reached":
         # Enough members may have the entry, but too few a copy of a large body.
         short = next((one for one in write.trackers if one.state != "reached"), write.trackers[0])

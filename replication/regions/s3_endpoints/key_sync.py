@@ -26,8 +26,7 @@ from django.conf import settings
 from replication.core.failure_causes import Cause
 from replication.core.rules import OnExit, Rule, object_properties
 from replication.log.errors import EventRefused, ReadRefused
-from replication.log.writes import quorum_reads
-from replication.log.writes.quorum_reads import CLAIM_SECONDS
+from replication.log.writes import key_claims
 from replication.models import AppliedActor
 from replication.regions.s3_endpoints import copy_marks, endpoint_connection, resumable_uploads
 from replication.regions.s3_endpoints.copy_marks import CopyMark
@@ -65,7 +64,7 @@ from rs3gw.storage.core.upload_check import describe_mismatch
 from rs3gw.storage.models import Bucket, ClockShard
 
 # If a claim is older than this, another node may have claimed the key.
-CLAIM_SAFE_SECONDS = CLAIM_SECONDS / 2
+CLAIM_SAFE_SECONDS = key_claims.CLAIM_SECONDS / 2
 # For older writes, regular comparisons are enough to find such conflicts.
 CONTENDED_SECONDS = 3600
 NOT_OURS = (
@@ -126,7 +125,7 @@ def sync_key(
         is_claimed = True
         try:
             stack.enter_context(
-                quorum_reads.lock_key(update.bucket, update.key, purpose=connection.region)
+                key_claims.lock_key(update.bucket, update.key, purpose=connection.region)
             )
         except ReadRefused:
             is_claimed = False

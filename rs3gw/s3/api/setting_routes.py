@@ -42,8 +42,11 @@ class ConsistencySerializer(Serializer):
     )
     read = serializers.ChoiceField(
         choices=[str(mode) for mode in ReadMode],
-        default=str(ReadMode.LOCAL),
-        help_text="local: this node answers alone; quorum: it asks a majority first.",
+        default=str(ReadMode.LATEST),
+        help_text=(
+            "latest: sees the writes of all nodes that are up; local: this node answers alone; "
+            "quorum: as latest, and fails without a majority."
+        ),
     )
     degrade_after_seconds = serializers.IntegerField(
         default=0,

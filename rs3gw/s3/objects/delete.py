@@ -6,6 +6,7 @@ from functools import partial
 
 from django.http import HttpResponse
 
+from cluster import selectors as cluster_selectors
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_consistency, object_writes
 from replication.log.writes.object_writes import DeleteRequest
@@ -148,7 +149,7 @@ def _prepare_delete(request: S3Request, item: xml.DeleteItem) -> DeleteRequest:
         read_repair.prepare_delete(bucket, key)
         if version_id and request.settings.lock:
             fetch_on_read.find_at_source(bucket, key, is_stored=True, version_id=version_id)
-        if is_conditional and bucket_consistency.requires_acks(bucket):
+        if is_conditional and cluster_selectors.peers():
             # It needs a claim to its key from the other members.
             delete.result = object_writes.delete_object(
                 bucket=bucket, key=key, version_id=version_id, condition=check, is_exclusive=True

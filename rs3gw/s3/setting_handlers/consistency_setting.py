@@ -24,6 +24,11 @@ from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
 from rs3gw.storage.models import Bucket
 
 _CONFIRMED_BY = {"sync": "every node has", "quorum": "most nodes have", "async": "one node has"}
+_READS = {
+    ReadMode.LATEST: "sees the writes of all nodes that are up",
+    ReadMode.LOCAL: "asks one node, and may miss the newest writes",
+    ReadMode.QUORUM: "asks most nodes",
+}
 
 
 class ConsistencyForm(JsonForm):
@@ -38,10 +43,11 @@ class ConsistencyForm(JsonForm):
         ],
     )
     read = forms.ChoiceField(
-        label="A read asks",
+        label="A read sees",
         choices=[
-            ("local", "one node: fastest, may miss the newest write (local)"),
-            ("quorum", "most nodes: sees every quorum write (quorum)"),
+            ("latest", "the writes of all nodes that are up (latest)"),
+            ("local", "what has arrived: may miss writes (local)"),
+            ("quorum", "the writes of most nodes, or fails (quorum)"),
         ],
     )
     degrade_after_seconds = CountField(
@@ -55,11 +61,11 @@ class ConsistencyForm(JsonForm):
     )
 
     def current_values(self) -> Values:
-        return dict(json.loads(bucket_consistency.consistency_of(self.bucket).to_text()))
+        return bucket_consistency.consistency_of(self.bucket).to_fields()
 
     def to_document(self, values: Values) -> bytes:
         try:
-            return make_consistency(**values).to_text().encode()
+            return json.dumps(make_consistency(**values).to_fields()).encode()
         except BadConsistency as error:
             raise forms.ValidationError({"degrade_after_seconds": error.message}) from None
 
@@ -69,16 +75,16 @@ class Handler(JsonSettingHandler):
     tab = Tab.REPLICATION
     meaning = "More nodes make a request safer, but slower."
     form = ConsistencyForm
-    defaults = json.loads(Consistency().to_text())
+    defaults = Consistency().to_fields()
     is_reset_if_omitted = True
 
     def parse(self, values: Mapping[str, Any]) -> Values:
-        return super().parse(json.loads(make_consistency(**values).to_text()))
+        return super().parse(make_consistency(**values).to_fields())
 
     def values(self, bucket: Bucket) -> Values:
         if not self.stored_text(bucket):
             return {}
-        return super().parse(json.loads(bucket_consistency.consistency_of(bucket).to_text()))
+        return super().parse(bucket_consistency.consistency_of(bucket).to_fields())
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
         wanted = make_consistency(**values)
@@ -94,8 +100,7 @@ class Handler(JsonSettingHandler):
         if modes.degrade_after_seconds:
             delay = format_duration(modes.degrade_after_seconds)
             lines.append(f"If a node is down, writes continue without it after {delay}.")
-        asked = "one node" if modes.read == ReadMode.LOCAL else "most nodes"
-        return [*lines, f"A read asks {asked} ({modes.read})."]
+        return [*lines, f"A read {_READS[modes.read]} ({modes.read})."]
 
 
 def is_degraded(bucket: Bucket) -> bool:

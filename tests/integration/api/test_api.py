@@ -298,7 +298,7 @@ def test_consistency_of_a_bucket_is_set_and_shown(api, bucket):
     path = "/api/buckets/photos/consistency/"
     assert api.get(path).json() == {
         "write": "",
-        "read": "local",
+        "read": "latest",
         "degrade_after_seconds": 0,
         "effective_write": "async",
     }

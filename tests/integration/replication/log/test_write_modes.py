@@ -19,6 +19,7 @@ from replication.log.sending import link_breakers
 from replication.log.writes import (
     bucket_consistency,
     bucket_writes,
+    key_claims,
     object_writes,
     quorum_reads,
     session_tokens,
@@ -266,7 +267,7 @@ def test_write_is_indeterminate_after_too_many_timestamp_retries(region, bucket)
 def test_conditional_write_fails_while_key_is_claimed_elsewhere(region, bucket):
     region.answers = dict.fromkeys(PEERS, b"granted")
     with pytest.raises(KeyClaimed), pytest.MonkeyPatch.context() as patch:
-        patch.setattr(quorum_reads, "CLAIM_WAIT_SECONDS_MAX", 0.05)
+        patch.setattr(key_claims, "CLAIM_WAIT_SECONDS_MAX", 0.05)
         region.answers = dict.fromkeys(PEERS, b"held")
         put(bucket, "new", condition=refuse_existing)
     assert selectors.find_entry(bucket, "new") is None

@@ -1,7 +1,7 @@
 """Claims on keys: one holder at a time, with an expiry."""
 
-from replication.log.writes import quorum_reads
-from replication.log.writes.quorum_reads import CLAIM_SECONDS, Claims
+from replication.log.writes import key_claims
+from replication.log.writes.key_claims import CLAIM_SECONDS, Claims
 
 
 def test_claimed_key_is_not_granted_to_others():
@@ -23,7 +23,7 @@ def test_claim_ends_only_by_expiry_or_release_by_its_holder():
 
 
 def test_claims_over_limit_are_refused_until_old_ones_expire(monkeypatch):
-    monkeypatch.setattr(quorum_reads, "CLAIMS_MAX", 3)
+    monkeypatch.setattr(key_claims, "CLAIMS_MAX", 3)
     claims = Claims()
     assert [claims.grant("b", f"k{i}", "one", 0.0) for i in range(4)] == [True, True, True, False]
     assert claims.grant("b", "k9", "one", CLAIM_SECONDS + 1)

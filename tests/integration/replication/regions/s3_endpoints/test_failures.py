@@ -4,7 +4,7 @@ import contextlib
 
 from replication.log.errors import ReadRefused
 from replication.log.sending import link_breakers
-from replication.log.writes import object_writes, quorum_reads
+from replication.log.writes import key_claims, object_writes
 from replication.models import Lane, PeerLink, RegionPairing, UnconfirmedKey
 from replication.regions.s3_endpoints import key_rechecks
 from replication.regions.s3_endpoints.core import IDENTITY_NAME, SourceIdentity
@@ -64,14 +64,14 @@ def test_unreachable_region_receives_changes_after_recovery(far, server):
 
 
 def test_key_sent_to_endpoint_without_quorum_is_later_checked_and_resent(far, monkeypatch):
-    claimed = quorum_reads.lock_key
+    claimed = key_claims.lock_key
 
     @contextlib.contextmanager
     def refuse(*_, **__):
         raise ReadRefused
         yield
 
-    monkeypatch.setattr(quorum_reads, "lock_key", refuse)
+    monkeypatch.setattr(key_claims, "lock_key", refuse)
     far.put("k", b"one")
     far.send()
     assert far.read("k") == b"one"
@@ -80,7 +80,7 @@ def test_key_sent_to_endpoint_without_quorum_is_later_checked_and_resent(far, mo
     far.client.put_object(
         Bucket=far.bucket.name, Key="k", Body=b"older", Metadata=replica_metadata(far, 1)
     )
-    monkeypatch.setattr(quorum_reads, "lock_key", claimed)
+    monkeypatch.setattr(key_claims, "lock_key", claimed)
     assert recheck_keys() == 1
     assert far.read("k") == b"one"
     assert not UnconfirmedKey.objects.exists()

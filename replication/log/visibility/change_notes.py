@@ -1,0 +1,182 @@
+"""The writer's side: gives promises, and tells their holders of a change before its client.
+
+A note has only numbers, and its receiver keeps them in memory. Members without clients hold no
+promise and get no notes.
+"""
+
+import secrets
+import threading
+from collections import defaultdict
+from collections.abc import Callable, Collection, Mapping
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from functools import partial
+from typing import ParamSpec, TypeVar
+
+from django.db import transaction
+
+from cluster.errors import PeerTimeout
+from cluster.rpc import start_calls
+from replication.core.events import ReplicationEvent
+from replication.log.core.promises import (
+    PROMISE_SECONDS,
+    SETTINGS_SLOT,
+    SHARDS_MAX,
+    Note,
+    Promise,
+    newest_notes,
+    slot_of,
+)
+from replication.log.entry_conversion import KEY_KINDS
+from replication.log.member_endpoints import NOTE_CHANGES, ChangeNotes
+from replication.log.visibility import promise_table
+from replication.log.visibility.promise_table import Member, lock, table
+from rs3gw.common import clock, database, identity
+from rs3gw.storage.models import ClockShard
+
+P = ParamSpec("P")
+T = TypeVar("T")
+# A note, and the members that need none because they have confirmed the change itself.
+_Unsent = tuple[Note, Collection[str]]
+# None outside of a client's request: nobody is told when a background job has changed something.
+_unsent: ContextVar[list[_Unsent] | None] = ContextVar("unsent_notes", default=None)
+
+
+def run_client_request(handle: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    """Handle a client's request, and send the notes of its changes before it is answered."""
+    unsent: list[_Unsent] = []
+    token = _unsent.set(unsent)
+    try:
+        return handle(*args, **kwargs)
+    finally:
+        _unsent.reset(token)
+        if unsent:
+            _announce(unsent)
+
+
+def is_client_request() -> bool:
+    return _unsent.get() is not None
+
+
+def add(event: ReplicationEvent, confirmed_by: Collection[str] = ()) -> None:
+    """Remember a stored change of the current request."""
+    unsent = _unsent.get()
+    if unsent is None:
+        return
+    slots = [SETTINGS_SLOT]
+    if event.kind in KEY_KINDS:
+        slots = [slot_of(event.bucket), slot_of(event.bucket, event.key)]
+    notes = [((event.actor, slot, event.seq), confirmed_by) for slot in slots]
+    if database.thread_connection().in_atomic_block:
+        transaction.on_commit(partial(unsent.extend, notes))
+    else:
+        unsent += notes
+
+
+def send_now() -> None:
+    """Send the notes of the current request before it ends."""
+    if unsent := _unsent.get():
+        _announce(unsent)
+        unsent.clear()
+
+
+def _announce(unsent: Collection[_Unsent]) -> None:
+    members = promise_table.members()
+    # A promise is given under this lock too: it either has these numbers, or is seen here.
+    with lock:
+        for note, _ in unsent:
+            table.own[note[0] % SHARDS_MAX].record(note)
+        now = clock.monotonic()
+        holders = [member.node.node_id for member in members if member.given.until > now]
+    notes = [(name, note) for name in holders for note, others in unsent if name not in others]
+    if notes:
+        _rounds.send(notes)
+
+
+@dataclass(slots=True)
+class _Round:
+    notes: dict[str, list[Note]] = field(default_factory=lambda: defaultdict(list))
+    is_done: threading.Event = field(default_factory=threading.Event)
+
+
+class _Rounds:
+    """Writers that come during a round of notes share the next; the first of them sends it."""
+
+    def __init__(self) -> None:
+        self._next = _Round()
+        self._adding = threading.Lock()
+        self._sending = threading.Lock()
+
+    def send(self, notes: Collection[tuple[str, Note]]) -> None:
+        with self._adding:
+            own, is_first = self._next, not self._next.notes
+            for node_id, note in notes:
+                own.notes[node_id].append(note)
+        if not is_first:
+            own.is_done.wait()
+            return
+        with self._sending:
+            with self._adding:
+                self._next = _Round()
+            try:
+                _deliver(own.notes)
+            finally:
+                own.is_done.set()
+
+
+_rounds = _Rounds()
+
+
+def _deliver(notes: Mapping[str, list[Note]]) -> None:
+    """Return when each member has its notes or no longer has a promise."""
+    members = promise_table.members()
+    with lock:
+        now = clock.monotonic()
+        holders = [m for m in members if m.node.node_id in notes and m.given.until > now]
+    requests = [(m.client, ChangeNotes(notes=newest_notes(notes[m.node.node_id]))) for m in holders]
+    errors = start_calls(NOTE_CHANGES, requests, timeout_seconds=PROMISE_SECONDS).wait().errors
+    ends_at = 0.0
+    for member in holders:
+        if error := errors.get(member.node.node_id):
+            with lock:
+                member.given.record_missed_note()
+                # A slow member may still rely on its promise. One that refuses is down or cut off.
+                if isinstance(error, PeerTimeout):
+                    ends_at = max(ends_at, member.given.until)
+    if (left_seconds := ends_at - clock.monotonic()) > 0:
+        clock.sleep(left_seconds)
+
+
+def give_promise(node_id: str) -> Promise:
+    """Answer a member with this node's newest numbers, and with a promise if notes reach it."""
+    _load_own_numbers()
+    member, term = promise_table.find_member(node_id), 0
+    with lock:
+        if member is not None:
+            now = clock.monotonic()
+            member.held.record_request_from_member(now)
+            term = member.given.renew(now, secrets.randbits(62) + 1)
+        writers = [(own.actor, own.newest, own.settings) for own in table.own if own.actor]
+    if member is not None and not term:
+        _send_test_note(member)
+    return {"term": term, "writers": writers}
+
+
+def _send_test_note(member: Member) -> None:
+    def on_answer(*_: object) -> None:
+        member.given.has_missed_note = False
+
+    start_calls(NOTE_CHANGES, [(member.client, ChangeNotes(notes=[]))], on_answer=on_answer)
+
+
+def _load_own_numbers() -> None:
+    """Count all that this node wrote before its start as acknowledged, settings among it."""
+    actor = identity.load().actor
+    if table.loaded_actor == actor:
+        return
+    numbers = list(ClockShard.objects.values_list("actor", "seq"))
+    database.wait_for_sync()
+    with lock:
+        for writer, seq in numbers:
+            table.own[writer % SHARDS_MAX].record((writer, SETTINGS_SLOT, seq))
+        table.loaded_actor = actor

@@ -1,0 +1,219 @@
+"""Fetches what a client's request must see and the lanes have not delivered yet.
+
+Only the events that the request concerns are fetched, from the log of their writer, so a backlog
+or a large transfer does not delay it. Usually nothing is missing, which is known from memory.
+"""
+
+import logging
+import threading
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from django.conf import settings
+from django.db import OperationalError
+from prometheus_client import Counter
+
+from cluster import selectors as cluster_selectors
+from cluster.errors import PeerTimeout
+from cluster.rpc import call
+from replication.log.core.batch_encoding import Batch, decode_batch
+from replication.log.core.promises import RENEW_SECONDS, SETTINGS_SLOT, KnownWriter, slot_of
+from replication.log.errors import ReadRefused
+from replication.log.member_endpoints import READ_CHANGES, ChangesRequest
+from replication.log.receiving import applier, copy_on_join
+from replication.log.status import member_progress
+from replication.log.visibility import change_notes, promise_requests, promise_table
+from replication.log.visibility.promise_requests import READ_WAIT_SECONDS, WRITE_WAIT_SECONDS
+from replication.log.visibility.promise_table import Member, lock
+from rs3gw.common import cache, clock, database, process_state
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage.errors import StorageBusy
+
+logger = logging.getLogger(__name__)
+FETCH_SECONDS_MAX = 5.0
+# For a member that answers from its memory, but not from its database.
+SKIP_SECONDS = 5.0
+SCOPES_MAX = 2000
+STILL_FETCHING = (
+    "This node is still fetching changes that another node has acknowledged. Retry in a moment."
+)
+FETCHES = Counter(
+    "rs3gw_latest_changes_fetches_total",
+    "Fetches of changes that a client needed before their lane had delivered them.",
+    ["outcome"],
+)
+_CHANGES = READ_CHANGES.parsed_by(decode_batch)
+_FRONTIER = "SELECT frontier FROM replication_appliedactor WHERE actor = %s"
+
+
+class _Scope(NamedTuple):
+    """A key, the keys with a prefix, or without a bucket all settings."""
+
+    bucket: str = ""
+    key: str = ""
+    is_prefix: bool = False
+
+
+class _Progress:
+    """How far this process has fetched one writer's changes of a scope."""
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        self.through = 0
+        self.has_refused_events = False
+
+
+_SETTINGS = _Scope()
+_progress: dict[tuple[int, _Scope], _Progress] = process_state.resettable({})
+_skipped_until: dict[str, float] = process_state.resettable({})
+
+
+def fetch_settings(*, is_read: bool, renews: bool = True) -> None:
+    """Fetch buckets, their settings, access keys and everything else that is not an object.
+
+    Args:
+        renews: Whether to keep the members' promises for further requests.
+    """
+    if members := _members():
+        if renews:
+            promise_requests.renewer.record_client(clock.monotonic())
+        _fetch(members, _SETTINGS, SETTINGS_SLOT, is_read=is_read)
+
+
+def fetch_key(bucket_name: str, key: str, *, is_read: bool = True) -> None:
+    """Fetch the changes of a key; for a read, raise `ReadRefused` if they are too many."""
+    if members := _members():
+        _fetch(members, _Scope(bucket_name, key), slot_of(bucket_name, key), is_read=is_read)
+
+
+def fetch_prefix(bucket_name: str, prefix: str) -> None:
+    """Fetch the changes of the keys with a prefix; raise `ReadRefused` if they are too many."""
+    scope = _Scope(bucket_name, prefix, is_prefix=True)
+    _fetch(_members(), scope, slot_of(bucket_name), is_read=True)
+
+
+def fetch_bucket(bucket_name: str) -> dict[int, int]:
+    """Like `fetch_prefix` for all keys; return the number up to which each writer was fetched."""
+    fetch_prefix(bucket_name, "")
+    return {
+        actor: progress.through
+        for (actor, scope), progress in _progress.copy().items()
+        if scope == _Scope(bucket_name, is_prefix=True) and not progress.has_refused_events
+    }
+
+
+def _members() -> Sequence[Member]:
+    return promise_table.members() if change_notes.is_client_request() else ()
+
+
+def _fetch(members: Sequence[Member], scope: _Scope, slot: int, *, is_read: bool) -> None:
+    began_at = clock.monotonic()
+    wait_seconds = READ_WAIT_SECONDS if is_read else WRITE_WAIT_SECONDS
+    for member in members:
+        if member.held.until < began_at and _may_wait():
+            promise_requests.wait_for_promises(members, began_at, wait_seconds)
+        for writer in member.writers:
+            if writer.actor and (through := writer.missing_through(slot)) and _may_wait():
+                try:
+                    _fetch_from(member, writer, scope, through, wait_seconds)
+                except ReadRefused:
+                    if is_read:
+                        raise
+
+
+def _may_wait() -> bool:
+    """Return False in a transaction, and on a new node, which copies everything anyway."""
+    return not (database.thread_connection().in_atomic_block or cluster_selectors.is_copying())
+
+
+def _fetch_from(
+    member: Member, writer: KnownWriter, scope: _Scope, through: int, wait_seconds: float
+) -> None:
+    actor = writer.actor
+    (applied,) = database.fetch_one(_FRONTIER, (actor,)) or (0,)
+    is_complete = applied >= through
+    if not is_complete:
+        request = ChangesRequest(
+            actor=actor,
+            after=applied,
+            through=through,
+            bucket=scope.bucket,
+            key=scope.key,
+            is_prefix=scope.is_prefix,
+        )
+        is_complete = _fetch_pages(member, request, _progress_of(actor, scope), wait_seconds)
+    has_settings = is_complete and scope is _SETTINGS
+    if has_settings:
+        # The process that stored them empties the caches only after its commit.
+        cache.forget()
+    with lock:
+        if writer.actor == actor:
+            writer.applied = max(writer.applied, applied)
+            if has_settings:
+                writer.settings_in_effect = max(writer.settings_in_effect, through)
+
+
+def _progress_of(actor: int, scope: _Scope) -> _Progress:
+    if len(_progress) >= SCOPES_MAX:
+        _progress.clear()
+    return _progress.setdefault((actor, scope), _Progress())
+
+
+def _fetch_pages(
+    member: Member, request: ChangesRequest, progress: _Progress, wait_seconds: float
+) -> bool:
+    """Return whether the changes are here now; concurrent requests share the work.
+
+    Raises:
+        ReadRefused: They keep arriving, but are too many. The next request goes on from here.
+    """
+    node_id, deadline = member.node.node_id, clock.monotonic() + FETCH_SECONDS_MAX
+
+    def is_due() -> bool:
+        now = clock.monotonic()
+        is_up = member.is_up(now, wait_seconds) and now >= _skipped_until.get(node_id, 0.0)
+        return is_up and progress.through < request["through"]
+
+    while is_due() and not member_progress.is_evicted_or_removed(node_id):
+        if clock.monotonic() > deadline:
+            raise ReadRefused(STILL_FETCHING)
+        if progress.lock.acquire(timeout=promise_requests.POLL_SECONDS):
+            try:
+                if is_due() and not _fetch_page(member, request, progress):
+                    break
+            finally:
+                progress.lock.release()
+    return progress.through >= request["through"]
+
+
+def _fetch_page(member: Member, request: ChangesRequest, progress: _Progress) -> bool:
+    """Fetch and store the next events; return False if the member or this node's disk fails."""
+    node_id, asked_at = member.node.node_id, clock.monotonic()
+    request["after"] = max(request["after"], progress.through)
+    try:
+        batch = call(member.client, _CHANGES, request, timeout_seconds=READ_WAIT_SECONDS)
+        if batch.events and not _store(batch, node_id):
+            progress.has_refused_events = True
+    except (Rs3gwError, OperationalError) as error:
+        FETCHES.labels("failed").inc()
+        logger.debug("cannot fetch the latest changes of %s: %s", node_id, error)
+        if isinstance(error, PeerTimeout) and member.held.heard_at > asked_at + RENEW_SECONDS:
+            _skipped_until[node_id] = clock.monotonic() + SKIP_SECONDS
+        return False
+    FETCHES.labels("done").inc()
+    progress.through = batch.through[request["actor"]]
+    return True
+
+
+def _store(batch: Batch, node_id: str) -> bool:
+    """Store fetched events; return whether none was refused."""
+    sender = applier.Sender(node_id=node_id, region=settings.RS3GW_REGION)
+    codes = [result.code for result in applier.apply_batch(batch, sender)]
+    # These are shown, but do not count as applied: their lane must still bring the body. Until
+    # then it is read from the writer.
+    early = [event for event, code in zip(batch.events, codes, strict=False) if code == "need_body"]
+    copy_on_join.merge_entries(replace(batch, events=tuple(early)))
+    if "retry" in codes:
+        raise StorageBusy
+    return "parked" not in codes

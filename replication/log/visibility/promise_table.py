@@ -1,0 +1,107 @@
+"""The promises that this node has given and holds, in memory that its web processes share."""
+
+import ctypes
+import hashlib
+import mmap
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from cluster import selectors as cluster_selectors
+from cluster.core.node import LABEL_FEATURES, Liveness, NodeInfo
+from cluster.transport import PeerClient
+from replication.log.core.promises import (
+    SHARDS_MAX,
+    GivenPromise,
+    HeldPromise,
+    KnownWriter,
+    OwnNumbers,
+)
+from rs3gw.common import process_state, shared_state
+
+FEATURE = "promises"
+# Only the rows in use take memory.
+MEMBERS_MAX = 1024
+
+
+class _Table(ctypes.Structure):
+    """`names` has a hash of the node id of each row; `own` is complete for `loaded_actor`."""
+
+    _fields_ = (
+        ("loaded_actor", ctypes.c_int64),
+        ("own", OwnNumbers * SHARDS_MAX),
+        ("names", ctypes.c_int64 * MEMBERS_MAX),
+        ("given", GivenPromise * MEMBERS_MAX),
+        ("held", HeldPromise * MEMBERS_MAX),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """Another member and its rows; `client` is for requests that must not wait for a disk."""
+
+    node: NodeInfo
+    client: PeerClient
+    given: GivenPromise
+    held: HeldPromise
+    writers: Sequence[KnownWriter]
+
+    @property
+    def is_alive(self) -> bool:
+        return self.node.liveness == Liveness.ALIVE
+
+    def is_up(self, now: float, wait_seconds: float) -> bool:
+        return self.held.is_up(now, is_alive=self.is_alive, wait_seconds=wait_seconds)
+
+
+_memory = mmap.mmap(-1, ctypes.sizeof(_Table))
+table = _Table.from_buffer(_memory)
+lock = shared_state.ProcessLock()
+_known: tuple[object, Sequence[Member]] = (None, ())
+
+
+@process_state.on_reset
+def _reset() -> None:
+    global _known
+    _known = (None, ())
+    _memory.madvise(mmap.MADV_REMOVE)
+
+
+def members() -> Sequence[Member]:
+    """Return the other members whose release knows promises, by node id."""
+    global _known
+    nodes = cluster_selectors.snapshot().members
+    known = _known
+    if known[0] is not nodes:
+        peers = {
+            _hash_of(node.node_id): node
+            for node in nodes[:MEMBERS_MAX]
+            if not node.is_self and FEATURE in node.metadata.get(LABEL_FEATURES, "").split()
+        }
+        known = _known = nodes, [_member(node, _row_of(n, peers)) for n, node in peers.items()]
+    return known[1]
+
+
+def find_member(node_id: str) -> Member | None:
+    return next((member for member in members() if member.node.node_id == node_id), None)
+
+
+def _member(node: NodeInfo, row: int) -> Member:
+    client = PeerClient(node.address, node_id=node.node_id, waits_for_sync=False)
+    return Member(node, client, table.given[row], table.held[row], tuple(table.held[row].writers))
+
+
+def _hash_of(node_id: str) -> int:
+    return int.from_bytes(hashlib.sha256(node_id.encode()).digest()[:7]) | 1
+
+
+def _row_of(name: int, current_names: Collection[int]) -> int:
+    """Return a member's row. A new member gets an empty one, or else that of a former member."""
+    with lock:
+        names: list[int] = table.names[:]
+        if name in names:
+            return names.index(name)
+        _, row = min((one, row) for row, one in enumerate(names) if one not in current_names)
+        if names[row]:
+            table.given[row], table.held[row] = GivenPromise(), HeldPromise()
+        table.names[row] = name
+        return row
