@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterable, Iterator
+from functools import partial
 
 from django.conf import settings
 from django.db import DatabaseError
@@ -62,6 +63,23 @@ def should_receive_body(sha256: str, *, from_member: bool) -> bool:
     """
     is_for_us = not from_member or identity.load().node_id in holder_ids(sha256)
     return is_for_us and not has_body(sha256)
+
+
+def fetch_body(sha256: str, size_bytes: int) -> bool:
+    """Copy a body from a member to this node; return False if it arrived damaged.
+
+    Raises:
+        BodyMissing: No reachable node has it.
+        StorageFull: This node's disk is full.
+    """
+    body = blobs.stage_raw(read_body_range(sha256, size_bytes, 0, size_bytes), stays_cached=True)
+    if body.sha256_hex != sha256:
+        body.discard()
+        return False
+    if body.inline is not None:
+        commit.run(partial(rows.upsert_inline, sha256, body.inline))
+    body.install()
+    return True
 
 
 def local_file(entry: Entry, start: int, length: int) -> BodyFile | None:

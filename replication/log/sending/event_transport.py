@@ -365,6 +365,7 @@ def send_bodies(
 
     Raises:
         PeerError: The peer does not answer, or refuses a body.
+        BodyMissing: No node has a body that the peer must take.
     """
     large = [(sha256, size) for sha256, size in dict(bodies).items() if not is_inline(size)]
     sent = SentBytes()
@@ -376,7 +377,9 @@ def send_bodies(
             if sha256 not in wanted:
                 continue
             with (
-                contextlib.suppress(BodyMissing),
+                contextlib.nullcontext()
+                if sha256 in must_take
+                else contextlib.suppress(BodyMissing),
                 _sole_transfer(client, sha256, size_bytes) as is_needed,
             ):
                 if is_needed:

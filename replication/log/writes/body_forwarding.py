@@ -27,6 +27,7 @@ from rs3gw.common import identity
 from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.disks.body_folders import BodyFile
+from rs3gw.storage.errors import BodyMissing
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
@@ -171,7 +172,7 @@ def _other_holders(bucket: Bucket, sha256: str) -> list[NodeInfo]:
 def _logged_failure(node: NodeInfo) -> Iterator[None]:
     try:
         yield
-    except (transport.PeerError, UploadAbandoned) as error:
+    except (transport.PeerError, BodyMissing, UploadAbandoned) as error:
         logger.debug("a body was not forwarded to %s: %r", node.node_id, error)
     except Exception:
         logger.exception("a body was not forwarded to %s", node.node_id)

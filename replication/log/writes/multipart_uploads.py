@@ -11,7 +11,6 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from functools import partial
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -39,7 +38,7 @@ from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.idle import Idle
-from rs3gw.storage import blobs, commit, multipart_parts, rows, selectors
+from rs3gw.storage import commit, multipart_parts, selectors
 from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
@@ -304,14 +303,8 @@ def _fetch_parts(parts: Sequence[PartInfo], *, is_sealed: bool) -> None:
         stored_bytes = encrypted_size(part.size_bytes) if is_sealed else part.size_bytes
         if (not part.size_bytes and not is_sealed) or bodies.has_body(part.sha256):
             continue
-        chunks = bodies.read_body_range(part.sha256, stored_bytes, 0, stored_bytes)
-        body = blobs.stage_raw(chunks, stays_cached=True)
-        if body.sha256_hex != part.sha256:
-            body.discard()
+        if not bodies.fetch_body(part.sha256, stored_bytes):
             raise InvalidPart(f"Part {part.number} arrived damaged. Complete the upload again.")
-        if body.inline is not None:
-            commit.run(partial(rows.upsert_inline, part.sha256, body.inline))
-        body.install()
 
 
 def _announce_ended(upload_id: str) -> None:
