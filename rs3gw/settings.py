@@ -125,6 +125,9 @@ RS3GW_BLOB_GRACE_SECONDS = envduration("RS3GW_BLOB_GRACE", 3600, minimum=0, maxi
 RS3GW_LIFECYCLE_DAY_SECONDS = envint(
     "RS3GW_LIFECYCLE_DAY_SECONDS", 86_400, minimum=1, maximum=86_400
 )
+RS3GW_LIFECYCLE_WAIT_MAX_SECONDS = envduration(
+    "RS3GW_LIFECYCLE_WAIT_MAX", 7 * 86_400, minimum=0, maximum=10 * 365 * 86_400
+)
 RS3GW_TRANSFORMS = envlist(
     "RS3GW_TRANSFORMS",
     pattern=r"[\w.]+:\w+",

@@ -216,8 +216,8 @@ def _open_expiry_record(expiry: Entry, version: Entry) -> None:
             "reason": ConflictReason.EXPIRY,
             "is_standing": False,
             "strategy": _strategy_kind(conflict_strategies.strategy_text(expiry.bucket_id)),
-            "winner_actor": expiry.actor,
-            "winner_seq": expiry.seq,
+            "winner_actor": version.actor,
+            "winner_seq": version.seq,
             "detected_at": _latest_write_time(stamps),
         },
     )

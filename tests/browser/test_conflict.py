@@ -76,3 +76,23 @@ def test_bulk_conflict_resolution_is_applied_and_undone(conflicts, open_page):
     page.locator(".messagelist", has_text="got before the decision").wait_for()
     again = selectors.find_entry(conflicts, "important/q3/figures.txt")
     assert again.headers.tags["reviewed"] == "yes"
+
+
+def test_overwritten_conditional_writes_wait_until_they_are_dismissed(conflicts, open_page):
+    def write(**more):
+        body, headers = blobs.stage([b"commit"]), ObjectHeaders()
+        return object_writes.put_object(
+            bucket=conflicts, key="7.manifest", body=body, headers=headers, **more
+        )
+
+    other = replace(write(condition=lambda _: None), actor=8192, origin_region="eu-west-1")
+    commit.run(lambda: versions.merge_entry(other, inline=None))
+    write()
+    page = open_page("/admin/storage/conflictrecord/?state__exact=open")
+    page.get_by_role("link", name="7.manifest").click()
+    page.locator("ul.served li").first.wait_for()
+    assert violations_in_both_schemes(page) == []
+    page.set_viewport_size({"width": 390, "height": 844})
+    assert overflow(page) <= 0
+    page.get_by_role("button", name="Leave the key as it is").click()
+    expect(page.get_by_text("Resolved by a person")).to_be_visible()

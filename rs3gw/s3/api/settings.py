@@ -59,6 +59,9 @@ class LifecycleRunSerializer(Serializer):
         max_length=1024,
         help_text="The `last_key` of a run that was not complete.",
     )
+    force = serializers.BooleanField(
+        default=False, help_text="Delete even if changes of other nodes or regions may be missing."
+    )
 
 
 LifecycleRunResultSerializer = serializer_of(
@@ -142,4 +145,4 @@ class LifecycleRunView(APIView):
     )
     def post(self, request: Request, data: Data, name: str) -> RunResult:
         """Delete and abort now what the saved rules ask for, for about 20 seconds at most."""
-        return run_now(selectors.get_bucket(name), after=data["after"])
+        return run_now(selectors.get_bucket(name), after=data["after"], is_forced=data["force"])

@@ -4,6 +4,7 @@ A run does a limited amount of work and stores a checkpoint; the next run contin
 Deletes are replicated like those of clients, so one node of a region does them: the first by name
 of those that are reachable. Each node aborts its own uploads, which the others do not know.
 Of a mirror's regions, only the main region deletes; the other one gets its deletes.
+Nothing is deleted while others may have changes that are not here; see `expiry_waits`.
 An operator can also run the rules of one bucket at once, on any node.
 """
 
@@ -11,7 +12,7 @@ import contextlib
 import json
 import logging
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime
 from pathlib import Path
@@ -22,6 +23,7 @@ from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
 from replication.log.errors import WriteRefused, WritesHeld
 from replication.log.writes import bucket_consistency, multipart_uploads, object_writes
+from replication.log.writes.object_writes import DeleteRequest
 from replication.regions import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.regions.standby.lifecycle_limits import ExpiryLimit
@@ -37,16 +39,20 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     RuleSet,
     should_abort_upload,
 )
+from rs3gw.s3.lifecycle.expiry_waits import ChangesUnseen, ExpiryWaits
 from rs3gw.s3.lifecycle.version_groups import (
     PAGE_ROWS,
+    VersionGroup,
     history_expiry_rules,
     lifecycle_rules,
     scan_version_groups,
 )
-from rs3gw.storage import selectors
+from rs3gw.storage import rows, selectors, version_attributes
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
+from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
 KEYS_PER_RUN_MAX = 1_000_000
@@ -79,6 +85,12 @@ class _VersionChanged(Rs3gwError):
     """A version has changed since the decision to delete it."""
 
 
+class _SettingsChanged(Rs3gwError):
+    code = "SlowDown"
+    retryable = True
+    default_message = "The bucket's settings have changed meanwhile. Run its lifecycle rules again."
+
+
 def run() -> bool:
     """Do the next part of the work, unless another thread does or this node is unconfirmed.
 
@@ -106,11 +118,12 @@ def run() -> bool:
         _running.release()
 
 
-def run_now(bucket: Bucket, *, after: str = "") -> RunResult:
+def run_now(bucket: Bucket, *, after: str = "", is_forced: bool = False) -> RunResult:
     """Apply a bucket's saved rules now, beginning after a key.
 
     Raises:
         NodeUnconfirmed, WriteRefused: This node cannot delete now.
+        ChangesUnseen: Changes of other nodes may be missing here, and the run is not forced.
         S3Error: The bucket's versions are being imported.
     """
     node_confirmation.require_confirmed()
@@ -133,6 +146,7 @@ def run_now(bucket: Bucket, *, after: str = "") -> RunResult:
         now=clock.utcnow(),
         day_seconds=settings.RS3GW_LIFECYCLE_DAY_SECONDS,
         start=Checkpoint(bucket.name, after),
+        is_forced=is_forced,
         is_late=lambda: clock.monotonic() > deadline,
     )
     with capture.caused_by(lambda: capture.LIFECYCLE):
@@ -179,6 +193,7 @@ class LifecycleScan:
         start: Checkpoint,
         keys_max: int = KEYS_PER_RUN_MAX,
         is_late: Callable[[], bool] = lambda: False,
+        is_forced: bool = False,
     ) -> None:
         self.position = start
         self.should_retry = False
@@ -187,10 +202,17 @@ class LifecycleScan:
         self._keys_left = keys_max
         self._is_late = is_late
         self._result = RunResult()
+        self._waits = ExpiryWaits(is_forced=is_forced)
 
     def run(self, *, is_acting: bool) -> None:
         """Abort this node's old uploads, and delete expired versions if it `is_acting`."""
-        for bucket in sorted(selectors.list_buckets(), key=lambda bucket: bucket.name):
+        buckets, first = selectors.list_buckets(), self.position.bucket
+        self._walk_buckets(buckets, is_acting=is_acting)
+        last = self.position.bucket
+        self._waits.save({b.name for b in buckets if b.name < first or (last and b.name >= last)})
+
+    def _walk_buckets(self, buckets: Sequence[Bucket], *, is_acting: bool) -> None:
+        for bucket in buckets:
             rules = RuleSet(lifecycle_rules(bucket) + history_expiry_rules(bucket))
             if bucket.name < self.position.bucket or not any(rule.is_enabled for rule in rules):
                 continue
@@ -204,6 +226,9 @@ class LifecycleScan:
                 may_delete = is_acting and not bucket.writes_held_for
                 if may_delete and not self._walk_bucket(bucket, rules):
                     return
+            except (ChangesUnseen, _SettingsChanged) as reason:
+                logger.info("%s is left for the next run: %s", bucket.name, reason)
+                self.should_retry = True
             except WriteRefused as refusal:
                 logger.warning("lifecycle rules stop until the next run: %s", refusal)
                 return
@@ -225,7 +250,7 @@ class LifecycleScan:
             return True
         limit = ExpiryLimit(bucket)
         deleted_before = self._result.older_versions
-        for group in scan_version_groups(bucket, deleting, self._now, after=self.position.key):
+        for group, deletions in self._decide(bucket, deleting):
             if limit.is_stopped or not mirror_terms.is_main_for(bucket):
                 return True
             # A key may be left half done if that is progress: deleted versions are not read again.
@@ -234,24 +259,52 @@ class LifecycleScan:
                 return False
             self._keys_left -= group.is_first
             by_id = {entry.version_id: entry for entry in group.entries}
-            for deletion in group.deletions(deleting, self._now, self._day_seconds):
+            for deletion in deletions:
+                self._catch_up(bucket)
                 if limit.admit(by_id[deletion.version_id]):
-                    self._delete(bucket, by_id[deletion.version_id], deletion)
+                    self._delete(bucket, by_id[deletion.version_id], deletion, deleting)
             if group.is_last:
                 self.position = Checkpoint(bucket.name, group.key)
                 deleted_before = self._result.older_versions
         return True
 
-    def _delete(self, bucket: Bucket, entry: Entry, deletion: Deletion) -> None:
+    def _decide(
+        self, bucket: Bucket, rules: RuleSet
+    ) -> Iterator[tuple[VersionGroup, list[Deletion]]]:
+        """Yield the versions after `position`, with those that are due.
+
+        Other nodes are asked only when something is due. Its key is then read again.
+        """
+        asked_for = None
+        while True:
+            for group in scan_version_groups(bucket, rules, self._now, after=self.position.key):
+                deletions = group.deletions(rules, self._now, self._day_seconds)
+                if deletions and group.key != asked_for and self._catch_up(bucket):
+                    asked_for = group.key
+                    break
+                yield group, deletions
+            else:
+                return
+
+    def _catch_up(self, bucket: Bucket) -> bool:
+        """Wait for the changes of other nodes, unless that was just done; return whether it did."""
+        is_needed = not self._waits.is_up_to_date(bucket)
+        if is_needed:
+            self._waits.catch_up(bucket)
+        return is_needed
+
+    def _delete(self, bucket: Bucket, entry: Entry, deletion: Deletion, rules: RuleSet) -> None:
         is_current = deletion.kind == DeletionKind.EXPIRE_CURRENT
+        _require_same_settings(bucket)
         bucket_consistency.preflight(bucket)
+        delete = DeleteRequest(
+            key=entry.key,
+            version_id=None if is_current else entry.version_id,
+            condition=self._unchanged_condition(entry, is_current=is_current),
+            cause=_expiry_cause(entry, deletion, rules),
+        )
         try:
-            object_writes.delete_object(
-                bucket=bucket,
-                key=entry.key,
-                version_id=None if is_current else entry.version_id,
-                condition=self._unchanged_condition(entry, is_current=is_current),
-            )
+            object_writes.expire_object(bucket, delete)
         except WriteRefused:
             raise
         except Rs3gwError as error:
@@ -267,6 +320,8 @@ class LifecycleScan:
         def condition(current: Entry | None) -> None:
             if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
                 raise _VersionChanged("It was written or deleted meanwhile.")
+            if current.is_latest != entry.is_latest or _own_tags(current) != entry.headers.tags:
+                raise _VersionChanged("Its tags or its newer versions have changed meanwhile.")
             if not is_current:
                 object_lock.check_delete(current.headers.lock, self._now, bypasses=False)
 
@@ -292,6 +347,8 @@ class LifecycleScan:
                     now=self._now,
                     day_seconds=self._day_seconds,
                 ):
+                    self._waits.catch_up_with_members(bucket)
+                    _require_same_settings(bucket)
                     # It may have been completed or aborted concurrently.
                     with contextlib.suppress(NoSuchUpload):
                         multipart_uploads.abort_upload(upload=upload)
@@ -302,6 +359,31 @@ class LifecycleScan:
                 return len(uploads) <= PAGE_ROWS
             key_marker, id_marker = uploads[PAGE_ROWS - 1].key, uploads[PAGE_ROWS - 1].upload_id
         return True
+
+
+def _require_same_settings(bucket: Bucket) -> None:
+    current = selectors.find_bucket(bucket.name)
+    if current is None or (current.pk, current.settings_revision) != (
+        bucket.pk,
+        bucket.settings_revision,
+    ):
+        raise _SettingsChanged
+
+
+def _own_tags(entry: Entry) -> Mapping[str, str]:
+    """Return a version's tags as a scan reads them, without those merged from concurrent writes."""
+    assert entry.row_id is not None
+    return rows.read_entries([entry.row_id])[0].headers.tags
+
+
+def _expiry_cause(entry: Entry, deletion: Deletion, rules: RuleSet) -> str:
+    # Members of an earlier release would choose another winner in a conflict.
+    if cluster_selectors.nodes_without(cluster_conf.WRITE_CAUSES):
+        return ""
+    used = (rule for rule in rules.for_key(entry.key) if rule.rule_id == deletion.rule_id)
+    if not any(rule.effective_filter().tags for rule in used):
+        return write_causes.EXPIRY
+    return write_causes.expiry_by_tags(version_attributes.read(VersionDot(entry.actor, entry.seq)))
 
 
 def _has_expiration(rule: LifecycleRule) -> bool:

@@ -28,6 +28,7 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
 from rs3gw.s3.lifecycle.core.lifecycle_xml import from_json, is_warmer, referenced_classes
 from rs3gw.s3.response import HeaderTarget
 from rs3gw.storage import listing
+from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
@@ -119,6 +120,7 @@ def group_by_key(
     """
     group = VersionGroup()
     newer: Entry | None = None
+    successor: Entry | None = None
     for entry in entries:
         is_same_key = newer is not None and newer.key == entry.key
         if newer is not None and not is_same_key:
@@ -129,10 +131,22 @@ def group_by_key(
             noncurrent = group.newer_noncurrent + sum(not one.is_latest for one in group.facts)
             group = VersionGroup(newer_noncurrent=noncurrent, is_first=False)
         group.entries.append(entry)
-        group.facts.append(_version_facts(entry, newer if is_same_key else None, now))
+        if newer is None or not is_same_key:
+            successor = None
+        elif not _has_lost_against(newer, entry):
+            successor = newer
+        group.facts.append(_version_facts(entry, successor, now))
         newer = entry
     if group.entries:
         yield replace(group, is_last=True)
+
+
+def _has_lost_against(newer: Entry, entry: Entry) -> bool:
+    """Return whether `newer` is an expiry that had not seen a version, and so did not hide it."""
+    if newer.is_latest or not write_causes.is_expiry(newer):
+        return False
+    written = entry.as_written()
+    return not newer.context.covers(written.actor, written.seq)
 
 
 def _version_facts(entry: Entry, newer: Entry | None, now: datetime) -> VersionFacts:

@@ -20,8 +20,10 @@ from rs3gw.storage import (
     rows,
     selectors,
     unused_bodies,
+    version_attributes,
     versions,
 )
+from rs3gw.storage.core.attribute_merging import Attribute
 from rs3gw.storage.core.conflict_ids import entry_from_json, entry_to_json
 from rs3gw.storage.core.conflict_winner import make_strategy
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, ResolvedConflict
@@ -301,3 +303,38 @@ def test_overwritten_conditional_writes_wait_for_a_person_in_any_order(bucket, v
     for order in permutations([*rivals, later]):
         [(_, state, is_standing, *_)], _ = state_after(order)
         assert (state, is_standing) == (ConflictState.OPEN, False)
+
+
+def expiry_of(bucket, version, **values):
+    headers = ObjectHeaders(cause="expiry")
+    return entry_of(
+        bucket, 1, 2, 9, follows=[version], is_tombstone=True, sha256="", headers=headers, **values
+    )
+
+
+@pytest.mark.parametrize("rule", ["", FIRST, MERGE, LARGEST, "of a later release"])
+def test_expiry_loses_against_an_earlier_concurrent_write_in_any_order(bucket, rule):
+    Bucket.objects.update(resolution=rule)
+    old = entry_of(bucket, 1, 1, 1)
+    for order in permutations(
+        [old, entry_of(bucket, 2, 1, 2, follows=[old]), expiry_of(bucket, old)]
+    ):
+        assert state_after(order)[1] == [(1, False), (2, True)]
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "is_kept"),
+    [
+        ("legal_hold", {"hold": "ON"}, True),
+        ("retention", {"mode": "COMPLIANCE", "until": "2999-01-01T00:00:00.000Z"}, True),
+        ("retention", {"mode": "COMPLIANCE", "until": "2001-01-01T00:00:00.000Z"}, False),
+        ("tagging", {"seen": "yes"}, False),
+    ],
+)
+def test_version_is_kept_if_its_expiry_has_missed_a_lock(bucket, name, value, is_kept):
+    merge_entries(old := entry_of(bucket, 1, 1, 1, version_id="v"))
+    change = Attribute(name, value, Stamp(2, 1, old.hlc + 1))
+    commit.run(lambda: version_attributes.write(version_attributes.VersionDot(1, 1), change))
+    merge_entries(expiry_of(bucket, old, version_id="v"))
+    assert ConflictRecord.objects.filter(state=ConflictState.OPEN).exists() == is_kept
+    assert KeptBody.objects.filter(sha256=old.sha256).exists() == is_kept

@@ -90,7 +90,7 @@ def test_objects_expire_when_they_are_due_and_not_before():
 
 
 def test_run_with_a_delete_that_may_succeed_later_does_not_count_as_done(monkeypatch):
-    def refuse(**_):
+    def refuse(*_):
         raise StorageBusy
 
     bucket = make("photos", EXPIRES)
@@ -98,7 +98,7 @@ def test_run_with_a_delete_that_may_succeed_later_does_not_count_as_done(monkeyp
     later = clock.utcnow() + timedelta(days=3)
     monkeypatch.setattr(clock, "utcnow", lambda: later)
     with monkeypatch.context() as patch:
-        patch.setattr(object_writes, "delete_object", refuse)
+        patch.setattr(object_writes, "expire_object", refuse)
         assert not expiry_run.run()
     assert expiry_run.run()
     assert keys(bucket) == []
@@ -298,3 +298,21 @@ def test_versions_are_batched_by_key_and_count():
         for found in part.facts
     ]
     assert replaced == [None, None, 5, 4, 3, 2, None]
+
+
+def test_version_is_not_noncurrent_since_an_expiry_that_it_has_beaten():
+    def version(day, **more):
+        written = datetime(2020, 1, day, tzinfo=UTC)
+        return Entry(
+            bucket_id=1,
+            key="k",
+            actor=day,
+            seq=1,
+            last_modified=written,
+            is_latest=day == 9,
+            **more,
+        )
+
+    expiry = version(2, is_delete_marker=True, headers=ObjectHeaders(cause="expiry"))
+    [group] = group_by_key(iter([version(9), expiry, version(1)]), now=clock.utcnow())
+    assert group.facts[-1].became_noncurrent_at.day == 9

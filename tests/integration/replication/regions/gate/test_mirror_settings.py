@@ -73,9 +73,10 @@ def lock(days=0, mode="GOVERNANCE"):
 
 def expire():
     later = clock.utcnow() + timedelta(days=9)
-    expiry_run.LifecycleScan(now=later, day_seconds=86_400, start=expiry_run.Checkpoint()).run(
-        is_acting=True
-    )
+    # No worker finishes the first copy here, for which the rules would wait.
+    expiry_run.LifecycleScan(
+        now=later, day_seconds=86_400, start=expiry_run.Checkpoint(), is_forced=True
+    ).run(is_acting=True)
 
 
 def waiting():
