@@ -99,6 +99,11 @@ def sign(request: PeerRequest, secret: str) -> dict[str, str]:
     return headers
 
 
+def is_clock_refusal(message: str) -> bool:
+    """Return whether a peer's error says that `verify` refused the request for its time."""
+    return "The sender's clock is" in message
+
+
 def verify(
     *, method: str, target: str, headers: Mapping[str, str], secret: str, now: float
 ) -> PeerRequest:

@@ -3,6 +3,7 @@
 from django.urls import path
 
 from cluster.peer.serving import routes
+from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.regions import peer_views as regions
 from replication.regions import share_comparison
@@ -38,6 +39,7 @@ urlpatterns = [
         read_answers.handle_entry_request,
         read_answers.handle_piece_request,
     ),
+    *routes(peer_clocks.handle_clock_request),
     *routes(failover.decisions, failover.drill_step, failover.node_reports),
     *routes(failover.take_over, mirror_digests.handle_digests),
 ]

@@ -44,6 +44,7 @@ INSTALLED_APPS = [
 # The modules that declare background tasks; see `rs3gw.common.background_tasks.declarations`.
 TASK_MODULES = [
     "cluster.tasks",
+    "replication.clocks.tasks",
     "replication.regions.failover.tasks",
     "replication.regions.mirrors.tasks",
     "replication.regions.tasks",

@@ -23,6 +23,7 @@ from cluster.services import (
     token_admission,
 )
 from replication import member_changes
+from replication.clocks import clock_recovery, stored_timestamps
 from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, kinds
@@ -67,10 +68,12 @@ from replication.repair import eviction, index_repair, returned_members, writer_
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import body_checks, disk_moves, disk_reports, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
+from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.monitoring import prometheus_metrics, task_list
 from rs3gw.notifications import (
     capture,
     delivery,
+    queue_redating,
     queue_sync,
     recovery,
     shared_targets,
@@ -95,6 +98,7 @@ def connect() -> None:
     _connect_gossip()
     _connect_peer_secrets()
     _connect_log()
+    _connect_clock_recovery()
     _connect_s3()
     _connect_notifications()
     _connect_monitoring()
@@ -174,6 +178,12 @@ def _connect_log() -> None:
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
+
+
+def _connect_clock_recovery() -> None:
+    clock_jumps.on_jump.connect(clock_recovery.handle_jump)
+    stored_timestamps.redate_notifications.connect(queue_redating.redate_queues)
+    stored_timestamps.redate_attached.connect(queue_redating.redate_attached)
 
 
 def _connect_monitoring() -> None:

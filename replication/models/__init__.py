@@ -1,6 +1,7 @@
 """Database models of replication."""
 
 from replication.models.bandwidth_limit import BandwidthLimit, LimitScope
+from replication.models.clock_reading import ClockReading
 from replication.models.grants import ClaimedBucket, ReplicationGrant, Unsent
 from replication.models.healing import (
     DamagedBody,
@@ -69,6 +70,7 @@ __all__ = [
     "BucketOpening",
     "BucketReplicationConfig",
     "ClaimedBucket",
+    "ClockReading",
     "Comparison",
     "CopyJob",
     "CopyKind",

@@ -96,6 +96,7 @@ class ContactAnswer(TypedDict):
     has_worker: bool
     nodes: tuple[int, int]
     has_objects_at_risk: NotRequired[bool]
+    has_parked_changes: NotRequired[bool]
 
 
 class StrategyQuery(TypedDict):

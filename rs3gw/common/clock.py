@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
+from pathlib import Path
 
 # Wall-clock seconds since 1970-01-01 UTC.
 now = time.time
@@ -22,6 +23,19 @@ sleep = time.sleep
 def now_ms() -> int:
     """Return wall-clock milliseconds since 1970-01-01 UTC."""
     return time.time_ns() // 1_000_000
+
+
+def uptime_ms() -> int:
+    """Return the milliseconds since this machine has booted, including those that it slept."""
+    return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
+
+
+def boot_id() -> str:
+    """Return a text that changes when this machine boots; "" if the system hides it."""
+    try:
+        return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
+    except OSError:
+        return ""
 
 
 def from_ms(milliseconds: int) -> datetime:

@@ -10,6 +10,7 @@ from django.conf import settings
 from replication.log.core.link_report_format import ReportedLink
 from replication.log.status.link_reports import LinkReport
 from replication.regions.failover import main_sites, report_exchange
+from replication.regions.openings import selectors as openings
 from replication.regions.sync_status.canaries import LinkSyncStatus
 from replication.regions.sync_status.core.region_contact import Contact, ContactState
 from replication.regions.sync_status.region_watch import WatchReport
@@ -139,6 +140,10 @@ def reachability_findings(
             yield Finding("info", f"{name} has paused replication to this region", detail)
         elif name in by_name:
             yield from _incoming_link_findings(by_name[name], watch)
+        # What the gate refuses has a finding of its own.
+        if contact.has_parked_changes and not _has_refusal_finding(name):
+            detail = f"The overview of {name} shows why, for example a clock that is ahead."
+            yield Finding("warn", f"Changes of {name} are stuck and missing here", detail)
         if contact.has_objects_at_risk:
             detail = (
                 "A disk there has failed or objects are damaged, so some may be unreadable there. "
@@ -150,6 +155,10 @@ def reachability_findings(
             yield Finding(
                 "info", headline, "The region still answers.", [_open_region_button(name)]
             )
+
+
+def _has_refusal_finding(region: str) -> bool:
+    return any(one.is_problem and one.region == region for one in openings.refused_changes())
 
 
 def _incoming_link_findings(report: LinkReport, watch: WatchReport) -> Iterator[Finding]:

@@ -26,6 +26,7 @@ from rs3gw.common import clock, node_confirmation
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.console import nodes
+from rs3gw.console.clock_findings import clock_findings
 from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import Finding, abbreviated_list, format_change_count
 from rs3gw.console.disk_findings import disk_findings
@@ -42,6 +43,7 @@ QUOTA_LOW, QUOTA_FULL = 0.8, 0.95
 def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> list[Finding]:
     stuck = [Finding("warn", job.title, job.problem, [OPEN_WORK]) for job in jobs if job.problem]
     return [
+        *clock_findings(),
         *_pause_findings(links),
         *_failover_findings(),
         *_mirror_offer_findings(),

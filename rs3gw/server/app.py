@@ -22,8 +22,10 @@ from django.http.response import HttpResponseBase, HttpResponseNotFound
 from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
+from replication.clocks.peer_clocks import CLOCK
 from replication.log.receiving import deferral
 from rs3gw.common import clock
+from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.database import release_connections, thread_connection
 from rs3gw.common.logs import request_ids, request_log
 from rs3gw.s3.core.errors import error_xml
@@ -182,12 +184,14 @@ def s3_port_app() -> WsgiApp:
             set_urlconf(None)
             is_monitoring = _is_monitoring(environ["PATH_INFO"])
             if not is_monitoring:
+                clock_jumps.check()
                 deferral.before_client_request()
             chunks: Iterable[bytes] = control(environ, start_response)
             if is_monitoring or _wait_until_durable(thread_connection(), environ):
                 return chunks
             chunks.close()  # type: ignore[attr-defined]
             return _disk_failure_response(start_response, is_s3=False)
+        clock_jumps.check()
         deferral.before_client_request()
         ClientRequests.count += 1
         return endpoint(environ, start_response)
@@ -240,6 +244,9 @@ def peer_view(request: WSGIRequest) -> HttpResponseBase:
         match = _resolve_peer_path(request.path_info)
     except Resolver404:
         return HttpResponseNotFound(b"")
+    # Nodes whose clocks jump together ask each other while they handle that.
+    if request.path_info != CLOCK.path:
+        clock_jumps.check()
     started = clock.monotonic()
     request_ids.begin(request.META.get(request_ids.ENVIRON_KEY, ""))
     response: HttpResponseBase = match.func(request, *match.args, **match.kwargs)

@@ -7,7 +7,7 @@ from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
 from rs3gw.common import identity, live_columns, shared_state, stopping
-from rs3gw.common.background_tasks import status_socket
+from rs3gw.common.background_tasks import clock_jumps, status_socket
 from rs3gw.common.environment.broker_url import redis_program
 from rs3gw.server import migrating, token_startup, unconfirmed_start
 from rs3gw.server.broker import EmbeddedBroker
@@ -26,6 +26,7 @@ def prepare() -> EmbeddedBroker | None:
     if not shared_state.has_supervisor():
         migrating.wait_for_tables()
     identity.load()
+    clock_jumps.start_watching()
     live_columns.copy_from_other_processes()
     if not shared_state.has_supervisor():
         unconfirmed_start.detect_restore_or_copy()

@@ -15,7 +15,7 @@ from cluster.certificates import TlsMode
 from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, live_columns, stopping
-from rs3gw.common.background_tasks import declarations, status_socket
+from rs3gw.common.background_tasks import clock_jumps, declarations, status_socket
 from rs3gw.common.environment.cpu_cores import PROCESSES_MAX
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
@@ -68,6 +68,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
         count_max=settings.RS3GW_WEB_PROCESSES,
         numbers=process_numbers(),
     )
+    clock_jumps.start_watching()
     process_metrics.create_wakeup_fds(process_numbers())
     # Two ports, and the files and outgoing connections of their requests.
     _raise_open_file_limit(2 * settings.RS3GW_CONNECTIONS_MAX + 4096)

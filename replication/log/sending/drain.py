@@ -48,6 +48,7 @@ from replication.log.sending.lane_routes import route_of
 from replication.log.status import lane_counters
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane
 from rs3gw.common import clock, database, identity, stopping
+from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 from rs3gw.common.logs.log_format import fields
@@ -227,6 +228,7 @@ class BatchPipeline:
         """
         try:
             while clock.monotonic() < deadline and not stopping.is_stopping():
+                clock_jumps.check()
                 batch, self._next = self._next, None
                 if batch is None:
                     self._flush_pending_outcome()

@@ -175,3 +175,13 @@ def recent_reports() -> list[LinkReport]:
         )
         for row in rows
     ]
+
+
+def has_parked_changes_for(region: str) -> bool:
+    """Return whether this node or a member has changes that a region has refused."""
+    reported = [one.links for one in recent_reports() if one.kind == DestinationKind.MEMBER]
+    return any(
+        link.parked and (link.kind, link.destination) == (DestinationKind.REGION, region)
+        for links in (local_links(), *reported)
+        for link in links
+    )

@@ -217,7 +217,7 @@ def _update_remote_key(
             prepared = prepare_version(update.bucket, entry, rule, remote.features.known)
             _put_tags(remote, prepared.headers.tags)
         return 0, step
-    if update.bucket.versioning and keeps_newer_version(wanted, found, rule):
+    if update.bucket.versioning and keeps_newer_version(entry, found, rule):
         return 0, Step.NOTHING
     sent_bytes = _copy(remote, update, entry, ready)
     _remove_old_sidecar(remote, update, mark)
@@ -269,11 +269,17 @@ def _copy(remote: RemoteKey, update: KeyUpdate, entry: Entry, ready: _PreparedUp
     )
 
 
-def keeps_newer_version(wanted: SourceIdentity, found: DestinationState | None, rule: Rule) -> bool:
+def keeps_newer_version(entry: Entry, found: DestinationState | None, rule: Rule) -> bool:
     """Return whether the rule keeps a newer remote version that was deleted here."""
     if rule.version_deletes or found is None or found.identity is None:
         return False
-    return found.identity.order_key() > wanted.order_key()
+    there = found.identity
+    # The copy keeps its timestamp when a clock that was ahead is corrected.
+    if entry.context.covers(there.actor, there.seq):
+        return False
+    stored = key_heads.find_by_dot(entry.bucket_id, entry.key, (there.actor, there.seq))
+    order = there.order_key() if stored is None else stored.stamp.order_key()
+    return order > copy_identity(entry, rule).order_key()
 
 
 def _delete(remote: RemoteKey, found: DestinationState | None, mark: CopyMark) -> Step:

@@ -242,7 +242,7 @@ def _remote_object_differs(
             copy.at(one.key), source, one.entry.key, head, one.entry, one.rule
         )
     wanted = one.identity
-    if wanted is not None and source.versioning and keeps_newer_version(wanted, found, one.rule):
+    if wanted is not None and source.versioning and keeps_newer_version(one.entry, found, one.rule):
         return False
     return is_out_of_date(wanted, found)
 

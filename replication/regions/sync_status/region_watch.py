@@ -18,6 +18,7 @@ from cluster.rpc import call_many
 from cluster.rpc.membership_endpoints import PING
 from cluster.transport import PeerClient
 from replication.log.sending import event_transport, link_breakers
+from replication.log.status import link_reports
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.region_endpoints import CONTACT, ContactAnswer
 from replication.regions.sending import region_routes
@@ -152,6 +153,11 @@ def _probe(regions: Sequence[ReplicationRegion]) -> dict[str, Contact]:
     return results | _probe_each_region({n: clients[n] for n in clients if results[n].is_lost})
 
 
+def paired_nodes() -> list[PeerClient]:
+    """Return the nodes of all paired regions that are not paused."""
+    return [client for region in _watched() for client in _region_node_clients(region)]
+
+
 def _region_node_clients(region: ReplicationRegion) -> list[PeerClient]:
     try:
         return list(event_transport.peer_clients(region_routes.region_destination(region)))
@@ -209,6 +215,7 @@ def _contact_from_response(answer: ContactAnswer) -> Contact:
     contact = Contact(
         has_paused=answer["has_paused"],
         has_objects_at_risk=answer.get("has_objects_at_risk", False),
+        has_parked_changes=answer.get("has_parked_changes", False),
         nodes_up=min(nodes_up, nodes),
         nodes=nodes,
     )
@@ -229,4 +236,5 @@ def handle_probe(caller: Caller, _: None) -> ContactAnswer:
         ),
         "nodes": (sum(node.state != NodeState.FAILED for node in members), len(members)),
         "has_objects_at_risk": body_health.has_objects_at_risk(),
+        "has_parked_changes": link_reports.has_parked_changes_for(caller.region),
     }

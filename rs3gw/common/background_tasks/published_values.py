@@ -29,6 +29,11 @@ def merge(others: Mapping[str, Sequence[Any]]) -> None:
                 _put(name, entry)
 
 
+def forget_all() -> None:
+    with _lock:
+        _values.clear()
+
+
 def find(name: str) -> Any:
     return _values.get(name, (0.0, None))[1]
 

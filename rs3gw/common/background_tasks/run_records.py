@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from rs3gw.common import clock, node_confirmation, process_state
+from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.background_tasks.declarations import Declaration
 from rs3gw.common.background_tasks.error_summary import summarize
 
@@ -102,6 +103,7 @@ def run(task: Declaration, work: Callable[[], T], arguments: str = "") -> T | No
         record.running.append((arguments, started_at))
     error = ""
     try:
+        clock_jumps.check()
         return work()
     except BaseException as raised:
         error = summarize(raised)

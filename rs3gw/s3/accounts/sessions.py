@@ -29,6 +29,8 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.model import Principal
 
+# As for a signature. A session from a clock that was a year ahead would work for a year.
+ISSUED_AHEAD_MS_MAX = 15 * 60_000
 END_SCOPE = "session_end"
 KEY_ID = re.compile(r"ASIA[A-Z0-9]{16}")
 # No user id has a colon, so a web identity cannot impersonate a user.
@@ -187,6 +189,8 @@ def validate_session(session: Session) -> cached_users.CachedKey | None:
     """
     if session.expires_at_ms <= clock.now_ms():
         raise S3Error("ExpiredToken", "The session has expired. Request new credentials.")
+    if session.created_at_ms > clock.now_ms() + ISSUED_AHEAD_MS_MAX:
+        raise S3Error("ExpiredToken", "A wrong clock dated this session. Request new credentials.")
     if group_claim.is_outdated(session.claims, session.limits):
         raise S3Error("ExpiredToken", "A policy on groups has changed. Request new credentials.")
     source = None

@@ -37,6 +37,7 @@ class Contact:
         error: Why the requests failed.
         has_paused: Whether that region has paused its replication to this one.
         has_objects_at_risk: Whether objects there lack copies because of a disk, or are damaged.
+        has_parked_changes: Whether changes wait there that this region has refused.
         nodes: The number of its nodes; 0 if it does not report them.
     """
 
@@ -45,6 +46,7 @@ class Contact:
     error: str = ""
     has_paused: bool = False
     has_objects_at_risk: bool = False
+    has_parked_changes: bool = False
     nodes_up: int = 0
     nodes: int = 0
 

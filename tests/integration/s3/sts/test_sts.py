@@ -117,6 +117,14 @@ def test_get_caller_identity_returns_user_or_assumed_role(sts):
     assert (named["UserId"], named["Account"]) == ("shop:report", "root")
 
 
+def test_session_from_a_clock_that_was_ahead_is_refused(sts, monkeypatch):
+    tomorrow = clock.now_ms() + 86_400_000
+    with monkeypatch.context() as patch:
+        patch.setattr(clock, "now_ms", lambda: tomorrow)
+        answer = sts.assume_role(**ROLE)
+    assert read_outcome(using(answer)) == "ExpiredToken"
+
+
 def test_session_expires_and_leaves_the_list(sts, monkeypatch):
     answer = sts.assume_role(**ROLE, DurationSeconds=900)
     assert read_outcome(using(answer)) == "ok"

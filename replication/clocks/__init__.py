@@ -1,0 +1,1 @@
+"""Recovery from a wall clock that was ahead."""

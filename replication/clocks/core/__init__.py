@@ -1,0 +1,1 @@
+"""Decides whether a clock was corrected, and what the times were that it showed wrongly."""

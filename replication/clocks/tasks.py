@@ -1,0 +1,42 @@
+"""Background tasks of the recovery from a wrong clock."""
+
+from contextlib import suppress
+
+from django.conf import settings
+
+from cluster import selectors as cluster
+from replication.clocks import clock_recovery
+from replication.log import entry_conversion, event_log
+from replication.log.errors import ControlError
+from replication.models import ClockReading, ReplicationEventRecord
+from replication.repair.anti_entropy import comparison_jobs
+from rs3gw.common import clock, hlc
+from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.storage import blobs, commit, redating
+
+
+@background_task("replication.clocks.tasks.check_clock", Every(5.0, "check-clock"))
+def check_clock(**_: object) -> bool:
+    """Correct the times that a clock stored while it was ahead, once it is known to be right."""
+    return clock_recovery.recover() and _finish_correction()
+
+
+def _finish_correction() -> bool:
+    """Do what no request has to wait for; return whether nothing is left."""
+    reading = ClockReading.objects.filter(unchecked_since_ms__gt=0).first()
+    if reading is None:
+        return True
+    if clock.now_ms() < reading.wall_ms + settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000:
+        return False
+    moved = ReplicationEventRecord.objects.filter(hlc__gte=hlc.pack(reading.unchecked_since_ms))
+    for row_ids in redating.id_batches(moved.filter(body_size_bytes__gt=0)):
+        for entry in event_log.read_rows(row_ids):
+            for sha256, _size in entry_conversion.event_bodies(entry.event):
+                # The collector spares a file until its date has passed.
+                blobs.reset_age(sha256)
+    if cluster.peers() and moved.filter(kind__in=list(entry_conversion.ATTRIBUTE_NAMES)).exists():
+        # Tags that lost against a wrong timestamp were not kept here, and may win now.
+        with suppress(ControlError):
+            comparison_jobs.start(author="clock correction")
+    commit.run(lambda: ClockReading.objects.filter(pk=reading.pk).update(unchecked_since_ms=0))
+    return True
