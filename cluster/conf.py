@@ -135,6 +135,7 @@ def configured_labels() -> Mapping[str, str]:
         labels[LABEL_COMMIT] = commit()
     labels[LABEL_FEATURES] = (
         "failover gate history mail minio notifications people read-through sts timed-pauses"
+        " kept-marks"
         " endpoint-class mirror notification_formats people-shares forwarded-bodies"
         f" {WRITE_CAUSES} third-region-copies"
     )

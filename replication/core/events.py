@@ -43,6 +43,7 @@ class EventKind(StrEnum):
     PUT_REGISTER = "put_register"
     DELETE_REGISTER = "delete_register"
     PUT_OBJECT_TIER = "put_object_tier"
+    PUT_OBJECT_KEPT = "put_object_kept"
 
 
 REGISTER_KINDS = frozenset({EventKind.PUT_REGISTER, EventKind.DELETE_REGISTER})

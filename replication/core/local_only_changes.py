@@ -37,6 +37,8 @@ def local_only_reason(kind: str, payload: Mapping[str, Any]) -> str:
         return "a bucket's deletion stays in its region"
     if kind == EventKind.PUT_OBJECT_TIER:
         return "each region has its own storage classes"
+    if kind == EventKind.PUT_OBJECT_KEPT:
+        return "each region marks the deleted versions that it keeps"
     if kind not in _SETTING_KINDS:
         return ""
     setting = SETTINGS.get(str(payload.get("name", "")))

@@ -215,7 +215,7 @@ def mismatch_reason(rule: Rule, event: ReplicationEvent, *, own_region: str) -> 
         return (
             f"it was written in {written_in}, and the rule does not forward other regions' writes"
         )
-    if not event.key or event.kind == EventKind.PUT_OBJECT_TIER:
+    if not event.key or event.kind in (EventKind.PUT_OBJECT_TIER, EventKind.PUT_OBJECT_KEPT):
         return "" if MIRRORED in event.payload else local_only_reason(event.kind, event.payload)
     if event.hlc < rule.since_hlc:
         return "it is older than the rule, which skips existing objects"

@@ -295,3 +295,5 @@ _ROWS = (
 )
 SETTINGS = {row.name: row for row in _ROWS}
 S3_APIS = [row.s3 for row in _ROWS if row.s3]
+# These decide who may read a bucket.
+ACCESS_SETTINGS = ("policy", "acl", "ownership", "public_access_block")

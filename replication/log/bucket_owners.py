@@ -27,7 +27,7 @@ from rs3gw.common.cache import cached
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, BucketState
 
-ACCOUNT_SCOPE = "s3_user"
+ACCOUNT_SCOPE = registers.ACCOUNT_SCOPE
 # This account cannot be deleted, and each node creates its own record of it.
 _ROOT = "root"
 

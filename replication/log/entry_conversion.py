@@ -18,6 +18,7 @@ from rs3gw.common import clock, hlc
 from rs3gw.common.logs import request_ids
 from rs3gw.storage.core.attribute_merging import (
     ACL,
+    KEPT,
     LEGAL_HOLD,
     RETENTION,
     TAGGING,
@@ -55,6 +56,7 @@ ATTRIBUTE_KINDS = {
     RETENTION: EventKind.PUT_OBJECT_RETENTION,
     LEGAL_HOLD: EventKind.PUT_OBJECT_LEGAL_HOLD,
     TIER: EventKind.PUT_OBJECT_TIER,
+    KEPT: EventKind.PUT_OBJECT_KEPT,
 }
 ATTRIBUTE_NAMES = {kind: name for name, kind in ATTRIBUTE_KINDS.items()}
 KEY_KINDS = OBJECT_KINDS | ATTRIBUTE_NAMES.keys()

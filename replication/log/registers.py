@@ -8,9 +8,9 @@ this node, in the transaction of the write.
 import json
 from collections.abc import Callable, Iterable, Mapping
 
-from django.db.models import Q, QuerySet
+from django.db.models import F, Q, QuerySet
 
-from replication.core.setting_table import SETTINGS, Scope
+from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS, Scope
 from replication.log import notification_hooks
 from replication.models import Register, RegisterRevision
 from rs3gw.common import clock, database
@@ -19,12 +19,18 @@ from rs3gw.storage.core.siblings import Stamp
 
 # Settings that are also columns of the bucket's row.
 IN_BUCKET_ROW = {name: setting.column for name, setting in SETTINGS.items() if setting.column}
+ACCOUNT_SCOPE = "s3_user"
+REVISIONS_KEPT = 100
 Value = Mapping[str, object] | None
 Apply = Callable[[str, Value], None]
 # Given the current and the new value, returns whether the current one must stay.
 Keeps = Callable[[Value, Value], bool]
 _EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
 _VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
+_LAST_DELETE = (
+    "SELECT MAX(v.hlc) FROM replication_register r JOIN replication_registerrevision v "
+    "ON v.register_id = r.id WHERE r.scope = %s AND r.name = %s AND v.is_deleted"
+)
 _scopes: dict[str, tuple[Apply, Keeps | None]] = {}
 # For each scope with permanent revisions, a text in the names of the registers that have them.
 _permanent: dict[str, str] = {}
@@ -56,6 +62,14 @@ def permanent_revisions() -> QuerySet[RegisterRevision]:
     for scope, text in _permanent.items():
         wanted |= Q(scope=scope, name__contains=text)
     return RegisterRevision.objects.filter(register__in=Register.objects.filter(wanted))
+
+
+def revisions_for_snapshots() -> QuerySet[RegisterRevision]:
+    """Return the permanent revisions, and the earlier ones that say who had access to a bucket."""
+    of_access = Q(register__scope__startswith="bucket:", register__name__in=ACCESS_SETTINGS)
+    of_accounts = Q(register__scope=ACCOUNT_SCOPE, is_deleted=True)
+    earlier = RegisterRevision.objects.filter(of_access | of_accounts, hlc__lt=F("register__hlc"))
+    return permanent_revisions() | earlier
 
 
 def defined_scopes() -> list[str]:
@@ -92,6 +106,12 @@ def last_write_hlc(scope: str, name: str) -> int:
     """Return the time of a register's newest write, 0 if there was none."""
     rows = Register.objects.filter(scope=scope, name=name).values_list("hlc", flat=True)
     return rows.first() or 0
+
+
+def last_delete_hlc(scope: str, name: str) -> int:
+    """Return when a register was last deleted, even if it was set again; 0 for never."""
+    row = database.fetch_one(_LAST_DELETE, (scope, name))
+    return int(row[0] or 0) if row else 0
 
 
 def read_newest(scopes: Iterable[str], name: str) -> Value:

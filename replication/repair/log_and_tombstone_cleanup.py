@@ -32,6 +32,7 @@ from replication.log.core.applied_by_all import (
     remote_writers,
 )
 from replication.log.core.applied_sequences import AppliedRanges
+from replication.log.registers import REVISIONS_KEPT
 from replication.log.sending import lanes, paused_rules
 from replication.log.status import failures, member_progress, selectors
 from replication.log.status.member_progress import RegionProgress
@@ -72,7 +73,6 @@ BATCH_ROWS = 200
 TOMBSTONES_SCANNED_MAX = 20_000
 ATTRIBUTES_MAX = 20_000
 BUCKETS_MAX = 500
-REVISIONS_KEPT = 100
 _TOMBSTONES = (
     "SELECT id, bucket_id, key, version_id, actor, seq, hlc, context "  # noqa: S608
     "FROM storage_objectversion "
@@ -240,7 +240,11 @@ def _purge_revisions() -> int:
     for register_id in list(crowded):
         kept = RegisterRevision.objects.filter(register=register_id).order_by("-pk")
         oldest = kept.values_list("pk", flat=True)[REVISIONS_KEPT - 1]
-        removed += kept.filter(pk__lt=oldest).delete()[0]
+        # The deletion of an account tells it from a later one of its name.
+        older = kept.filter(pk__lt=oldest).exclude(
+            register__scope=registers.ACCOUNT_SCOPE, is_deleted=True
+        )
+        removed += older.delete()[0]
     return removed
 
 

@@ -249,7 +249,7 @@ def _rewrite_as_new_change(entry: Entry, bucket: Bucket) -> None:
     stamp, position = rows.allocate_stamp(shard, clock.now_ms())
     own = identity.load().node_id
     fresh = replace(entry, row_id=None, origin_node=own, origin_region=settings.RS3GW_REGION)
-    stored = versions.write_entry(fresh, stamp=stamp, inline=None)
+    stored = versions.write_entry(fresh, stamp=stamp, inline=None, stays_kept=True)
     event = entry_conversion.event_from_entry(stored, bucket, origin_region=settings.RS3GW_REGION)
     event_log.append(event, shard=shard, position=position)
 

@@ -18,6 +18,7 @@ from rs3gw.s3.core.policies.explanation import Explanation, explain
 from rs3gw.s3.core.policies.model import IDENTITY_KEYS, Context
 from rs3gw.s3.core.policies.request_facts import RequestDocument
 from rs3gw.s3.core.policies.suggestions import did_you_mean, suggest_action, suggest_key
+from rs3gw.s3.kept_access import KeptBack
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, validate_version_id
 from rs3gw.storage import selectors
@@ -96,6 +97,9 @@ def explain_access(attempt: Attempt) -> Explanation:
         last = explain(questions[-1]) if questions else None
         if last is not None and not last.is_allowed:
             return _mention_deciding_action(last, action, request)
+        if isinstance(error, KeptBack):
+            summary = "Another region has deleted this object, and the caller had no access then."
+            return Explanation(False, "no_allow", summary, action, resource)
         summary = "The bucket's owner is not the one in x-amz-expected-bucket-owner."
         return Explanation(False, "other_account", summary, action, resource)
     if blocked := _acl_refusal(request):

@@ -5,7 +5,8 @@ from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
 
-from rs3gw.s3 import bucket_settings, policy_context
+from replication.regions.kept_back import bucket_past
+from rs3gw.s3 import bucket_settings, kept_access, policy_context
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import allows, without_public_grants
@@ -17,6 +18,7 @@ from rs3gw.s3.core.policies.model import Context, PolicyQuery, Principal
 from rs3gw.s3.core.policies.request_facts import CONTINUING_OPERATIONS, DOCUMENT_OPERATIONS
 from rs3gw.s3.request import Identity, S3Request
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.listing import Visible
 from rs3gw.storage.models import Bucket
 
 # Actions that do not depend on who owns the stored object, so it need not be read.
@@ -152,6 +154,8 @@ def require_action(
     entry = None
     if target.key and action not in _BUCKET_LEVEL_ACTIONS and action not in _UPLOAD_ACTIONS:
         entry = request.find_version(bucket, target.key, target.version_id)
+    if entry is not None and (not owns_bucket or bucket_past.owner_deleted_hlc(bucket)):
+        _check_kept_version(request, action, target, entry)
     # The bucket's owner may do anything to its own objects.
     if is_open and (entry is None or entry.headers.owner in ("", bucket.owner)):
         return
@@ -163,6 +167,49 @@ def require_action(
         request, _access_query(request, action, target, entry, is_implied=is_implied)
     ):
         raise S3Error("AccessDenied", DENIED)
+
+
+def _check_kept_version(request: S3Request, action: str, target: Target, entry: Entry) -> None:
+    mark = kept_access.find_mark(target.bucket, entry)
+    if mark is None or entry.is_delete_marker:
+        return
+    # Other tags could fulfil a condition of the earlier policy.
+    if action.startswith("s3:Get") or request.operation.endswith("ObjectTagging"):
+        question = _query_for_any_policy(request, action, target, entry)
+        kept_access.require_earlier_access(question, target.bucket, entry, mark)
+
+
+def listing_filter(request: S3Request, action: str) -> Visible | None:
+    """Return which versions an allowed listing may show; None for all."""
+    bucket, caller = request.bucket, request.caller
+    is_owner = caller.rights is None and caller.user_id == caller.owner == bucket.owner
+    if is_owner and not bucket_past.owner_deleted_hlc(bucket):
+        return None
+    return kept_access.listing_filter(
+        bucket, lambda: _query_for_any_policy(request, action, Target(bucket), None)
+    )
+
+
+def _query_for_any_policy(
+    request: S3Request, action: str, target: Target, entry: Entry | None
+) -> AccessQuery:
+    """Return a query with its condition keys, even if the bucket has no policy now."""
+    question = _access_query(request, action, target, entry, is_implied=False)
+    question = replace(question, context=_request_context(request, action, target, entry))
+    return question if request.on_question is None else request.on_question(question)
+
+
+def _request_context(
+    request: S3Request, action: str, target: Target, entry: Entry | None
+) -> Context:
+    rights = request.caller.rights or _default_rights(request.caller)
+    operation = (request.outer or request).operation
+    facts = policy_context.request_facts(request, rights, operation, target.bucket)
+    facts.action = action
+    facts.version_id, facts.prefix, facts.etag = target.version_id, target.prefix, target.etag
+    if entry is not None:
+        facts.object_tags = entry.headers.tags
+    return RequestContext(facts)
 
 
 def _is_allowed(request: S3Request, question: AccessQuery) -> bool:
@@ -193,13 +240,7 @@ def _access_query(
     rights = request.caller.rights or _default_rights(request.caller)
     context: Context = _NO_CONTEXT
     if rights.policies or rights.limits or config.policy is not None:
-        operation = (request.outer or request).operation
-        facts = policy_context.request_facts(request, rights, operation, bucket)
-        facts.action = action
-        facts.version_id, facts.prefix, facts.etag = target.version_id, target.prefix, target.etag
-        if entry is not None:
-            facts.object_tags = entry.headers.tags
-        context = RequestContext(facts)
+        context = _request_context(request, action, target, entry)
     return AccessQuery(
         principal=rights.principal,
         action=action,

@@ -8,6 +8,7 @@ import json
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from typing import TypeVar, cast
 
 from replication.log.core.backpressure import BackpressureLimits, limits_from_json
@@ -95,6 +96,16 @@ def for_bucket(bucket: Bucket) -> BucketSettings:
     if cached is not None and cached[0] == bucket.settings_revision:
         return cached[1]
     return _parse_and_cache(bucket, bucket_writes.get_bucket_settings(bucket), None)
+
+
+def from_texts(bucket: Bucket, texts: Mapping[str, str]) -> BucketSettings:
+    """Return the settings that a bucket would have with these texts."""
+    return _parse_texts(bucket, bucket.name, tuple(texts.items()))
+
+
+@lru_cache(maxsize=256)
+def _parse_texts(bucket: Bucket, _name: str, texts: tuple[tuple[str, str], ...]) -> BucketSettings:
+    return _parse_settings(bucket, dict(texts), ())
 
 
 def preloading(buckets: Sequence[Bucket]) -> Iterator[Bucket]:

@@ -102,6 +102,8 @@ class ListingRow(NamedTuple):
 # Faster than `ListingRow._make`, which is written in Python.
 _to_listing_row = cast(Callable[[database.Row], ListingRow], partial(tuple.__new__, ListingRow))
 E = TypeVar("E", Entry, ListingRow)
+# Whether the caller may learn of a version.
+Visible = Callable[[Entry | ListingRow], bool]
 
 
 @dataclass(slots=True)
@@ -129,6 +131,7 @@ class _Scan(Generic[E]):
     template: str
     convert: Callable[[list[database.Row]], list[E]]
     columns: str = rows.ENTRY_COLUMNS
+    is_visible: Visible | None = None
 
     def read(self, position: str, limit: int, *, is_inclusive: bool) -> list[E]:
         end = successor(self.prefix)
@@ -148,7 +151,7 @@ class _Scan(Generic[E]):
 
     def shows(self, entry: E) -> bool:
         """Return whether a row belongs on the page."""
-        return True
+        return self.is_visible is None or self.is_visible(entry)
 
     def rest_of_key(self, last: E, limit: int) -> list[E]:
         """Return up to `limit` further rows of the last key of a batch."""
@@ -159,11 +162,11 @@ class _VersionScan(_Scan[Entry]):
     """Reads all versions of each key."""
 
     def shows(self, entry: Entry) -> bool:
-        return _is_visible_in_listing(entry)
+        return _is_visible_in_listing(entry) and super().shows(entry)
 
     def rest_of_key(self, last: Entry, limit: int) -> list[Entry]:
         return _versions_older_than(
-            self.bucket_id, last.key, (last.hlc, last.actor, last.seq), limit
+            self.bucket_id, last.key, (last.hlc, last.actor, last.seq), limit, self.is_visible
         )
 
 
@@ -171,14 +174,14 @@ class _HistoryScan(_Scan[Entry]):
     """Reads the version that each key had at an earlier time."""
 
     def shows(self, entry: Entry) -> bool:
-        return not entry.is_delete_marker
+        return not entry.is_delete_marker and super().shows(entry)
 
     def parameters(self, bounds: Sequence[str], limit: int) -> tuple[object, ...]:
         bucket_id = self.bucket_id
         return (bucket_id, *bounds, bucket_id, *bounds[1:], bucket_id, limit, bucket_id, limit)
 
 
-def list_keys(
+def list_keys(  # noqa: PLR0913  (the parameters of a listing)
     *,
     bucket: Bucket,
     prefix: str = "",
@@ -186,15 +189,20 @@ def list_keys(
     start_after: str = "",
     max_keys: int = 1000,
     as_of: datetime | None = None,
+    is_visible: Visible | None = None,
 ) -> Page[Entry]:
     """Return one page of the objects in key order, as in ListObjects: now, or at a past time."""
     if as_of is None:
         return _list_page(
-            _Scan(bucket.pk, prefix, _KEYS, _entries), delimiter, start_after, max_keys
+            _Scan(bucket.pk, prefix, _KEYS, _entries, is_visible=is_visible),
+            delimiter,
+            start_after,
+            max_keys,
         )
     page: Page[Entry] = Page(keys_max=max_keys)
     if max_keys:
-        _fill_page(page, _history_scan(bucket, prefix, as_of), delimiter, start_after)
+        scan = replace(_history_scan(bucket, prefix, as_of), is_visible=is_visible)
+        _fill_page(page, scan, delimiter, start_after)
     return page
 
 
@@ -215,7 +223,13 @@ def _history_scan(bucket: Bucket, prefix: str, as_of: datetime) -> _HistoryScan:
 
 
 def list_key_rows(
-    *, bucket: Bucket, prefix: str, delimiter: str, start_after: str, max_keys: int
+    *,
+    bucket: Bucket,
+    prefix: str,
+    delimiter: str,
+    start_after: str,
+    max_keys: int,
+    is_visible: Visible | None = None,
 ) -> Page[ListingRow]:
     """Return the same page as `list_keys`, with only the columns that ListObjects needs."""
 
@@ -223,7 +237,7 @@ def list_key_rows(
         rows.verify_listing_rows(bucket.pk, batch)
         return list(map(_to_listing_row, batch))
 
-    scan = _Scan(bucket.pk, prefix, _KEYS, lines, columns=", ".join(ListingRow._fields))
+    scan = _Scan(bucket.pk, prefix, _KEYS, lines, ", ".join(ListingRow._fields), is_visible)
     return _list_page(scan, delimiter, start_after, max_keys)
 
 
@@ -239,12 +253,15 @@ def _list_page(scan: _Scan[E], delimiter: str, start_after: str, max_keys: int) 
         # Without groups, one query gives the whole page.
         position, is_inclusive = _first_position(scan.prefix, delimiter, start_after)
         entries = scan.read(position, max_keys + 1, is_inclusive=is_inclusive)
+        if scan.is_visible is not None and not all(map(scan.is_visible, entries)):
+            _fill_page(page, scan, delimiter, start_after)
+            return page
         page.entries, page.is_truncated = entries[:max_keys], len(entries) > max_keys
         page.next_start_after = page.entries[-1].key if entries else ""
     return page
 
 
-def list_versions(
+def list_versions(  # noqa: PLR0913  (the parameters of a listing)
     *,
     bucket: Bucket,
     prefix: str = "",
@@ -252,16 +269,18 @@ def list_versions(
     key_marker: str = "",
     version_marker: str = "",
     max_keys: int = 1000,
+    is_visible: Visible | None = None,
 ) -> VersionPage:
     """Return one page of all versions and delete markers, as in ListObjectVersions."""
     page = VersionPage(keys_max=max_keys)
     if max_keys == 0:
         return page
     if key_marker and version_marker and key_marker.startswith(prefix):
-        for entry in _older_versions(bucket, key_marker, version_marker, max_keys + 1):
+        for entry in _older_versions(bucket, key_marker, version_marker, max_keys + 1, is_visible):
             if not page.add_entry(entry.key, entry):
                 return page
-    _fill_page(page, _VersionScan(bucket.pk, prefix, _VERSIONS, _entries), delimiter, key_marker)
+    scan = _VersionScan(bucket.pk, prefix, _VERSIONS, _entries, is_visible=is_visible)
+    _fill_page(page, scan, delimiter, key_marker)
     return page
 
 
@@ -282,15 +301,25 @@ def all_versions(bucket: Bucket, prefix: str = "", *, after: str = "") -> Iterat
         after, version_marker = page.next_key_marker, page.next_version_marker
 
 
-def _older_versions(bucket: Bucket, key: str, version_id: str, limit: int) -> list[Entry]:
+def _older_versions(
+    bucket: Bucket, key: str, version_id: str, limit: int, is_visible: Visible | None
+) -> list[Entry]:
     marker = database.fetch_one(_POSITION, (bucket.pk, key, version_id))
-    return [] if marker is None else _versions_older_than(bucket.pk, key, marker, limit)
+    return [] if marker is None else _versions_older_than(bucket.pk, key, marker, limit, is_visible)
 
 
-def _versions_older_than(bucket_id: int, key: str, dot: Sequence[int], limit: int) -> list[Entry]:
+def _versions_older_than(
+    bucket_id: int, key: str, dot: Sequence[int], limit: int, is_visible: Visible | None
+) -> list[Entry]:
     """Return the versions of a key before the one with this (hlc, actor, seq)."""
-    older = database.fetch_all(_OLDER, (bucket_id, key, dot[0], *dot, limit))
-    return [entry for entry in map(rows.to_entry, older) if _is_visible_in_listing(entry)]
+    found: list[Entry] = []
+    while len(found) < limit:
+        older = _entries(database.fetch_all(_OLDER, (bucket_id, key, dot[0], *dot, limit)))
+        found += filter(is_visible, filter(_is_visible_in_listing, older))
+        if len(older) < limit:
+            break
+        dot = older[-1].hlc, older[-1].actor, older[-1].seq
+    return found
 
 
 def _is_visible_in_listing(entry: Entry) -> bool:
@@ -327,14 +356,23 @@ def _fill_page(page: Page[E], scan: _Scan[E], delimiter: str, start_after: str) 
         last = entries[-1]
         # Only the first key of a group is needed, so read small batches while groups are large.
         new_items = page.item_count() - items_before
-        batch = min(batch_max, ROWS_PER_ITEM * (new_items or batch))
+        batch = min(batch_max if new_items else BATCH_ROWS, ROWS_PER_ITEM * (new_items or batch))
         if skip_to is not None and last.key < skip_to:
             position, is_inclusive = skip_to, True
             continue
-        for entry in scan.rest_of_key(last, page.keys_max + 1):
-            if not page.add_entry(entry.key, entry):
-                return
-        position, is_inclusive = last.key, False
+        if (following := _finish_key(page, scan, delimiter, last)) is None:
+            return
+        position, is_inclusive = following
+
+
+def _finish_key(page: Page[E], scan: _Scan[E], delimiter: str, last: E) -> tuple[str, bool] | None:
+    """Add the further rows of a batch's last key; return where to go on, or None to stop."""
+    rest = scan.rest_of_key(last, page.keys_max + 1)
+    # The key's group is still missing if the rows in the batch were hidden.
+    if rest and (group := common_prefix(last.key, scan.prefix, delimiter)) is not None:
+        after_group = successor(group)
+        return (after_group, True) if page.add_group(group) and after_group else None
+    return (last.key, False) if all(page.add_entry(one.key, one) for one in rest) else None
 
 
 def _first_position(prefix: str, delimiter: str, start_after: str) -> tuple[str, bool]:

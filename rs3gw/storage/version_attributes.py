@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from rs3gw.common import database
 from rs3gw.storage import rows
-from rs3gw.storage.core.attribute_merging import TIER, Attribute, apply_attributes, supersedes
+from rs3gw.storage.core.attribute_merging import REGIONAL, Attribute, apply_attributes, supersedes
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Dot, Stamp
 
@@ -37,11 +37,11 @@ class VersionDot:
 
 
 def read(version: VersionDot, *, with_tier: bool = False) -> list[Attribute]:
-    """Return the attributes that were set after a version was written; `TIER` only on request."""
+    """Return the attributes set after a version was written; `with_tier` adds the `REGIONAL`."""
     return [
         Attribute(name, json.loads(value), Stamp(actor, seq, hlc))
         for name, value, actor, seq, hlc in database.fetch_all(_READ, (version.actor, version.seq))
-        if with_tier or name != TIER
+        if with_tier or name not in REGIONAL
     ]
 
 

@@ -78,6 +78,7 @@ def write_entry(
     inline: bytes | None,
     seen: VectorClock | None = None,
     siblings: Sequence[Sibling] | None = None,
+    stays_kept: bool = False,
 ) -> Entry:
     """Store a local write over everything its key holds here, and return what was stored.
 
@@ -87,6 +88,7 @@ def write_entry(
         inline: Its small body, if the caller has it in memory.
         seen: Further changes that it replaces, which another node has reported.
         siblings: All values of its key, or its heads for this version, if they were just read.
+        stays_kept: Whether it keeps its `KeptMark`; a client's copy is a new object without one.
     """
     if siblings is None:
         siblings = key_heads.read_heads(entry.bucket_id, entry.key, [entry.version_id])
@@ -99,6 +101,8 @@ def write_entry(
     if entry.headers.tier or entry.headers.original:
         # Both belong to the old dot: the new version is on the disks, and is no stand-in.
         entry.headers = replace(entry.headers, tier="", original={})
+    if entry.headers.kept and not stays_kept:
+        entry.headers = replace(entry.headers, kept={})
     # Readers see a write that follows all values. Only a conflict, or a deleted version that
     # uncovers another one, needs the whole join.
     has_others = len(siblings) > 1 or (siblings and siblings[0].version_id != entry.version_id)

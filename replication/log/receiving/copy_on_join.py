@@ -154,7 +154,7 @@ def control_snapshot(bucket_name: str = "") -> ControlSnapshot:
 def _register_records(wanted: QuerySet[Register], *, with_revisions: bool) -> list[dict[str, Any]]:
     records = {row.pop("pk"): row for row in wanted.values("pk", "scope", "name", *_WRITE_FIELDS)}
     if with_revisions:
-        revisions = registers.permanent_revisions().order_by("pk")
+        revisions = registers.revisions_for_snapshots().order_by("pk")
         for revision in revisions.values("register", *_REVISION_FIELDS):
             if record := records.get(revision.pop("register")):
                 record.setdefault("revisions", []).append(revision)

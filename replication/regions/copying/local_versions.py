@@ -42,7 +42,7 @@ _CHANGES = (
     "SELECT a.actor, a.seq, a.name, a.value, a.set_actor, a.set_seq, a.set_hlc "
     "FROM storage_objectversion v "
     "JOIN storage_versionattribute a ON a.actor = v.actor AND a.seq = v.seq "
-    "WHERE v.bucket_id = %s AND v.key > %s AND v.key <= %s AND a.name <> 'tier'"
+    "WHERE v.bucket_id = %s AND v.key > %s AND v.key <= %s AND a.name NOT IN ('tier', 'kept')"
 )
 
 

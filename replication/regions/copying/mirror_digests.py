@@ -31,7 +31,7 @@ _ATTRIBUTES = (
     "SELECT v.bucket_id, a.actor, a.seq, a.name, a.set_actor, a.set_seq "
     "FROM storage_objectversion v "
     "JOIN storage_versionattribute a ON a.actor = v.actor AND a.seq = v.seq "
-    "WHERE v.bucket_id IN ({buckets}) AND a.name <> 'tier'"
+    "WHERE v.bucket_id IN ({buckets}) AND a.name NOT IN ('tier', 'kept')"
 )
 
 

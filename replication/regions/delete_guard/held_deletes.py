@@ -17,11 +17,13 @@ from django.db.models import Max, QuerySet
 from cluster import conf
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
+from replication.core.rules import choose_rule
 from replication.log import bucket_owners, entry_conversion, event_log, registers
 from replication.log.core.batch_encoding import Batch
 from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.sending.worker_wakeup import notifier
+from replication.log.status import selectors as status
 from replication.log.writes.bucket_writes import get_bucket_setting, put_bucket_setting
 from replication.log.writes.register_writes import put_register
 from replication.models import (
@@ -35,7 +37,8 @@ from replication.models import (
 from replication.regions import own_people
 from replication.regions.delete_guard import core, delete_counts
 from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
-from rs3gw.common import clock, identity
+from replication.regions.kept_back import bucket_past, marking
+from rs3gw.common import clock, identity, process_state
 from rs3gw.storage import (
     clock_shards,
     commit,
@@ -46,11 +49,15 @@ from rs3gw.storage import (
     versions,
 )
 from rs3gw.storage.core.copy_wanted import HERE
+from rs3gw.storage.core.kept_marks import KeptMark
+from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
 PAGE_ROWS = 200
 ENDED = (HoldState.RELEASED, HoldState.REJECTED)
+# For each hold, the last of its deletes whose marks this process has checked.
+_marked_through: dict[int, int] = process_state.resettable({})
 
 
 def release_deletes(hold: DeleteHold, *, author: str) -> None:
@@ -94,7 +101,20 @@ def apply_decisions() -> None:
             # Comparisons may have tried the same deletes again.
             hold.held = _parked_deletes(hold).count() or hold.held
             hold.save(update_fields=["held"])
+        else:
+            _add_missing_marks(hold)
         _publish_hold(hold)
+
+
+def _add_missing_marks(hold: DeleteHold) -> None:
+    """Mark the versions of deletes that were held before all members were upgraded."""
+    while marking.can_mark():
+        unchecked = hold.deletes.filter(pk__gt=_marked_through.get(hold.pk, 0))
+        page = list(unchecked.order_by("pk")[:PAGE_ROWS])
+        if not page:
+            return
+        marking.mark_versions([ReplicationEvent.from_wire(row.event) for row in page])
+        _marked_through[hold.pk] = page[-1].pk
 
 
 def _reset_counter(hold: DeleteHold) -> None:
@@ -120,6 +140,7 @@ def _apply_decision(hold: DeleteHold) -> None:
         events = [ReplicationEvent.from_wire(row.event) for row in page]
         if hold.state == HoldState.RELEASED:
             _apply_deletes(hold, events)
+            marking.unmark_hidden_versions(events)
         else:
             rewritten = short_transactions.run_each(events, _rewrite_deleted_object)
             for shard in {shard for shard in rewritten if shard is not None}:
@@ -196,14 +217,28 @@ def _rewrite_object(bucket: Bucket, event: ReplicationEvent) -> bool:
         return False
     [entry] = rows.read_entries([best.row_id])
     stamp, position = rows.allocate_stamp(shard, clock.now_ms())
-    fresh = replace(entry, row_id=None, origin_node=identity.load().node_id)
+    mark = KeptMark(hlc=event.hlc, region=event.written_in)
+    # The key may have been written again since the delete.
+    kept = marking.with_mark(entry, mark) if entry.hlc < mark.hlc else entry.headers.kept
+    headers = replace(entry.headers, kept=kept)
+    fresh = replace(entry, headers=headers, row_id=None, origin_node=identity.load().node_id)
     seen = event.context.with_dot(event.actor, event.seq)
-    stored = versions.write_entry(fresh, stamp=stamp, inline=None, seen=seen)
+    stays_kept = not _is_undone(bucket, replace(fresh, hlc=stamp.hlc))
+    stored = versions.write_entry(fresh, stamp=stamp, inline=None, seen=seen, stays_kept=stays_kept)
     rewritten = entry_conversion.event_from_entry(
         stored, bucket, origin_region=settings.RS3GW_REGION
     )
     event_log.append(rewritten, shard=shard, position=position)
     return True
+
+
+def _is_undone(bucket: Bucket, entry: Entry) -> bool:
+    """Return whether a version returns to where it was deleted, with the access that it had."""
+    mark, own = KeptMark.from_json(entry.headers.kept), settings.RS3GW_REGION
+    back = [rule for rule in status.bucket_rules(bucket.name) if rule.region == mark.region]
+    event = entry_conversion.event_from_entry(entry, bucket, origin_region=own)
+    is_sent_back = choose_rule(back, event, own_region=own) is not None
+    return is_sent_back and bucket_past.is_unchanged_since(bucket, mark.hlc)
 
 
 def _publish_hold(hold: DeleteHold) -> None:

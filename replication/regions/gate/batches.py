@@ -29,6 +29,7 @@ from replication.regions.gate import (
 from replication.regions.gate.core.bucket_admission import AdmissionMode, Refused, Source
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
+from replication.regions.kept_back import delete_notices, marking
 from replication.regions.refusals import services as refusals
 from replication.regions.standby import held_changes
 from rs3gw.common.errors import SealError
@@ -57,6 +58,8 @@ class Gate:
         self._held: dict[Dot, tuple[ReplicationEvent, str]] = {}
         # Creations that continue a mirror's bucket without becoming one of its generations.
         self._created: list[tuple[Bucket, ReplicationEvent]] = []
+        # Deletes and overwrites whose versions stay here.
+        self._kept: list[ReplicationEvent] = []
 
     def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
         try:
@@ -78,11 +81,17 @@ class Gate:
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
-        return delete_counts.split_held_deletes(events, self._region)
+        passing, held = delete_counts.split_held_deletes(events, self._region)
+        self._kept += held
+        return passing, held
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
         checked = lock_and_history_checks.check_change(event, bucket)
-        return self._result(event, checked) if isinstance(checked, Refusal) else checked
+        if not isinstance(checked, Refusal):
+            return checked
+        if checked.cause == Cause.LOCKED:
+            self._kept.append(event)
+        return self._result(event, checked)
 
     def protect_setting(self, event: ReplicationEvent) -> ItemResult | None:
         dot = event.actor, event.seq
@@ -99,6 +108,7 @@ class Gate:
         return self._result(event, Refusal("superseded"))
 
     def record_refusals(self) -> None:
+        marking.mark_versions(self._kept)
         for event, description in self._held.values():
             held_changes.hold_for_approval(event, region=self._region, description=description)
         for continued, event in self._created:
@@ -138,6 +148,8 @@ class Gate:
             raise ValueError("it has fields that stay inside a region")
         if event.kind not in entry_conversion.KEY_KINDS:
             return self._check_bucket_change(event)
+        if event.kind == EventKind.PUT_OBJECT_KEPT:
+            return self._take_notice(event)
         if local_only_reason(event.kind, event.payload):
             return Refusal("superseded")
         return self._check_key_change(event)
@@ -187,8 +199,17 @@ class Gate:
             # `protect` checks this again, but the delete guard is not to count such deletes.
             refusal = lock_and_history_checks.check_replacement(checked, bucket)
             if isinstance(refusal, Refusal) and refusal.code == "superseded":
+                self._kept.append(checked)
                 return refusal
         return checked
+
+    def _take_notice(self, event: ReplicationEvent) -> Refusal:
+        """Note a delete that a rule does not copy. Only a copy gets its source's access."""
+        decision = self._decide(event)
+        follows = isinstance(decision, Admitted) and (decision.is_copy or decision.is_adopted)
+        if isinstance(decision, Admitted) and follows and delete_notices.mark_of(event):
+            self._kept.append(replace(event, bucket_incarnation=decision.incarnation))
+        return Refusal("superseded")
 
     def _decide(self, event: ReplicationEvent) -> Admitted | Refusal:
         """Decide about the bucket of an event, once for each bucket of the batch."""

@@ -17,6 +17,7 @@ from replication.models import RegionKind, ReplicationRegion
 from replication.regions import pairing_keys
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
+from replication.regions.kept_back.delete_notices import choose_notice
 from replication.regions.sending.region_sender import RegionSender
 from replication.regions.standby import outgoing_settings
 from rs3gw.common import database, identity, process_state
@@ -123,6 +124,12 @@ def _region_selector(
         rule = choose_rule(rules, entry.event, own_region=settings.RS3GW_REGION)
         if rule is not None:
             return None if rule.is_paused else OutgoingEvent(entry, rule)
+        # S3 endpoints get no settings, so they need no notices.
+        if region and (
+            found := choose_notice(rules, entry.event, own_region=settings.RS3GW_REGION)
+        ):
+            notice, rule = found
+            return None if rule.is_paused else OutgoingEvent(replace(entry, event=notice), rule)
         rule = choose_removal_rule(rules, entry.event, own_region=settings.RS3GW_REGION)
         return (
             None if rule is None or rule.is_paused else OutgoingEvent(entry, rule, is_leaving=True)

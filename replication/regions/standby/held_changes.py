@@ -15,14 +15,14 @@ from replication.log import bucket_state, registers, write_holds
 from replication.log.writes.bucket_writes import setting_scope
 from replication.log.writes.register_writes import put_register
 from replication.models import Register
-from replication.regions import mirror_terms
+from replication.regions import held_change_values, mirror_terms
+from replication.regions.held_change_values import any_held_change, register_name
 from rs3gw.common import cache, clock, hlc
-from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
-SCOPE = "held-change"
-DELETION, LIFECYCLE = "deletion", "lifecycle"
+SCOPE = held_change_values.SCOPE
+DELETION, LIFECYCLE = held_change_values.DELETION, "lifecycle"
 WAITING, APPROVED, REJECTED = "waiting", "approved", "rejected"
 DELETION_DESCRIPTION = "Remove the copy of this bucket. The original was deleted."
 
@@ -71,9 +71,6 @@ class Stored:
         return Stored(self.name, value, self.bucket).change
 
 
-_any_held_change = prepared(Register.objects.filter(scope=SCOPE).values_list("pk")[:1])
-
-
 def define_registers() -> None:
     registers.define(SCOPE, _apply)
 
@@ -101,13 +98,13 @@ def store(bucket: Bucket, kind: str, changed_hlc: int, details: Mapping[str, obj
         value = {**details, "kind": kind, "hlc": changed_hlc, "state": WAITING}
         value["incarnation"] = str(bucket.incarnation)
         put_register(
-            scope=SCOPE, name=_register_name(bucket, kind), value=value, author=str(value["region"])
+            scope=SCOPE, name=register_name(bucket, kind), value=value, author=str(value["region"])
         )
 
 
 def read(bucket: Bucket, kind: str) -> Mapping[str, Any] | None:
     """Return a bucket's latest held change of a kind, even if it no longer matters."""
-    value = registers.read(SCOPE, _register_name(bucket, kind))
+    value = registers.read(SCOPE, register_name(bucket, kind))
     return value if value and _is_for_this_incarnation(bucket, value) else None
 
 
@@ -115,10 +112,6 @@ def _is_for_this_incarnation(bucket: Bucket, value: Mapping[str, Any]) -> bool:
     """Return whether a change was held for this bucket, not for an earlier one of its name."""
     generations = bucket_state.undeleted_generations(bucket)
     return any(str(one.incarnation) == value["incarnation"] for one in generations)
-
-
-def _register_name(bucket: Bucket, kind: str) -> str:
-    return f"{bucket.name}/{kind}"
 
 
 def setting_hlc(bucket: Bucket, name: str) -> int:
@@ -144,7 +137,7 @@ def record_creation(bucket: Bucket, event: ReplicationEvent, *, region: str) -> 
     deletion = read(bucket, DELETION)
     if deletion is not None and created_hlc(bucket, deletion) < event.hlc:
         value = {**deletion, "created_hlc": event.hlc}
-        put_register(scope=SCOPE, name=_register_name(bucket, DELETION), value=value, author=region)
+        put_register(scope=SCOPE, name=register_name(bucket, DELETION), value=value, author=region)
 
 
 def _is_still_relevant(bucket: Bucket, value: Mapping[str, Any]) -> bool:
@@ -180,16 +173,11 @@ def awaiting_approval() -> list[HeldChange]:
 
 def find(bucket: Bucket, kind: str) -> HeldChange | None:
     """Return a bucket's held change of a kind; this reads a cache unless there is one."""
-    name = _register_name(bucket, kind)
-    value = _stored_values("").get(name)
+    name = register_name(bucket, kind)
+    value = held_change_values.last_of_name(bucket, kind)
     return (
         Stored(name, value, bucket).change if value and _is_still_relevant(bucket, value) else None
     )
-
-
-@cache.cached
-def _stored_values(_: str) -> Mapping[str, Mapping[str, Any]]:
-    return registers.read_all([SCOPE]) if _any_held_change() else {}
 
 
 def is_original_deleted(bucket: Bucket) -> bool:
@@ -209,14 +197,14 @@ def write_hold_lookup() -> write_holds.HoldOf:
     @functools.cache
     def removals() -> dict[str, Any]:
         # Each new copy asks, and most regions hold no change.
-        if not _any_held_change():
+        if not any_held_change():
             return {}
         rows = Register.objects.filter(scope=SCOPE, value__kind=DELETION, value__state=APPROVED)
         return dict(rows.values_list("name", "value"))
 
     def unless_approved(bucket: Bucket, own_hold: str) -> str:
         region = hold_of(bucket, own_hold)
-        removal = removals().get(_register_name(bucket, DELETION)) if region else None
+        removal = removals().get(register_name(bucket, DELETION)) if region else None
         return own_hold if removal and _is_still_relevant(bucket, removal) else region
 
     return unless_approved

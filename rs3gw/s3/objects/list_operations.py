@@ -128,6 +128,8 @@ def list_objects(request: S3Request) -> HttpResponse:
     }
     owner = bucket.owner if with_owner else ""
     read_repair.prepare_listing(bucket)
+    action = "s3:ListBucket" if request.as_of is None else "s3:ListBucketVersions"
+    where["is_visible"] = authorization.listing_filter(request, action)
     page: Page[Any]
     has_metadata = query.get("metadata") == "true"
     if request.as_of is not None:
@@ -204,6 +206,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         key_marker=key_marker,
         version_marker=version_marker,
         max_keys=limit,
+        is_visible=authorization.listing_filter(request, "s3:ListBucketVersions"),
     )
     more, owner = "", cache(owner_xml)
     if page.is_truncated:

@@ -100,7 +100,11 @@ def _current_and_target_version(
 def has_same_content(then: Entry, now: Entry) -> bool:
     """Compare stored bytes and metadata: a copy under another encryption key may keep its ETag."""
     headers = replace(
-        now.headers, lock=then.headers.lock, imported=then.headers.imported, tier=then.headers.tier
+        now.headers,
+        lock=then.headers.lock,
+        imported=then.headers.imported,
+        tier=then.headers.tier,
+        kept=then.headers.kept,
     )
     return not now.is_delete_marker and now.bodies() == then.bodies() and headers == then.headers
 

@@ -13,6 +13,9 @@ RETENTION = "retention"
 LEGAL_HOLD = "legal_hold"
 NAMES = (TAGGING, ACL, RETENTION, LEGAL_HOLD)
 TIER = "tier"
+KEPT = "kept"
+# Each region has its own values of these.
+REGIONAL = (TIER, KEPT)
 COMPLIANCE = "COMPLIANCE"
 
 
@@ -42,7 +45,7 @@ class Attribute:
     """One attribute of a version, and when it was set.
 
     Attributes:
-        name: One of `NAMES`, or `TIER`.
+        name: One of `NAMES` or `REGIONAL`.
         value: The tags; the access list as JSON; `mode` and `until` of a retention, both missing
             when there is none, and `floor`; `hold`, ON or OFF.
     """
@@ -89,4 +92,6 @@ def apply_attributes(headers: ObjectHeaders, attributes: Iterable[Attribute]) ->
             headers = replace(headers, lock={**headers.lock, "hold": str(value.get("hold", ""))})
         elif attribute.name == TIER:
             headers = replace(headers, tier=TierMark.from_json(value).name)
+        elif attribute.name == KEPT:
+            headers = replace(headers, kept=dict(value))
     return headers

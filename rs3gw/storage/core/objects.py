@@ -30,7 +30,7 @@ TEXT_FIELDS = (
     "tier",
     "cause",
 )
-STRUCTURED_FIELDS = ("acl", "lock", "encryption", "source", "imported", "original")
+STRUCTURED_FIELDS = ("acl", "lock", "encryption", "source", "imported", "original", "kept")
 _MAPPING_FIELDS = (*STRUCTURED_FIELDS, "metadata", "tags")
 
 
@@ -51,6 +51,7 @@ class ObjectHeaders:
         imported: Of a version that an import brought: `etag` and `version` at its source.
             `MODIFIED_MS` is the date that clients see instead of the time of the write.
         original: Of a stand-in: `actor`, `seq`, `region` and `node` of the write it stands for.
+        kept: Of a version that another region has deleted: its `KeptMark`.
     """
 
     content_type: str = DEFAULT_CONTENT_TYPE
@@ -70,6 +71,7 @@ class ObjectHeaders:
     source: Mapping[str, str] = field(default_factory=dict)
     imported: Mapping[str, str] = field(default_factory=dict)
     original: Mapping[str, Any] = field(default_factory=dict)
+    kept: Mapping[str, Any] = field(default_factory=dict)
     metadata: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] = field(default_factory=dict)
 

@@ -19,6 +19,7 @@ KINDS: Mapping[str, str] = {
     EventKind.PUT_OBJECT_RETENTION: "Retention changed",
     EventKind.PUT_OBJECT_LEGAL_HOLD: "Legal hold changed",
     EventKind.PUT_OBJECT_TIER: "Storage class changed",
+    EventKind.PUT_OBJECT_KEPT: "Kept after a delete in another region",
     EventKind.CREATE_BUCKET: "Bucket created",
     EventKind.DELETE_BUCKET: "Bucket deleted",
     EventKind.PUT_BUCKET_POLICY: "Bucket policy set",

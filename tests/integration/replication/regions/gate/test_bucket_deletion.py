@@ -68,7 +68,7 @@ def test_copies_survive_deletion_of_source_bucket(regions, photos):
     with regions.at(WEST):
         put(Bucket.objects.get(name="photos"), "theirs")
     delete_bucket()
-    assert deliver(WEST) == []
+    assert deliver(WEST) == ["superseded"] * 2, "only notices of the deletes"
     with regions.at(WEST):
         assert texts("photos") == {"a": "old a", "b": "old b", "theirs": "x"}
 

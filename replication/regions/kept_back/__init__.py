@@ -1,0 +1,1 @@
+"""Versions that another region has deleted, and that this region still has."""

@@ -1,0 +1,107 @@
+"""When a copy's original was deleted, and which settings decided about access at a past time."""
+
+from dataclasses import dataclass
+from functools import lru_cache
+
+from django.conf import settings
+
+from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS
+from replication.log import bucket_state, registers
+from replication.log.writes.bucket_writes import setting_scope
+from replication.models import RegisterRevision
+from replication.regions import held_change_values
+from rs3gw.common import cache, process_state
+from rs3gw.storage.models import Bucket
+
+CACHED_MAX = 10_000
+CACHED_REVISIONS_MAX = 64
+
+
+@dataclass(frozen=True, slots=True)
+class _Revision:
+    """One value of a setting; `text` is None if it was removed."""
+
+    name: str
+    hlc: int
+    text: str | None
+
+
+def original_deletions(bucket: Bucket) -> tuple[int, ...]:
+    """Return the times by which the original of a copy had been deleted, the earliest first."""
+    recreated = _recreations(bucket, bucket.settings_revision)
+    if recreated and (owner_hlc := owner_deleted_hlc(bucket)):
+        # An account has no buckets left when it is deleted.
+        recreated = tuple(sorted((*recreated, owner_hlc - 1)))
+    held = held_change_values.last_of_name(bucket, held_change_values.DELETION)
+    if held is None or held["incarnation"] not in _creations(bucket, bucket.settings_revision):
+        return recreated
+    return tuple(sorted((*recreated, int(held["hlc"]))))
+
+
+def access_settings_at(bucket: Bucket, at_hlc: int) -> dict[str, str] | None:
+    """Return the texts of the `ACCESS_SETTINGS` at a time; None if they are no longer known."""
+    revisions = _revisions(bucket, bucket.settings_revision)
+    ended_hlc = max((one for one in original_deletions(bucket) if one < at_hlc), default=0)
+    texts = {}
+    for name in ACCESS_SETTINGS:
+        known = [one for one in revisions if one.name == name]
+        last = next((one for one in reversed(known) if one.hlc <= at_hlc), None)
+        if last is None:
+            if len(known) >= registers.REVISIONS_KEPT:
+                return None
+        elif last.text is not None and not (SETTINGS[name].grants_access and last.hlc < ended_hlc):
+            texts[name] = last.text
+    return texts
+
+
+def is_unchanged_since(bucket: Bucket, at_hlc: int) -> bool:
+    """Return whether a bucket has the same original and the same access as at a time."""
+    changes = [one.hlc for one in _revisions(bucket, bucket.settings_revision)]
+    return max((0, *changes, *original_deletions(bucket))) < at_hlc
+
+
+def owner_deleted_hlc(bucket: Bucket) -> int:
+    """Return when an account with the name of a bucket's owner was last deleted; 0 for never."""
+    return 0 if bucket.owner == "root" else _account_deleted_hlc(bucket.owner)
+
+
+@cache.cached
+def _account_deleted_hlc(account: str) -> int:
+    return registers.last_delete_hlc(registers.ACCOUNT_SCOPE, account)
+
+
+@lru_cache(maxsize=CACHED_MAX)
+def _creations(bucket: Bucket, _settings_revision: int) -> dict[str, tuple[str, int]]:
+    """Return region and time of the creation of each undeleted generation, by incarnation."""
+    return {
+        str(one.incarnation): (one.region, one.create_hlc)
+        for one in bucket_state.generations(bucket)
+        if one.delete_hlc is None
+    }
+
+
+@lru_cache(maxsize=CACHED_MAX)
+def _recreations(bucket: Bucket, settings_revision: int) -> tuple[int, ...]:
+    """A deletion stays in its region, so a copy gets a generation with each new original."""
+    if bucket.region == settings.RS3GW_REGION:
+        return ()
+    created = _creations(bucket, settings_revision).values()
+    return tuple(sorted(at_hlc - 1 for region, at_hlc in created if region == bucket.region))[1:]
+
+
+@lru_cache(maxsize=CACHED_REVISIONS_MAX)
+def _revisions(bucket: Bucket, _settings_revision: int) -> list[_Revision]:
+    found = RegisterRevision.objects.filter(
+        register__scope__in=list(map(setting_scope, bucket_state.undeleted_generations(bucket))),
+        register__name__in=ACCESS_SETTINGS,
+    ).order_by("hlc", "actor", "seq")
+    return [
+        _Revision(name, at_hlc, None if value is None else str(value["text"]))
+        for name, at_hlc, value in found.values_list("register__name", "hlc", "value")
+    ]
+
+
+@process_state.on_reset
+def _clear_caches() -> None:
+    for function in (_creations, _recreations, _revisions):
+        function.cache_clear()
