@@ -10,6 +10,7 @@ from cluster.core.node import Lifecycle, Liveness
 from cluster.selectors import Snapshot
 from replication.log.core.body_placement import NodeView, Plan, make_plan, parse_weight, violations
 from replication.log.core.consistency_and_quorum_sizes import write_targets
+from replication.log.core.durability import Layout
 from rs3gw.common import clock
 
 _latest: tuple[Snapshot, Plan] | None = None
@@ -22,6 +23,14 @@ def current_plan() -> Plan:
     if known is None or known[0] is not snapshot:
         known = _latest = snapshot, _plan_from_snapshot(snapshot)
     return known[1]
+
+
+def current_layout() -> Layout:
+    return Layout(
+        members=cluster_selectors.quorum_size(),
+        plan=current_plan(),
+        replication_factor=settings.RS3GW_REPLICATION_FACTOR,
+    )
 
 
 def holder_ids(sha256: str) -> list[str]:

@@ -10,8 +10,9 @@ from cluster import selectors as cluster
 from cluster.conf import cluster_id, is_enabled
 from replication.log.api.lanes import LaneSerializer
 from replication.log.status import selectors as replication
+from replication.log.writes import durability_report
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
-from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 
 
 class HealthSerializer(Serializer):
@@ -20,6 +21,22 @@ class HealthSerializer(Serializer):
     total_nodes = serializers.IntegerField()
     healthy_nodes = serializers.IntegerField()
     failed_nodes = serializers.IntegerField()
+
+
+_PROMISE_HELP = {
+    "acknowledged_entries": "Nodes that have a write when it is acknowledged.",
+    "acknowledged_bodies": "Nodes that have the bytes of a large object by then.",
+    "nodes_without_data_loss": "So many nodes can be lost without losing an acknowledged write.",
+    "nodes_without_refusing_writes": "So many nodes can be lost without refusing writes.",
+    "zone_without_data_loss": "The same for any one zone; null without zones.",
+    "zone_without_refusing_writes": "The same for any one zone; null without zones.",
+}
+serializer_of(
+    durability_report.BucketPromise,
+    **_PROMISE_HELP,
+    buckets=f"The first {durability_report.NAMES_MAX} names.",
+)
+DurabilitySerializer = serializer_of(durability_report.Durability, **_PROMISE_HELP)
 
 
 class StatusSerializer(Serializer):
@@ -37,6 +54,7 @@ class StatusSerializer(Serializer):
     health = HealthSerializer()
     quorum_available = serializers.BooleanField()
     quorum_size = serializers.IntegerField(help_text="Nodes that count for a majority.")
+    durability = DurabilitySerializer()
 
 
 class StatsSerializer(Serializer):
@@ -90,6 +108,7 @@ class StatusView(APIView):
             "health": cluster.health(),
             "quorum_available": cluster.is_quorum_available(),
             "quorum_size": cluster.quorum_size(),
+            "durability": durability_report.current(),
         }
 
 

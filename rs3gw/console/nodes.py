@@ -30,6 +30,7 @@ from replication.log import body_holders
 from replication.log.core import body_placement
 from replication.log.core.body_placement import Load, Plan
 from replication.log.status import failures
+from replication.log.writes import durability_report
 from replication.models import JobKind
 from replication.regions.outages import node_removal
 from replication.regions.outages.core.removal_effects import Step
@@ -137,6 +138,7 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
         plan.withheld,
         secret_rotation.status_text(),
     ]
+    durability = durability_report.current()
     context = {
         "title": "Nodes",
         "tiles": [
@@ -146,12 +148,16 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
             _disk_tile(rows),
         ],
         "rows": rows,
+        "durability": durability,
+        "promises": [*durability.other_modes, durability],
         "newcomers": join_tokens.waiting_tokens(),
         "warnings": list(filter(None, warnings)),
         "is_alone": not conf.is_enabled(),
         "more": MORE_PAGES,
     }
-    return respond(request, "console/nodes.html", context, live=("fleet", "newcomers", "nodes"))
+    return respond(
+        request, "console/nodes.html", context, live=("fleet", "newcomers", "nodes", "durability")
+    )
 
 
 @page("nodes/maintenance/", "maintenance")

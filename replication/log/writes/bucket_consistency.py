@@ -72,6 +72,17 @@ def write_mode(bucket: Bucket) -> ReplicationMode:
     return wanted.write or default
 
 
+def own_write_modes() -> dict[str, ReplicationMode]:
+    """Return the effective write mode of each bucket that has a consistency setting, by name."""
+    rows = Register.objects.filter(scope__startswith="bucket:", name=SETTING, is_deleted=False)
+    scopes = set(rows.values_list("scope", flat=True))
+    if not scopes:
+        return {}
+    generations = Bucket.objects.values_list("name", "incarnation")
+    names = {name for name, incarnation in generations if f"bucket:{incarnation}" in scopes}
+    return {one.name: write_mode(one) for one in selectors.list_buckets() if one.name in names}
+
+
 def preflight(bucket: Bucket) -> None:
     """Refuse a write that the bucket's write mode cannot complete now, before its body is read.
 

@@ -3,6 +3,7 @@
 Each member has a queue and a thread, which sends all writes that have gathered during the last
 request. A write waits until enough members have confirmed it, or cannot any more. After a failure a
 member is skipped for a moment, so a dead one slows nobody down. Its lane delivers what is missing.
+If the holder of a large body fails or is overdue, a member that has answered takes its copy.
 
 A request costs far more than another event in it. So during a stream of writes, members that the
 majority does not need get them in larger batches, if they agree: see `receiving.deferral`.
@@ -12,9 +13,8 @@ import contextlib
 import logging
 import queue
 import threading
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
-from functools import partial
 from operator import attrgetter
 
 from django.db import connection
@@ -26,8 +26,8 @@ from cluster.core.voting_sets import joining_ids_from_header, majority, member_s
 from cluster.rpc import recent_failures
 from cluster.rpc.peer_threads import threads
 from replication.core.events import ReplicationEvent
-from replication.log import entry_conversion
-from replication.log.bodies import BLOB_PATH, is_inline
+from replication.log.bodies import BLOB_PATH, fetch_body
+from replication.log.core.body_copies import BodyCopies
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
 from replication.log.receiving.deferral import DEFER_SECONDS
@@ -37,6 +37,7 @@ from rs3gw.common.logs import request_ids
 from rs3gw.common.returning_writers import ReturningWriters
 from rs3gw.storage import commit
 from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
+from rs3gw.storage.errors import BodyMissing
 
 logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
@@ -45,6 +46,9 @@ IDLE_SECONDS = 60.0
 # A stream of writes is so many batches in a row, with pauses no longer than this.
 STREAM_BATCHES = 8
 STREAM_PAUSE_SECONDS = 0.1
+# A holder is overdue after this time, plus that of the transfer at this rate.
+OVERDUE_SECONDS = 2.0
+OVERDUE_BYTES_PER_SECOND = 8 * 1024 * 1024
 CONFIRMED_CODES = frozenset({"applied", "duplicate", "superseded"})
 
 
@@ -55,8 +59,8 @@ class PendingWrite:
     Attributes:
         inline: Its small body, if the caller has it in memory.
         trackers: Count the confirmations; all must be reached. The first counts members that have
-            the entry. Others count the same among other sets of members, or copies of a large body.
-        takers: Members that take a copy of each large body, by its hash.
+            the entry. Others count the same among other sets of members.
+        copies: Of each large body, by its hash; these must be reached too.
         can_be_overtaken: If a member shows something newer that this write had not seen, stop
             waiting: the write needs a later time, or it would be lost to a change that was
             confirmed before it. Otherwise such a member counts as a confirmation.
@@ -70,7 +74,7 @@ class PendingWrite:
     event: ReplicationEvent
     inline: bytes | None
     trackers: list[AckTracker]
-    takers: Mapping[str, Collection[str]] = field(default_factory=dict)
+    copies: Mapping[str, BodyCopies] = field(default_factory=dict)
     can_be_overtaken: bool = False
     dots: Collection[Dot] = ()
     newer: ConcurrentWinner | None = None
@@ -83,6 +87,8 @@ class PendingWrite:
     _confirmed: set[str] = field(default_factory=set)
     _showing_newer: set[str] = field(default_factory=set)
     _with_new_disk: set[str] = field(default_factory=set)
+    _overdue: set[str] = field(default_factory=set)
+    _overdue_at: float = 0.0
 
     @property
     def confirmed_by(self) -> Collection[str]:
@@ -152,21 +158,60 @@ class PendingWrite:
             self.failed_members.add(node_id)
             self._wakeups.put(None)
 
+    def record_stored(self, node_id: str, hashes: Iterable[str]) -> None:
+        with self._lock:
+            for sha256 in hashes:
+                self.copies[sha256].stored.add(node_id)
+            if node_id in self._confirmed:
+                self._wakeups.put(None)
+
     def wait(self, timeout_seconds: float) -> str:
         """Wait for `reached`, `impossible` or `overtaken`; return `pending` if time runs out."""
         deadline = clock.monotonic() + timeout_seconds
         while True:
             with self._lock:
                 state = self.state()
-            if state != "pending":
+            if state != "pending" or (now := clock.monotonic()) >= deadline:
                 return state
+            until = min(deadline, self._ask_substitutes(now)) if self.copies else deadline
             try:
-                self._wakeups.get(timeout=max(0.0, deadline - clock.monotonic()))
+                self._wakeups.get(timeout=until - now)
             except queue.Empty:
-                return state
+                if until == deadline:
+                    return state
+
+    def _ask_substitutes(self, now: float) -> float:
+        """Replace holders that have failed or are overdue; return when to look again."""
+        wanted: dict[str, list[str]] = {}
+        with self._lock:
+            if now >= self._overdue_at:
+                if self._overdue_at:
+                    late = (c.asked - (c.stored & self._confirmed) for c in self.copies.values())
+                    self._overdue = set().union(*late)
+                size_bytes = sum(body.size_bytes for body in self.copies.values())
+                self._overdue_at = now + OVERDUE_SECONDS + size_bytes / OVERDUE_BYTES_PER_SECOND
+            given_up = self.failed_members | self._with_new_disk | self._overdue
+            for sha256, body in self.copies.items():
+                for node_id in body.ask_substitutes(confirmed=self._confirmed, given_up=given_up):
+                    wanted.setdefault(node_id, []).append(sha256)
+        for node_id, hashes in wanted.items():
+            _start_transfer(self, node_id, hashes)
+        return self._overdue_at
+
+    def shortfall(self) -> tuple[int, int]:
+        """Return how many members have the entry, or else a large body, and how many must."""
+        with self._lock:
+            counts = [(tracker.acked_count, tracker.needed) for tracker in self.trackers]
+            for body in self.copies.values():
+                holders = body.stored & self._confirmed
+                counts.append((len(holders), len(holders) + body.missing(holders)))
+        return next((pair for pair in counts if pair[0] < pair[1]), counts[0])
 
     def state(self) -> str:
         states = set(map(attrgetter("state"), self.trackers))
+        for body in self.copies.values():
+            failed = self.failed_members | self._with_new_disk
+            states.add(body.state(confirmed=self._confirmed, failed=failed))
         if states == {"reached"}:
             return "reached"
         if self.newer is not None:
@@ -342,37 +387,54 @@ class Pusher:
 
     def push(self, write: PendingWrite, node_ids: list[str]) -> None:
         """Send a write; at once to as many members as it needs, those that were fastest lately."""
-        bodies = entry_conversion.event_bodies(write.event)
-        large = [(sha256, size) for sha256, size in bodies if not is_inline(size)]
         first = write.trackers[0]
         urgent_count = len(node_ids)
-        if len(write.trackers) == 1:
+        if len(write.trackers) == 1 and not write.copies:
             urgent_count = first.needed - first.acked_count
         peers = sorted(map(self.peer, node_ids), key=attrgetter("needed_at"), reverse=True)
         for rank, peer in enumerate(peers):
             node_id = peer.node_id
-            if large and not link_breakers.should_skip_member(node_id):
-                send = partial(self._send_bodies_first, write, peer, large)
-                if not threads.submit((node_id, "PUT", BLOB_PATH), send):
-                    write.fail(node_id)
+            if write.copies and not link_breakers.should_skip_member(node_id):
+                hashes = [sha256 for sha256, body in write.copies.items() if node_id in body.asked]
+                _start_transfer(write, node_id, hashes, then=peer.submit)
             else:
                 peer.submit(write, is_urgent=rank < urgent_count or bool(write.failed_members))
 
-    @staticmethod
-    def _send_bodies_first(
-        write: PendingWrite, peer: PeerPusher, bodies: list[tuple[str, int]]
-    ) -> None:
+
+def _start_transfer(
+    write: PendingWrite,
+    node_id: str,
+    hashes: Collection[str],
+    then: Callable[[PendingWrite], None] = lambda _: None,
+) -> None:
+    """Have a member store these bodies of a write, in one of that member's threads."""
+
+    def transfer() -> None:
         try:
-            node = cluster_selectors.member(peer.node_id)
-            if node is None:
-                raise cluster_transport.PeerUnreachable(f"{peer.node_id} is no longer a member.")
-            taken = {sha for sha, names in write.takers.items() if peer.node_id in names}
-            event_transport.send_bodies(cluster_transport.client(node), bodies, must_take=taken)
-            peer.submit(write)
+            _store_bodies(write, node_id, hashes)
+            write.record_stored(node_id, hashes)
+            then(write)
         except Exception as error:
-            if not isinstance(error, cluster_transport.PeerError):
-                logger.exception("bodies for %s were not sent", peer.node_id)
-            write.fail(peer.node_id)
+            if not isinstance(error, cluster_transport.PeerError | BodyMissing):
+                logger.exception("bodies for %s were not sent", node_id)
+            write.fail(node_id)
+
+    if not threads.submit((node_id, "PUT", BLOB_PATH), transfer):
+        write.fail(node_id)
+
+
+def _store_bodies(write: PendingWrite, node_id: str, hashes: Collection[str]) -> None:
+    node = cluster_selectors.member(node_id)
+    if node is None:
+        raise cluster_transport.PeerUnreachable(f"{node_id} is no longer a member.")
+    if node.is_self:
+        for sha256 in hashes:
+            if not fetch_body(sha256, write.copies[sha256].size_bytes):
+                raise BodyMissing(f"The body {sha256} arrived damaged.")
+        return
+    # All are offered: the member may know of a placement that gives it more.
+    offered = [(sha256, body.size_bytes) for sha256, body in write.copies.items()]
+    event_transport.send_bodies(cluster_transport.client(node), offered, must_take=set(hashes))
 
 
 pusher = Pusher()

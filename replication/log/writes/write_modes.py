@@ -11,9 +11,11 @@ from cluster.conf import default_write_mode
 from cluster.core.config import ClusterConfig, ReplicationMode
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
-from replication.log.bodies import is_inline
-from replication.log.body_holders import write_target_ids
+from replication.log.bodies import has_body, is_inline
+from replication.log.body_holders import current_layout, write_target_ids
+from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker, acks_needed
+from replication.log.core.durability import copy_rule, zone_of
 from replication.log.entry_conversion import event_bodies
 from replication.log.errors import ControlError, WriteIndeterminate, WriteRefused
 from replication.log.sending import link_breakers
@@ -159,11 +161,8 @@ def replicate_and_wait(
     notifier.notify(shard, regions_only=not lagging)
     change_notes.add(write.event, write.confirmed_by)
     if outcome != "reached":
-        # Enough members may have the entry, but too few a copy of a large body.
-        short = next((one for one in write.trackers if one.state != "reached"), write.trackers[0])
-        raise WriteIndeterminate(
-            version_id=event.version_id, acked=short.acked_count, needed=short.needed
-        )
+        acked, needed = write.shortfall()
+        raise WriteIndeterminate(version_id=event.version_id, acked=acked, needed=needed)
 
 
 def start_replication(
@@ -178,12 +177,11 @@ def start_replication(
     own = identity.load().node_id
     peers = [node.node_id for node in cluster_selectors.registered_peers()]
     trackers = [AckTracker(needed=needed_acks(mode), members=[own, *peers])]
-    takers = _body_targets(event)
     write = PendingWrite(
         event,
         inline,
-        trackers + [_body_tracker(names, mode) for names in takers.values()],
-        takers=takers,
+        trackers,
+        copies=_body_copies(event, mode),
         can_be_overtaken=can_be_overtaken,
         dots=(*former_dots, (event.actor, event.seq)),
         sent_at=clock.monotonic(),
@@ -210,19 +208,29 @@ def wait_for_members(event: ReplicationEvent) -> None:
         write.wait(max(0.0, deadline - clock.monotonic()))
 
 
-def _body_targets(event: ReplicationEvent) -> dict[str, list[str]]:
-    large = [sha256 for sha256, size_bytes in event_bodies(event) if not is_inline(size_bytes)]
-    reachable = _reachable_member_ids() if large else set()
-    return {sha256: write_target_ids(sha256, reachable) for sha256 in large}
-
-
-def _body_tracker(takers: list[str], mode: ReplicationMode) -> AckTracker:
-    """Return the tracker of a body's copies.
+def _body_copies(event: ReplicationEvent, mode: ReplicationMode) -> dict[str, BodyCopies]:
+    """Return the copies that each large body of an event needs, by its hash.
 
     This node's copy counts even if placement chose others: it is kept until they have theirs.
+    It may have none if the object is a copy of another.
     """
-    needed = acks_needed(mode, max(1, len(takers)))
-    return AckTracker(needed=needed, members={identity.load().node_id, *takers})
+    large = {sha256: size for sha256, size in event_bodies(event) if not is_inline(size)}
+    if not large:
+        return {}
+    own, layout, reachable = {identity.load().node_id}, current_layout(), _reachable_member_ids()
+    rule = copy_rule(mode, layout)
+    zones = {member.node_id: zone_of(member) for member in layout.plan.members}
+    return {
+        sha256: BodyCopies(
+            size_bytes=size_bytes,
+            rule=rule,
+            candidates=layout.plan.holders(sha256, 0),
+            zones=zones,
+            asked=set(write_target_ids(sha256, reachable)) - own,
+            stored=set(own) if has_body(sha256) else set(),
+        )
+        for sha256, size_bytes in large.items()
+    }
 
 
 class ReplicationEngine:

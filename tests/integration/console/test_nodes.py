@@ -14,6 +14,8 @@ from cluster import selectors as cluster
 from cluster.core.token_states import TokenState
 from cluster.models import JoinToken, LeaveRun, Node, PeerView, RemovedNode
 from cluster.services import disk_space
+from replication.log.core.consistency_and_quorum_sizes import make_consistency
+from replication.log.writes import bucket_writes
 from replication.models import DeleteHold, HealingJob, Lane
 from replication.regions.rules import rule_writes
 from rs3gw.alerts.models import AlertStanding
@@ -50,6 +52,23 @@ def members(node, settings):
     )
     cluster.invalidate_cache()
     yield
+
+
+def test_page_and_status_say_what_the_region_and_its_buckets_can_lose(bucket, members, console):
+    def set_mode(**fields):
+        text = make_consistency(**fields).to_text()
+        bucket_writes.put_bucket_setting(bucket=bucket, name="consistency", value=text)
+        return console.get("/api/cluster/status").json()["durability"]
+
+    found = set_mode(write="quorum")
+    assert (found["mode"], found["members"], found["members_down"]) == ("async", 3, 1)
+    assert (found["nodes_without_data_loss"], found["nodes_without_refusing_writes"]) == (0, 2)
+    [own] = found["other_modes"]
+    assert (own["buckets"], own["nodes_without_data_loss"]) == ([bucket.name], 1)
+    page = console.get(reverse("admin:nodes")).text
+    for text in ("any 1 of 3 nodes", "no node", "1 node is down", "Use quorum"):
+        assert text in page
+    assert set_mode(write="sync", degrade_after_seconds=60)["other_modes"] == []
 
 
 def test_nodes_page_shows_free_space_data_share_and_failure_impact(members, console):

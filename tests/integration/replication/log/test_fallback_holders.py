@@ -1,55 +1,125 @@
-"""A large body whose holder is out of reach goes to another member, and its copy counts."""
+"""A quorum write on five nodes waits for three copies of a large body, wherever they can go."""
 
 import hashlib
+import json
+import threading
+from itertools import count
 
 import pytest
 
 from cluster import selectors as cluster_selectors
+from cluster import transport
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
-from replication.core.events import ReplicationEvent
+from cluster.rpc import peer_threads
+from replication.core.events import EventKind, ReplicationEvent
 from replication.log import body_holders
+from replication.log.core.batch_encoding import ItemResult, decode_batch, encode_results
 from replication.log.core.body_placement import Plan
-from replication.log.writes import write_modes
+from replication.log.member_endpoints import WANTED_BODIES
+from replication.log.sending import link_breakers
+from replication.log.writes import quorum_writes, write_modes
 from rs3gw.common import identity
+from rs3gw.storage import blobs
 from tests.integration.replication.member_nodes import node
+from tests.servers import patience
 
-SIZE_BYTES = 100_000
+PEERS = ["east-2", "east-3", "east-4", "east-5"]
+WAIT_SECONDS = 20
+
+
+class Members:
+    """Four pretended members, and a body that belongs here and on east-2 and east-3."""
+
+    def __init__(self, own):
+        self.have, self.full, self.frozen = set(), set(), set()
+        self.thaw = threading.Event()
+        for number in count():
+            self.body = b"%d" % number + bytes(100_000)
+            self.sha256 = hashlib.sha256(self.body).hexdigest()
+            if set(body_holders.holder_ids(self.sha256)) == {own, "east-2", "east-3"}:
+                break
+
+    def request(self, name, method, path, *, body, **_):
+        if path == WANTED_BODIES.path:
+            answer = json.dumps({"wanted": json.loads(body)["take"]}).encode()
+        else:
+            events = decode_batch(body).events
+            answer = encode_results(
+                [ItemResult(actor=e.actor, seq=e.seq, code="applied") for e in events]
+            )
+        return transport.PeerResponse(200, {}, answer)
+
+    def send_stream(self, name, method, path, chunks, size_bytes):
+        assert b"".join(chunks) == self.body
+        if name in self.frozen:
+            self.thaw.wait()
+        if name in self.full | self.frozen:
+            raise transport.PeerRefused(name, 507, b"")
+        self.have.add(name)
+
+    def write(self):
+        blobs.stage([self.body]).install()
+        event = ReplicationEvent(
+            kind=EventKind.PUT_OBJECT,
+            bucket="b",
+            key="k",
+            actor=256,
+            seq=1,
+            body_sha256=self.sha256,
+            body_size_bytes=len(self.body),
+        )
+        pending = write_modes.start_replication(event, ReplicationMode.QUORUM)
+        return pending.wait(WAIT_SECONDS * patience())
 
 
 @pytest.fixture
-def event(db, monkeypatch):
-    """A write here of a large body, whose holders are this node and east-2."""
-    own = identity.ensure().node_id
-    members = tuple(Member(name) for name in (own, "east-2", "east-3"))
-    plan = Plan(members=members)
+def members(db, settings, monkeypatch):
+    settings.RS3GW_REPLICATION_FACTOR = 3
+    own, nodes = identity.ensure().node_id, {name: node(name) for name in PEERS}
+    plan = Plan(members=tuple(map(Member, [own, *PEERS])))
     monkeypatch.setattr(body_holders, "current_plan", lambda: plan)
-    hashes = (hashlib.sha256(b"%d" % number).hexdigest() for number in range(1000))
-    sha256 = next(h for h in hashes if set(plan.holders(h, 2)) == {own, "east-2"})
-    found = ReplicationEvent.put_object(
-        bucket="b", key="k", etag="e", size=SIZE_BYTES, content_type="", metadata={}
-    )
-    monkeypatch.setattr(write_modes, "event_bodies", lambda _: [(sha256, SIZE_BYTES)])
-    return found
+    monkeypatch.setattr(cluster_selectors, "member", nodes.get)
+    monkeypatch.setattr(cluster_selectors, "registered_peers", nodes.values)
+    monkeypatch.setattr(cluster_selectors, "routable", lambda: [node(own), *nodes.values()])
+    monkeypatch.setattr(cluster_selectors, "quorum_size", lambda: 5)
+    monkeypatch.setattr(link_breakers, "should_skip_member", lambda _: False)
+    monkeypatch.setattr(link_breakers, "record_outcome", lambda *_: False)
+    monkeypatch.setattr(write_modes, "pusher", quorum_writes.Pusher())
+    monkeypatch.setattr(quorum_writes, "OVERDUE_SECONDS", 3600)
+    monkeypatch.setattr(quorum_writes, "threads", peer_threads.PeerThreads())
+    for module in (quorum_writes, peer_threads):
+        monkeypatch.setattr(module, "IDLE_SECONDS", 0.1)
+    made, threads_before = Members(own), set(threading.enumerate())
+    for method in ("request", "send_stream"):
+
+        def deliver(client, *arguments, _method=method, **options):
+            return getattr(made, _method)(client.name, *arguments, **options)
+
+        monkeypatch.setattr(transport.PeerClient, method, deliver)
+    yield made
+    made.thaw.set()
+    for kind in ("call-", "push-"):
+        for thread in set(threading.enumerate()) - threads_before:
+            if thread.name.startswith(kind):
+                thread.join(WAIT_SECONDS * patience())
 
 
-def takers_of(event, monkeypatch, *reachable):
-    here = node(identity.load().node_id)
-    alive = [here, *map(node, reachable)]
-    monkeypatch.setattr(cluster_selectors, "routable", lambda: alive)
-    (found,) = write_modes._body_targets(event).values()
-    return set(found) - {here.node_id}
+def test_write_waits_for_all_three_holders(members):
+    assert (members.write(), members.have) == ("reached", {"east-2", "east-3"})
 
 
-def test_reachable_holders_receive_the_body(event, monkeypatch):
-    assert takers_of(event, monkeypatch, "east-2", "east-3") == {"east-2"}
+def test_others_replace_holders_with_a_full_disk(members):
+    members.full = {"east-2", "east-3"}
+    assert (members.write(), members.have) == ("reached", {"east-4", "east-5"})
 
 
-def test_copy_on_fallback_holder_counts_towards_quorum(event, monkeypatch):
-    assert takers_of(event, monkeypatch, "east-3") == {"east-3"}
-    (takers,) = write_modes._body_targets(event).values()
-    tracker = write_modes._body_tracker(takers, ReplicationMode.QUORUM)
-    tracker.ack(identity.load().node_id)
-    assert tracker.state == "pending"
-    tracker.ack("east-3")
-    assert tracker.state == "reached"
+def test_others_replace_holders_that_hang(members, monkeypatch):
+    monkeypatch.setattr(quorum_writes, "OVERDUE_SECONDS", 0.1)
+    members.frozen = {"east-2", "east-3"}
+    assert (members.write(), members.have) == ("reached", {"east-4", "east-5"})
+
+
+def test_two_copies_do_not_acknowledge_a_write(members):
+    members.full = {"east-3", "east-4", "east-5"}
+    assert members.write() == "impossible"

@@ -1,0 +1,120 @@
+"""The promise of durability, checked against every set of nodes that could acknowledge a write."""
+
+from itertools import combinations
+
+import pytest
+
+from cluster.core.config import ReplicationMode
+from cluster.core.placement import Member
+from replication.log.core.body_copies import BodyCopies
+from replication.log.core.body_placement import Plan
+from replication.log.core.durability import Layout, advice, copy_rule, promise, zone_of
+
+QUORUM = ReplicationMode.QUORUM
+
+
+def layout_of(zones, factor):
+    """Each letter is a node in that zone; `-` has no zone, and a capital has weight 0."""
+    members = tuple(
+        Member(str(number), float(not zone.isupper()), zone.lower().strip("-"))
+        for number, zone in enumerate(zones)
+    )
+    return Layout(members=len(members), plan=Plan(members=members), replication_factor=factor)
+
+
+def body_in(layout, mode=QUORUM, asked="", stored=""):
+    return BodyCopies(
+        size_bytes=1,
+        rule=copy_rule(mode, layout),
+        candidates=[member.node_id for member in layout.storing],
+        zones={member.node_id: zone_of(member) for member in layout.plan.members},
+        asked=set(asked),
+        stored=set(stored),
+    )
+
+
+@pytest.mark.parametrize(
+    ("mode", "nodes", "factor", "keeps_data", "keeps_writing"),
+    [
+        ("quorum", 1, 2, 0, 0),
+        ("async", 3, 2, 0, 2),
+        ("quorum", 2, 2, 1, 0),
+        ("quorum", 3, 1, 0, 1),
+        ("quorum", 3, 2, 1, 1),
+        ("quorum", 3, 3, 1, 1),
+        ("quorum", 5, 2, 1, 2),
+        ("quorum", 5, 3, 2, 2),
+        ("quorum", 7, 0, 3, 3),
+        ("sync", 3, 2, 1, 0),
+        ("sync", 3, 0, 2, 0),
+    ],
+)
+def test_promise_of_common_regions(mode, nodes, factor, keeps_data, keeps_writing):
+    found = promise(ReplicationMode(mode), layout_of("-" * nodes, factor))
+    assert found.nodes_without_data_loss == keeps_data
+    assert found.nodes_without_refusing_writes == keeps_writing
+    assert found.zone_without_data_loss is None
+
+
+@pytest.mark.parametrize("mode", ReplicationMode)
+@pytest.mark.parametrize("zones", ["-----", "aaa", "aab", "aabb", "aabbc", "aabbC", "aAbBc", "aaB"])
+def test_no_promised_loss_destroys_or_refuses_a_write(mode, zones):
+    for factor in range(5):
+        layout = layout_of(zones, factor)
+        found, body = promise(mode, layout), body_in(layout, mode)
+        nodes = set(body.zones)
+        groups = [set(g) for size in range(len(nodes) + 1) for g in combinations(nodes, size)]
+        placed = [set(layout.plan.holders(f"{shard:03x}", factor)) for shard in range(30)]
+        for lost in groups:
+            is_zone = len({body.zones[one] for one in lost}) == 1
+            if len(lost) <= found.nodes_without_data_loss or (
+                is_zone and found.zone_without_data_loss
+            ):
+                assert len(lost) < found.acknowledged_entries
+                assert body.missing(lost)
+                assert all(holders - lost for holders in placed)
+            if len(lost) <= found.nodes_without_refusing_writes or (
+                is_zone and found.zone_without_refusing_writes
+            ):
+                assert len(nodes - lost) >= found.acknowledged_entries
+                for writer in nodes - lost:
+                    assert not body.missing({writer, *body.candidates} - lost)
+
+
+@pytest.mark.parametrize(
+    ("zones", "expected"),
+    [("aabbcc", (True, True)), ("aabb", (True, False)), ("aab", (False, False))],
+)
+def test_promise_about_a_zone(zones, expected):
+    found = promise(QUORUM, layout_of(zones, 2))
+    assert (found.zone_without_data_loss, found.zone_without_refusing_writes) == expected
+
+
+def test_older_members_lower_the_promise():
+    found = promise(QUORUM, layout_of("-----", 3), has_older_members=True)
+    assert found.nodes_without_data_loss == 1
+
+
+def test_advice_names_the_factor_that_matches_the_majority():
+    assert "FACTOR=3" in advice(QUORUM, layout_of("-----", 2))
+    assert not advice(QUORUM, layout_of("-----", 3))
+
+
+def test_copy_counts_only_with_the_entry_and_entry_only_with_the_copy():
+    body = body_in(layout_of("-----", 3), asked="12", stored="012")
+    assert body.state(confirmed=set("0134"), failed=set()) == "pending"
+    assert body.state(confirmed=set("012"), failed=set()) == "reached"
+    assert body.state(confirmed=set("01"), failed=set("234")) == "impossible"
+
+
+def test_one_member_that_has_answered_replaces_a_failed_holder():
+    body = body_in(layout_of("-----", 3), asked="12", stored="0")
+    assert body.ask_substitutes(confirmed=set("034"), given_up=set()) == []
+    assert body.ask_substitutes(confirmed=set("04"), given_up={"1"}) == ["4"]
+    assert body.ask_substitutes(confirmed=set("034"), given_up={"1"}) == []
+    assert body.ask_substitutes(confirmed=set("034"), given_up=set("14")) == ["3"]
+
+
+def test_substitute_is_in_another_zone_if_the_copies_share_one():
+    body = body_in(layout_of("aabbc", 2), asked="2", stored="0")
+    assert body.ask_substitutes(confirmed=set("0134"), given_up={"2"}) == ["3"]
