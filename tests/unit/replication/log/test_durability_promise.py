@@ -1,6 +1,8 @@
 """The promise of durability, checked against every set of nodes that could acknowledge a write."""
 
+import re
 from itertools import combinations
+from pathlib import Path
 
 import pytest
 
@@ -33,27 +35,15 @@ def body_in(layout, mode=QUORUM, asked="", stored=""):
     )
 
 
-@pytest.mark.parametrize(
-    ("mode", "nodes", "factor", "keeps_data", "keeps_writing"),
-    [
-        ("quorum", 1, 2, 0, 0),
-        ("async", 3, 2, 0, 2),
-        ("quorum", 2, 2, 1, 0),
-        ("quorum", 3, 1, 0, 1),
-        ("quorum", 3, 2, 1, 1),
-        ("quorum", 3, 3, 1, 1),
-        ("quorum", 5, 2, 1, 2),
-        ("quorum", 5, 3, 2, 2),
-        ("quorum", 7, 0, 3, 3),
-        ("sync", 3, 2, 1, 0),
-        ("sync", 3, 0, 2, 0),
-    ],
-)
-def test_promise_of_common_regions(mode, nodes, factor, keeps_data, keeps_writing):
-    found = promise(ReplicationMode(mode), layout_of("-" * nodes, factor))
-    assert found.nodes_without_data_loss == keeps_data
-    assert found.nodes_without_refusing_writes == keeps_writing
-    assert found.zone_without_data_loss is None
+def test_promise_is_what_the_manual_says():
+    page = (Path(__file__).parents[4] / "docs" / "reliability.md").read_text()
+    rows = re.findall(r"\| `(\w+)`" + r" \| (\d)" * 4, page)
+    assert ("quorum", "5", "3", "2", "2") in rows
+    for mode, nodes, factor, keeps_data, keeps_writing in rows:
+        found = promise(ReplicationMode(mode), layout_of("-" * int(nodes), int(factor)))
+        assert found.nodes_without_data_loss == int(keeps_data)
+        assert found.nodes_without_refusing_writes == int(keeps_writing)
+        assert found.zone_without_data_loss is None
 
 
 @pytest.mark.parametrize("mode", ReplicationMode)
