@@ -10,8 +10,10 @@ import pytest
 
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
+from cluster.core.placement import Member
 from cluster.core.voting_sets import Electorate
-from replication.log import bodies
+from replication.log import bodies, body_holders
+from replication.log.core.body_placement import Plan
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
 from replication.log.errors import KeyClaimed, ReadRefused, WriteIndeterminate, WriteRefused
 from replication.log.member_endpoints import CLAIM_KEY
@@ -167,7 +169,8 @@ def test_ack_from_member_with_new_disk_does_not_count(region, bucket):
 
 def test_write_is_indeterminate_when_only_body_lacks_quorum(region, bucket, monkeypatch):
     own = identity.load().node_id
-    monkeypatch.setattr(write_modes, "write_target_ids", lambda *_: [own, "east-3"])
+    plan = Plan(members=(Member(own), Member("east-2", weight=0), Member("east-3")))
+    monkeypatch.setattr(body_holders, "current_plan", lambda: plan)
     region.on_push = lambda write, peer: (
         write.confirm(peer) if peer == "east-2" else write.fail(peer)
     )
