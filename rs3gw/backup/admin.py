@@ -1,11 +1,12 @@
-"""The admin page on which a restored or copied node is confirmed."""
+"""The admin pages of a restored or copied node: its confirmation, and its unknown files."""
 
 from django.contrib import messages
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 
-from rs3gw.backup import confirming
+from rs3gw.backup import confirming, unknown_report
+from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people.core.roles import CONFIRM_NODE
 
@@ -28,3 +29,20 @@ def confirmation(request: HttpRequest) -> HttpResponse:
         "may_confirm": may_confirm,
     }
     return respond(request, "console/confirmation.html", context)
+
+
+@page("unknown-files/", "unknown_files")
+def unknown_files(request: HttpRequest) -> HttpResponse:
+    """Show the files that the index does not know; POST deletes them."""
+    may_delete = request.user.has_perm(CONFIRM_NODE)
+    if request.method == "POST":
+        if not may_delete:
+            raise PermissionDenied
+        with errors_as_messages(request):
+            found = unknown_report.delete(files=parse_count(request.POST.get("files", "")) or 0)
+            messages.success(request, f"The node deletes {found.amount()} in the background.")
+        return redirect("admin:unknown_files")
+    if not request.user.has_perm("cluster.view_node"):
+        raise PermissionDenied
+    context = {"title": "Unknown files", "found": unknown_report.report(), "may_delete": may_delete}
+    return respond(request, "console/unknown_files.html", context)

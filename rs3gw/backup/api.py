@@ -1,10 +1,10 @@
-"""`/api/confirmation`."""
+"""`/api/confirmation` and `/api/unknown-files`."""
 
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.backup import confirming
+from rs3gw.backup import confirming, unknown_report
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
@@ -59,4 +59,42 @@ class ConfirmationView(APIView):
         return confirming.status()
 
 
-urlpatterns = [api_path("confirmation", ConfirmationView.as_view(), "confirmation")]
+UnknownFilesSerializer = serializer_of(
+    unknown_report.UnknownFiles,
+    "UnknownFiles",
+    examples="The paths of the first files.",
+    unsearched="Places that were not searched yet; nothing is deleted there.",
+)
+
+
+class DeleteUnknownFilesSerializer(Serializer):
+    """The decision to delete a node's unknown files."""
+
+    files = serializers.IntegerField(min_value=0, help_text="Their number, as it was shown.")
+
+
+class UnknownFilesView(APIView):
+    access = Access(read="cluster.view_node")
+
+    @operation("unknown_files", answer=UnknownFilesSerializer)
+    def get(self, request: Request) -> unknown_report.UnknownFiles:
+        """Show the files that this node keeps although its index does not know them."""
+        return unknown_report.report()
+
+
+class DeleteUnknownFilesView(APIView):
+    access = Access(change=CONFIRM_NODE)
+
+    @operation(
+        "unknown_files_delete", body=DeleteUnknownFilesSerializer, answer=UnknownFilesSerializer
+    )
+    def post(self, request: Request, data: Data) -> unknown_report.UnknownFiles:
+        """Delete the unknown files permanently, in the background."""
+        return unknown_report.delete(files=data["files"])
+
+
+urlpatterns = [
+    api_path("unknown-files", UnknownFilesView.as_view(), "unknown-files"),
+    api_path("unknown-files/delete", DeleteUnknownFilesView.as_view(), "unknown-files-delete"),
+    api_path("confirmation", ConfirmationView.as_view(), "confirmation"),
+]

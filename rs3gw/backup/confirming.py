@@ -17,6 +17,7 @@ from replication.models import CopyJob, DestinationKind, ReplicationEventRecord,
 from replication.models.jobs import OPEN_STATES
 from replication.regions.mirrors import region_catch_up
 from replication.repair import writer_ids
+from rs3gw.backup import unknown_report
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.node_confirmation import CannotConfirm, Mark
 from rs3gw.notifications.models import Notification
@@ -100,6 +101,8 @@ def confirm(*, author: str, is_forced: bool = False) -> None:
             f"The original still runs at {address}. Stop it first: two nodes with the same name "
             "delete each other's copies."
         )
+    # A node that has not started since its restore has not noted that yet.
+    unknown_report.record_start()
     renew_shared_writer_id()
     region_catch_up.record_restore()
     node_confirmation.confirm(by=author)
@@ -203,8 +206,14 @@ def _describe_effects(effects: Effects) -> Iterator[str]:
         yield f"The node continues {_plural(effects.open_jobs, 'job')}."
     if effects.storage_classes:
         yield f"The node moves and deletes objects in {', '.join(effects.storage_classes)}."
-    if settings.RS3GW_BODY_ENDPOINT is not None:
-        yield "The node deletes the bodies in its S3 body store that its data does not refer to."
+    unknown = unknown_report.report()
+    if unknown.files:
+        yield (
+            f"The node keeps {unknown.amount()} that its index does not know, until you delete "
+            "them under Unknown files or with `rs3gw unknown --delete`."
+        )
+    if unknown.unsearched:
+        yield f"The node keeps unknown files that it finds in: {', '.join(unknown.unsearched)}."
 
 
 def _plural(number: int, noun: str) -> str:

@@ -15,7 +15,7 @@ from django.core.management import call_command
 from django.db import DatabaseError, transaction
 
 from replication.repair import writer_ids
-from rs3gw.backup import backup_encryption, disk_restore, tables
+from rs3gw.backup import backup_encryption, disk_restore, tables, unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import (
     BackupDamaged,
@@ -289,8 +289,10 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
     identity.adopt_proposed()
     data_location.record()
     disk_restore.rewrite_markers(node_id)
+    unknown_report.record_start()
     body_locations.index_new_disks()
     clock_shards.shard_count.cache_clear()
+    unused_bodies.search_unknown_files()
     return summary
 
 

@@ -26,6 +26,7 @@ _NOT_BACKED_UP = frozenset(
     {
         "sessions.session",
         "storage.bodylocation",
+        "storage.unknownfile",
         *(f"replication.index{name}" for name in ("change", "sum", "sumstate")),
     }
 )

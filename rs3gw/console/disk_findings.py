@@ -10,6 +10,7 @@ from rs3gw.common import identity
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
 from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.storage import unknown_files
 
 _STATES = {
     "full": "is full",
@@ -43,6 +44,13 @@ def disk_findings() -> Iterator[Finding]:
         for problem in problems:
             node = None if node_id == own else cluster.member(node_id)
             yield Finding(*_describe(node_id, problem), disks_button(node, "Open disks"))
+    if unknown_files.waiting().filter(may_be_interrupted=False).exists():
+        yield Finding(
+            "warn",
+            f"{own} keeps files that its index does not know",
+            "They may be the only copies of lost objects, and stay until you delete them.",
+            [Button("Open unknown files", "admin:unknown_files")],
+        )
 
 
 def _describe(node_id: str, disk: DiskProblem) -> tuple[str, str, str]:

@@ -507,6 +507,12 @@ ACTIONS = (
     ),
     Page("Change your password", "admin:password_change"),
     Page(
+        "Unknown files",
+        "admin:unknown_files",
+        keywords="orphans garbage",
+        permission="cluster.view_node",
+    ),
+    Page(
         "Confirm this node",
         "admin:confirmation",
         keywords="restored unconfirmed",

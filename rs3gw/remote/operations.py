@@ -105,6 +105,11 @@ OPERATIONS: Sequence[Operation] = (
         takes="after",
         columns="bucket key version_id size_bytes has_other_copy",
     ),
+    Operation("unknown-files", "GET", "/api/unknown-files", "Show files that the index lacks."),
+    Operation(
+        "unknown-files delete", "POST", "/api/unknown-files/delete",
+        "Delete the unknown files; FILES is their number.", needs="files",
+    ),
     Operation("confirmation", "GET", "/api/confirmation", "Show whether the node is confirmed."),
     Operation(
         "confirmation confirm", "POST", "/api/confirmation", "Confirm a restored or copied node.",

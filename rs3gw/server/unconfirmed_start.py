@@ -9,7 +9,7 @@ from django.db import connection
 from cluster import conf as cluster_conf
 from cluster.core.readmission_votes import Occupant
 from cluster.services import member_table, readmission
-from rs3gw.backup import confirming
+from rs3gw.backup import confirming, unknown_report
 from rs3gw.common import data_location, identity, node_confirmation
 from rs3gw.common.node_confirmation import Cause
 
@@ -28,6 +28,7 @@ def detect_restore_or_copy() -> None:
             # An earlier release has restored it, and it has not run since.
             node_confirmation.mark_unconfirmed()
     data_location.record()
+    unknown_report.record_start()
 
 
 def prepare() -> None:

@@ -289,6 +289,26 @@ class KeptBody(models.Model):
         return f"{self.sha256} for {self.holder}"
 
 
+class UnknownFile(models.Model):
+    """A stored file that the index has never known; see `rs3gw.storage.unknown_files`."""
+
+    store = models.CharField(max_length=32)
+    name = models.CharField(max_length=128)
+    size_bytes = models.BigIntegerField()
+    written_at = models.DateTimeField()
+    may_be_interrupted = models.BooleanField(default=False)
+    is_released = models.BooleanField(default=False)
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(fields=["store", "name"], name="storage_one_unknown_file")
+        ]
+
+    def __str__(self) -> str:
+        return self.name
+
+
 class ConflictState(models.TextChoices):
     """Who decided about a conflict."""
 

@@ -26,6 +26,7 @@ from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
 from rs3gw.common.s3_client.error_responses import code_of, is_absent, status_of
+from rs3gw.common.s3_client.listing_times import dated_objects
 from rs3gw.common.s3_client.multipart_upload import (
     PARTS_MAX,
     MultipartUpload,
@@ -307,6 +308,16 @@ class S3Endpoint:
         with self._translated_errors():
             for page in pages:
                 yield from (item["Key"].rpartition("/")[2] for item in page.get("Contents", []))
+
+    def listing(self) -> Iterator[tuple[str, int, float]]:
+        """Yield name, size and time of writing of all bodies."""
+        pages = self._client.get_paginator("list_objects_v2").paginate(
+            Bucket=self._config.bucket, Prefix=f"{self._root}bodies/"
+        )
+        with self._translated_errors():
+            for page in pages:
+                for key, size_bytes, written_at in dated_objects(page):
+                    yield key.rpartition("/")[2], size_bytes, written_at
 
     def abort_old_uploads(self, now: datetime) -> None:
         """Abort the uploads of processes that died, because their parts take space."""

@@ -3,7 +3,7 @@
 Versions, their parts, parts of uploads and `KeptBody` rows refer to bodies. The collector moves an
 unused body to the trash once it is older than the grace period. One grace period later it deletes
 the body, or restores it if it is in use again. The grace period covers the time between a body's
-arrival and the commit of its row.
+arrival and the commit of its row. It never deletes `unknown_files`.
 """
 
 import fcntl
@@ -17,13 +17,15 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import clock, database
-from rs3gw.storage import blobs, disk_reserve, rows, s3_bodies
+from rs3gw.storage import blobs, disk_reserve, rows, s3_bodies, unknown_files
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import body_locations, disk_list
+from rs3gw.storage.disks.blind_periods import BODY_STORE
 from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, working_folders
 from rs3gw.storage.disks.body_locations import BodyLock, names_with_prefix
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import InlineBody
+from rs3gw.storage.unknown_files import FOLDERS
 
 BATCH_ROWS = 500
 # As long as a write waits for its commit. On a full disk, a body is deleted after twice this time.
@@ -63,6 +65,8 @@ def collect(*, now: float, grace_seconds: float) -> int:
             return 0
         cutoff = now - grace_seconds
         deleted = 0
+        for store in (FOLDERS, BODY_STORE):
+            unknown_files.forget_known(store, is_referenced)
         for folder in working_folders():
             with _skip_if_disk_fails(folder):
                 deleted += _collect_files(folder, cutoff)
@@ -70,10 +74,23 @@ def collect(*, now: float, grace_seconds: float) -> int:
         deleted += _collect_inline(now=now, grace_seconds=grace_seconds)
         # If the endpoint is down, that is logged, and the next sweep tries again.
         with suppress(BodyStoreDown):
+            unknown_files.search_body_store(is_referenced)
             deleted += s3_bodies.sweep(
                 now=now, grace_seconds=grace_seconds, is_needed=_is_needed_at_endpoint
             )
         return deleted
+
+
+def search_unknown_files() -> None:
+    """Search the folders now, instead of at the next sweep."""
+    for folder in working_folders():
+        with _skip_if_disk_fails(folder):
+            unknown_files.search_folder(folder, is_referenced)
+
+
+def must_stay(sha256: str) -> bool:
+    """Return whether the file of a body is needed, or waits for a person."""
+    return is_referenced(sha256) or unknown_files.is_kept(FOLDERS, sha256)
 
 
 def collect_if_disk_full(*, now: float) -> int:
@@ -136,12 +153,13 @@ def _collector_flock(flags: int) -> Iterator[bool]:
 
 def _collect_files(folder: Folder, cutoff: float) -> int:
     deleted = _empty_trash(folder, cutoff)
+    unknown_files.search_folder(folder, is_referenced)
     has_disks = bool(disk_list.all_disks())
     for prefix in PREFIXES:
         recorded = set() if folder.disk is None else names_with_prefix(folder.id, prefix)
         names = folder.list_names(f"blobs/{prefix}")
         for name in names:
-            if not is_referenced(name):
+            if not must_stay(name):
                 _trash_if_old(folder, name, cutoff)
             elif has_disks and name not in recorded:
                 _keep_one_copy(folder, name)
@@ -184,7 +202,7 @@ def _delete_abandoned_uploads(folder: Folder, cutoff: float) -> None:
 def _is_needed_at_endpoint(sha256: str) -> bool:
     """Return whether a body must stay at the endpoint: not when it has moved back to this node."""
     has_moved = settings.RS3GW_BODY_STORE == "file" and is_stored_locally(sha256)
-    return not has_moved and is_referenced(sha256)
+    return (not has_moved and is_referenced(sha256)) or unknown_files.is_kept(BODY_STORE, sha256)
 
 
 def is_stored_locally(sha256: str) -> bool:

@@ -14,6 +14,9 @@ from tests.servers import ENDS_WITH_US, free_port, python_path, wait_until, writ
 ROOT = Path(__file__).resolve().parents[2]
 COLLECT = (
     "import time, django; django.setup(); from rs3gw.storage.unused_bodies import collect; "
+    # The files of interrupted writes wait for a person.
+    "from rs3gw.storage import unknown_files, unused_bodies; "
+    "unused_bodies.search_unknown_files(); unknown_files.release_all(); "
     "now = time.time() + 3600; collect(now=now, grace_seconds=0); "
     "print(collect(now=now, grace_seconds=0))"
 )

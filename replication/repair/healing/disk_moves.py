@@ -78,6 +78,9 @@ def refill(turn: Turn[HealingJob]) -> None:
             _end_pass(turn, "Files that no reachable node has, or that no disk has room for")
             return
         unused = {name for name, _ in batch if not unused_bodies.is_referenced(name)}
+        if disk.is_readable and not job.phase:
+            # Unknown files get one attempt: no other node is likely to have them.
+            unused = {name for name in unused if not unused_bodies.must_stay(name)}
         body_locations.forget(job.disk, sorted(unused))
         needed = [body for body in batch if body[0] not in unused]
         _fetch_from_others(turn, needed)
@@ -112,6 +115,8 @@ def _still_on(disk_id: str, batch: Sequence[Body]) -> list[Body]:
 def unload(turn: Turn[HealingJob]) -> None:
     """Move all bodies from a disk, or from the data directory, to the other disks."""
     job, failed = turn.job, _failed_disks()
+    # A moved file is new, and would no longer be recognized as unknown.
+    unused_bodies.search_unknown_files()
     while turn.should_continue() and _failed_disks() <= failed:
         disk = disk_list.find(job.disk)
         if job.disk != DATA_DIRECTORY_ID and (disk is None or disk.use == DiskUse.REPLACED):
@@ -155,6 +160,7 @@ def _end_pass(turn: Turn[HealingJob], label: str) -> bool:
 def spread(turn: Turn[HealingJob]) -> None:
     """Move bodies from the other disks to a new one, until all are equally full."""
     job = turn.job
+    unused_bodies.search_unknown_files()
     disks = [d for d in disk_list.all_disks() if d.is_working and d.use == DiskUse.IN_USE]
     target = next((disk for disk in disks if disk.id == job.disk and disk.takes_writes), None)
     if target is None:

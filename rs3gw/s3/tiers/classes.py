@@ -15,7 +15,7 @@ from replication.regions import reserved_destinations
 from rs3gw.common import cache, clock, identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import current_login
-from rs3gw.s3.tiers import members, moved_versions
+from rs3gw.s3.tiers import members, moved_versions, unknown_copies
 from rs3gw.s3.tiers.core import endpoint_classes
 from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
 
@@ -35,6 +35,7 @@ def apply_register(name: str, value: registers.Value) -> None:
     uid = name.rpartition("/")[2]
     if value is None:
         StorageClass.objects.filter(uid=uid).delete()
+        unknown_copies.forget(uid)
         moved_versions.delete_orphaned_tier_marks(uid)
     else:
         # Older members write registers without this field.

@@ -1,6 +1,6 @@
 """Collects every node's report on a storage class, and serves this node's report."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
@@ -13,7 +13,7 @@ from replication.log.body_holders import holder_ids
 from replication.log.status import selectors
 from replication.models import AppliedActor, StorageClass
 from rs3gw.common import database, identity
-from rs3gw.s3.tiers import moved_versions
+from rs3gw.s3.tiers import moved_versions, unknown_copies
 from rs3gw.s3.tiers.core import copies
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage
 from rs3gw.storage import blobs, rows
@@ -77,15 +77,16 @@ def _local_report(question: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def local_copy_states(tier: StorageClass, asked: Iterable[Copy]) -> dict[Copy, CopyUsage]:
+def local_copy_states(tier: StorageClass, asked: Collection[Copy]) -> dict[Copy, CopyUsage]:
     """Return this node's use of copies. Those of versions that it never saw count as needed."""
     seen = selectors.highest_applied()
     # The numbers of another region have gaps here.
     remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
-    by_copy = {}
+    by_copy, releases = {}, unknown_copies.releases(tier, asked)
     for copy in asked:
         is_seen = copy.actor in remote or copy.seq <= seen.get(copy.actor, 0)
-        by_copy[copy] = _local_copy_state(tier, copy) if is_seen else CopyUsage.NEEDED
+        may_judge = releases.get(str(copy), is_seen)
+        by_copy[copy] = _local_copy_state(tier, copy) if may_judge else CopyUsage.NEEDED
     # A loss of power must not bring back an object whose copy has since been deleted.
     database.wait_for_sync()
     return by_copy

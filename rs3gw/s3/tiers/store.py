@@ -16,6 +16,7 @@ from replication.regions.s3_endpoints.errors import is_unsupported, translate_er
 from replication.repair.healing.body_requests import Paced
 from rs3gw.common import clock
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
+from rs3gw.common.s3_client.listing_times import dated_objects
 from rs3gw.common.s3_client.multipart_upload import (
     PARTS_MAX,
     abort_old_uploads,
@@ -211,6 +212,16 @@ class EndpointStore:
             if (copy := copies.parse(item["Key"].removeprefix(folder)))
         }
         return sizes, items[-1]["Key"] if items and response.get("IsTruncated") else ""
+
+    def listing(self) -> Iterator[tuple[str, int, float]]:
+        """Yield name, size and time of writing of all that is in the class's folder."""
+        pages = self._client.get_paginator("list_objects_v2").paginate(
+            Bucket=self.tier.bucket, Prefix=self.tier.folder
+        )
+        with self._request():
+            for page in pages:
+                for key, size_bytes, written_at in dated_objects(page):
+                    yield key.removeprefix(self.tier.folder), size_bytes, written_at
 
     def delete(self, copy: Copy) -> None:
         with self._request():

@@ -33,7 +33,7 @@ from rs3gw.s3.lifecycle.version_groups import (
     scan_version_groups,
     transitioned_classes,
 )
-from rs3gw.s3.tiers import members, moved_versions
+from rs3gw.s3.tiers import members, moved_versions, unknown_copies
 from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
 from rs3gw.s3.tiers.core.blocks import DamagedCopy
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage, may_delete
@@ -63,6 +63,8 @@ def start() -> HealingJob | None:
 
 def work(turn: Turn[HealingJob]) -> None:
     run = _JobRun(turn)
+    if not turn.job.cursor:
+        run.search_unknown_copies()
     for phase in (run.move_all, run.free_all, run.sweep_all)[turn.job.phase :]:
         if not phase():
             return
@@ -114,6 +116,11 @@ class _JobRun:
             self._report(tier, error.reason)
         except (StorageError, DamagedCopy) as error:
             self._report(tier, f"{what}: {error}")
+
+    def search_unknown_copies(self) -> None:
+        for tier in self.tiers.values():
+            with self._report_errors(tier, tier.name):
+                unknown_copies.search(tier, open_store(tier).listing())
 
     def move_all(self) -> bool:
         # Paused classes count too, or their objects would move back to an earlier step of the rule.
@@ -225,6 +232,7 @@ class _JobRun:
                             continue
                         store.delete(copy)
                         UnusedCopy.objects.filter(storage_class=tier, name=str(copy)).delete()
+                        unknown_copies.forget(uid, copy)
                         del page[copy]
                     stored_bytes += sum(page.values())
                     if not after:

@@ -8,7 +8,7 @@ from django.conf import settings
 
 from rs3gw.common import clock, identity
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, why_refused
-from rs3gw.storage.disks import disk_list, disk_probes
+from rs3gw.storage.disks import blind_periods, disk_list, disk_probes
 from rs3gw.storage.disks.body_folders import disk_folder
 from rs3gw.storage.errors import DiskError, NoSuchDisk
 
@@ -129,4 +129,5 @@ def _claim(path: str, old: Disk | None) -> Disk:
     paths = {disk.id: disk.path for disk in disk_list.all_disks() if disk.path}
     if found.marker.node_id != node_id or found.marker.disk_id in paths:
         raise DiskError(f"{path} cannot be used. {why_refused(found.marker, paths, node_id)}")
+    blind_periods.record_used_disk(found.marker.disk_id)
     return replace(new, id=found.marker.disk_id, is_indexed=False)

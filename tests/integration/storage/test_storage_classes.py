@@ -24,6 +24,7 @@ from replication.regions.s3_endpoints import endpoint_connection
 from replication.repair.healing import healing_jobs
 from rs3gw.alerts import measuring
 from rs3gw.backup import services as backup
+from rs3gw.backup import unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
@@ -356,7 +357,22 @@ def test_backup_includes_moved_objects_and_restored_node_deletes_nothing(tier):
     )
     classes.confirm_restore(tier)
     run(2)
-    assert [name in key for key in remote_keys(tier)] == [False]
+    assert len(remote_keys(tier)) == unknown_report.report().files == 2
+    unknown_report.delete(files=2)
+    run(2)
+    assert not remote_keys(tier)
+
+
+def test_restore_without_objects_keeps_their_moved_copies(tier):
+    put("old/a")
+    run()
+    backup.create(file := io.BytesIO(), KEY, has_bodies=False)
+    backup.restore(io.BytesIO(file.getvalue()), KEY, is_replacing=True)
+    classes.confirm_restore(tier)
+    joining.start()
+    run(3)
+    [key] = remote_keys(tier)
+    assert list(unknown_report.paths()) == [f"s3://cold/{key}"]
 
 
 def test_storage_class_and_its_endpoint_cannot_be_removed_while_in_use(tier, minio):

@@ -17,7 +17,7 @@ from replication.log.writes import bucket_writes, object_writes
 from replication.models import DamagedBody, HealingItem
 from replication.repair.healing import body_checks, scrub
 from rs3gw.backup import services as backup
-from rs3gw.backup import tables
+from rs3gw.backup import tables, unknown_report
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import clock, node_confirmation, process_state
 from rs3gw.common.crypto import secretbox
@@ -31,13 +31,14 @@ from rs3gw.storage import (
     partial_bodies,
     s3_bodies,
     s3_body_client,
+    unknown_files,
     unused_bodies,
 )
 from rs3gw.storage.blobs import open_local
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.disks.body_folders import data_folder
 from rs3gw.storage.errors import BodyMissing, BodyStoreDown, BodyStoreRefused
-from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage.models import ClockShard, ObjectVersion
 from tests.answers import watch_s3
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.crash.node import CrashNode
@@ -175,6 +176,22 @@ def test_backup_has_all_bodies(store, put, monkeypatch):
 
 
 # --- what only an endpoint can do -------------------------------------------------------------
+
+
+def test_new_index_keeps_the_bodies_at_the_endpoint_until_they_are_released(at_endpoint, put):
+    def names_after_sweeps():
+        for _ in range(3):
+            unused_bodies.collect(now=clock.now() + HOUR_SECONDS, grace_seconds=0)
+        return list(s3_bodies.iter_body_names())
+
+    put()
+    ObjectVersion.objects.all().delete()
+    ClockShard.objects.update(hlc=0)
+    unknown_report.record_start()
+    assert names_after_sweeps() == [SHA256]
+    assert unknown_report.report().size_bytes == len(DATA)
+    unknown_files.release_all()
+    assert names_after_sweeps() == []
 
 
 def test_unconfirmed_node_never_writes_to_s3_body_store(at_endpoint, put):

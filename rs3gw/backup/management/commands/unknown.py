@@ -1,0 +1,53 @@
+"""`rs3gw unknown`: the files that this node's index does not know."""
+
+import argparse
+import sys
+from collections.abc import Iterator
+from dataclasses import asdict
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from rs3gw.backup import unknown_report
+from rs3gw.common.management_command import ReportCommand, add_json_option, confirm
+from rs3gw.common.units import format_bytes
+from rs3gw.storage import unused_bodies
+
+
+class Command(ReportCommand):
+    help = "Show or delete the files that a restored, older or new index does not know."
+
+    def add_arguments(self, parser: argparse.ArgumentParser) -> None:
+        step = parser.add_mutually_exclusive_group()
+        step.add_argument("--paths", action="store_true", help="print the path of each file")
+        step.add_argument("--delete", action="store_true", help="delete them permanently")
+        parser.add_argument("--yes", action="store_true", help="do not ask")
+        add_json_option(parser)
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        unused_bodies.search_unknown_files()
+        if options["paths"]:
+            paths = list(unknown_report.paths())
+            self.show(paths, paths)
+            return
+        found = unknown_report.report()
+        if not options["delete"] or not found.files:
+            self.show(asdict(found), _lines(found))
+            return
+        self.progress(*_lines(found))
+        if not options["yes"]:
+            if not sys.stdin.isatty():
+                raise CommandError("Nothing was changed. Add --yes to delete these files.")
+            confirm("They may be the only copies of lost objects. Delete them permanently?")
+        unknown_report.delete(files=found.files)
+        self.show(asdict(found), [f"The node deletes {found.amount()} in the background."])
+
+
+def _lines(found: unknown_report.UnknownFiles) -> Iterator[str]:
+    amount = found.amount() if found.files else "no files"
+    yield f"The node keeps {amount} that its index does not know."
+    for one in found.stores:
+        written = f"{one.oldest:%Y-%m-%d %H:%M} to {one.newest:%Y-%m-%d %H:%M} UTC"
+        yield f"- {one.store}: {one.files:,}, {format_bytes(one.size_bytes)}, written {written}"
+    if found.unsearched:
+        yield f"Not searched yet: {', '.join(found.unsearched)}."

@@ -1,0 +1,155 @@
+"""The times in which files may have been written that this node's index has never seen.
+
+An index knows nothing between its newest change and the node's start. That is a moment after a
+restart, longer for an old copy of the database, and all of the past for a new or restored one. Each
+place keeps its period until `unknown_files` has searched it.
+
+The periods are in a file, so that they outlast a database that is replaced again.
+"""
+
+import json
+import logging
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from django.conf import settings
+from django.db.models import Max
+
+from rs3gw.common import clock, hlc, node_confirmation
+from rs3gw.common.node_confirmation import Cause
+from rs3gw.common.private_file import locked_directory, write_durably
+from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, disk_folder
+from rs3gw.storage.models import ClockShard, EndedUpload
+
+logger = logging.getLogger(__name__)
+FILE_NAME = "blind-periods.json"
+# A place is this, the ID of a folder, or a `class_place`.
+BODY_STORE = "s3"
+CLASS_PREFIX = "class:"
+
+
+@dataclass(frozen=True, slots=True)
+class Period:
+    """In Unix seconds."""
+
+    since: float
+    until: float
+
+    def covers(self, written_at: float, now: float, error_seconds: float) -> bool:
+        """A time in the future is from another clock, and proves nothing."""
+        return (
+            self.since - error_seconds <= written_at <= self.until + error_seconds
+            or written_at > now
+        )
+
+
+@dataclass(slots=True)
+class _State:
+    """`restore` is the token of the last restore that was recorded."""
+
+    periods: dict[str, Period] = field(default_factory=dict)
+    restore: str = ""
+
+    def add(self, place: str, period: Period) -> None:
+        known = self.periods.get(place, period)
+        self.periods[place] = Period(min(known.since, period.since), max(known.until, period.until))
+
+
+def class_place(uid: str) -> str:
+    return f"{CLASS_PREFIX}{uid}"
+
+
+def record_start(class_uids: Iterable[str] = ()) -> None:
+    """Note what the index may have missed; call it before the node changes anything."""
+    mark = node_confirmation.unconfirmed_mark()
+    token = mark.token if mark and mark.cause == Cause.RESTORED else ""
+    is_restored = token not in ("", _read().restore)
+    period = Period(0.0 if is_restored else _newest_change(), clock.now())
+    folders = [data_folder(), *(disk_folder(d) for d in disk_list.all_disks() if d.has_marker)]
+    places = [folder.id for folder in folders if _has_changed(folder, period.since)]
+    places += map(class_place, class_uids)
+    if settings.RS3GW_BODY_ENDPOINT is not None or not period.since:
+        places.append(BODY_STORE)
+
+    def add(state: _State) -> None:
+        state.restore = token or state.restore
+        for place in places:
+            state.add(place, period)
+
+    if places:
+        _update(add, is_required=not period.since)
+
+
+def record_used_disk(disk_id: str) -> None:
+    """Note that a disk comes with files from before."""
+    _update(lambda state: state.add(disk_id, Period(0.0, clock.now())), is_required=True)
+
+
+def open_periods() -> dict[str, Period]:
+    """Return the period of each place that has yet to be searched."""
+    return _read().periods
+
+
+def close(place: str, searched: Period) -> None:
+    def remove(state: _State) -> None:
+        if state.periods.get(place) == searched:
+            del state.periods[place]
+
+    _update(remove)
+
+
+def _newest_change() -> float:
+    stamp = ClockShard.objects.aggregate(newest=Max("hlc"))["newest"] or 0
+    # An aborted upload leaves files, and no change in the log.
+    ended_at = EndedUpload.objects.aggregate(newest=Max("ended_at"))["newest"]
+    return max(hlc.physical_ms(stamp) / 1000, float(ended_at.timestamp()) if ended_at else 0.0)
+
+
+def _has_changed(folder: Folder, since: float) -> bool:
+    """Return whether a folder may have got a file; True if its disk does not say."""
+
+    def check() -> bool:
+        for prefix in PREFIXES:
+            with suppress(FileNotFoundError):
+                if Path(folder.root, "blobs", prefix).stat().st_mtime >= since:
+                    return True
+        return not Path(folder.root).is_dir()
+
+    try:
+        return not folder.is_working or folder.run(check, size_bytes=2**26, wait=Wait.BRIEFLY)
+    except OSError:
+        return True
+
+
+def _path() -> Path:
+    return Path(settings.RS3GW_DATA_DIR) / FILE_NAME
+
+
+def _read() -> _State:
+    try:
+        stored = json.loads(_path().read_bytes())
+    except FileNotFoundError:
+        return _State()
+    except ValueError:
+        # The file is damaged, so any place may have had a period.
+        places = (BODY_STORE, data_folder().id, *(disk.id for disk in disk_list.all_disks()))
+        return _State(dict.fromkeys(places, Period(0.0, _path().stat().st_mtime)))
+    return _State(
+        {name: Period(**one) for name, one in stored["periods"].items()}, stored["restore"]
+    )
+
+
+def _update(change: Callable[[_State], None], *, is_required: bool = False) -> None:
+    with locked_directory(_path().parent):
+        state = _read()
+        change(state)
+        try:
+            write_durably(_path(), json.dumps(asdict(state)), mode=0o644)
+        except OSError as error:
+            if is_required:
+                raise
+            # A node must restart on a full disk, and its collector must make room there.
+            logger.error("%s cannot be written: %s", _path(), error.strerror)  # noqa: TRY400
