@@ -35,6 +35,7 @@ from replication.models.log import (
     ReplicationEventRecord,
 )
 from replication.models.members import (
+    AbsentChanges,
     BucketFarewell,
     Eviction,
     MemberFrontier,
@@ -64,6 +65,7 @@ from replication.models.storage_classes import StorageClass, UnusedCopy
 __all__ = [
     "OPEN_STATES",
     "Addressing",
+    "AbsentChanges",
     "AppliedActor",
     "BandwidthLimit",
     "BucketFarewell",

@@ -76,6 +76,21 @@ class Eviction(models.Model):
         return f"{self.node_id}: {self.reason}"
 
 
+class AbsentChanges(models.Model):
+    """A range of a writer's changes; see `replication.repair.absent_changes`."""
+
+    actor = models.BigIntegerField()
+    low = models.BigIntegerField()
+    high = models.BigIntegerField()
+
+    class Meta:
+        default_permissions = ()
+        indexes = [models.Index(fields=["actor", "low"], name="replication_absent_changes")]
+
+    def __str__(self) -> str:
+        return f"{self.actor}: {self.low} to {self.high}"
+
+
 class SkippedEvent(models.Model):
     """Events of this node that a member will never be sent, or all members if `destination` is "".
 

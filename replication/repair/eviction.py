@@ -36,7 +36,7 @@ from replication.models import (
     ReplicationEventRecord,
     SkippedEvent,
 )
-from replication.repair import returned_members
+from replication.repair import absent_changes, returned_members
 from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import clock_shards, commit, key_heads, rows, versions
@@ -261,6 +261,7 @@ def _apply_skipped_ranges(sender: NodeInfo, skipped: dict[str, list[list[int]]])
 def _close_gaps(ranges: list[tuple[int, int, int]]) -> None:
     for actor, low, high in ranges:
         close_gap(actor, low, high)
+        absent_changes.record(actor, low, high)
 
 
 def close_gap(actor: int, low: int, high: int) -> None:

@@ -25,6 +25,7 @@ from replication.log.receiving import copy_on_join
 from replication.log.sending import link_breakers
 from replication.log.writes.quorum_reads import DIFFERING_VERSIONS
 from replication.models import DamagedBody
+from replication.repair import absent_changes
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage import clock_shards, commit, damaged_rows, rows, versions
 from rs3gw.storage.core import row_sums
@@ -239,8 +240,17 @@ def delete_unrepairable_rows() -> int:
     while hopeless := [row_id for row_id in unrepaired_row_ids() if not _repair(row_id)]:
         for row_id in hopeless:
             for row in rows.read_rows([row_id]):
-                row_ids = [int(one[0]) for one in _damaged_rows_of_key(row)]
+                damaged = _damaged_rows_of_key(row)
+                row_ids = [int(one[0]) for one in damaged]
+                commit.run(partial(_record_absence, damaged))
                 _commit_repair(partial(_replace, row_ids, row[1], row[2], ()))
                 DamagedBody.objects.filter(entry_row__in=row_ids).update(is_needed=False)
                 removed += len(row_ids)
     return removed
+
+
+def _record_absence(damaged: Sequence[database.Row]) -> None:
+    """Protect the copies that other regions have of these rows, as far as their dots are intact."""
+    for actor, seq in (row[4:6] for row in damaged):
+        if isinstance(actor, int) and isinstance(seq, int):
+            absent_changes.record(actor, seq, seq)

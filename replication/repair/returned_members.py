@@ -23,6 +23,7 @@ from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.member_endpoints import KNOWN_VERSIONS, Versions
 from replication.log.status import member_progress, selectors
 from replication.models import Eviction, MemberFrontier, QuarantinedVersion, ReplicationEventRecord
+from replication.repair import absent_changes
 from replication.repair.core.rejoin_decisions import (
     MemberReport,
     MemberReports,
@@ -257,6 +258,7 @@ def _rewrite_as_new_change(entry: Entry, bucket: Bucket) -> None:
 def _quarantine_and_remove(entry: Entry, bucket: Bucket, node: NodeInfo) -> None:
     if not QuarantinedVersion.objects.filter(actor=entry.actor, seq=entry.seq).exists():
         _quarantine(entry, bucket, node)
+        absent_changes.record(entry.actor, entry.seq, entry.seq)
     _remove_from_index(entry)
 
 

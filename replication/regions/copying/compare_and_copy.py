@@ -46,6 +46,7 @@ from replication.regions.core.copy_comparison import (
     unknown_writes,
 )
 from replication.regions.transforms.core.event_rewriting import bucket_mapping
+from replication.repair import absent_changes
 from rs3gw.common import clock, hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
@@ -218,6 +219,9 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
     # Two buckets may be copied to one: leave out the versions of the other one.
     stored = local_versions.stored_locations([(item.actor, item.seq) for item in answer.others])
     others = tuple(item for item in answer.others if (item.actor, item.seq) not in stored)
+    # An object that never reached this index, or was lost from it, was not deleted.
+    is_absent = absent_changes.lookup({item.actor for item in others})
+    others = tuple(item for item in others if not is_absent(item.actor, item.seq))
     answer = replace(answer, others=others)
     known = {(entry.key, entry.version_id) for entry in page.entries}
     items = [original.item for original in expected]

@@ -23,7 +23,7 @@ from replication.repair.core.healing_schedule import pause_seconds
 from replication.repair.healing import body_requests, fetch_and_rebalance
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
-from rs3gw.storage import body_upkeep, commit, row_checks, rows, unused_bodies
+from rs3gw.storage import blobs, body_upkeep, commit, row_checks, rows, unused_bodies
 from rs3gw.storage.body_upkeep import CheckResult
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.errors import BodyStoreDown
@@ -281,6 +281,8 @@ def _purge_quarantine() -> None:
     """Delete damaged bodies that were set aside long ago and repaired, or that no object needs."""
     cutoff = clock.from_ms(clock.now_ms() - QUARANTINE_RETENTION_SECONDS * 1000)
     for row in DamagedBody.objects.filter(found_at__lt=cutoff):
-        if row.repaired_at is not None or not row.is_needed:
+        # An object may have come to need it since, or the index may not know its object.
+        is_last_copy = unused_bodies.must_stay(row.sha256) and not blobs.is_installed(row.sha256)
+        if row.repaired_at is not None or not (row.is_needed or is_last_copy):
             body_upkeep.delete_from_quarantine(Path(row.path).name)
             row.delete()

@@ -29,7 +29,7 @@ from replication.models import (
     SkippedEvent,
 )
 from replication.regions.connections import region_writes
-from replication.repair import eviction, log_and_tombstone_cleanup, returned_members
+from replication.repair import absent_changes, eviction, log_and_tombstone_cleanup, returned_members
 from rs3gw.common import clock
 from rs3gw.storage import selectors as storage_selectors
 from rs3gw.storage import unused_bodies
@@ -188,6 +188,8 @@ def test_gossiped_skips_close_sequence_gaps_only_for_the_addressed_node(three):
     )
     assert member_progress.own_progress().frontiers[PEER] == 3
     assert THIRD not in member_progress.own_progress().frontiers
+    is_absent = absent_changes.lookup([PEER])
+    assert is_absent(PEER, 3) and not is_absent(PEER, 4), "comparisons must not take it for deleted"
 
 
 def test_region_over_outbox_limit_is_marked_for_resync(three, bucket, settings):
@@ -320,6 +322,7 @@ def test_accepting_quarantined_object_writes_it_again(three, bucket, member):
     three.put(bucket, "k", "text")
     reviewed(three)
     row = QuarantinedVersion.objects.get()
+    assert absent_changes.lookup([row.actor])(row.actor, row.seq), "its remote copies stay"
     eviction.accept_quarantined(row, author="olga")
     entry = storage_selectors.find_entry(bucket, "k")
     assert (entry.size_bytes, entry.seq > row.seq) == (4, True)

@@ -12,6 +12,7 @@ from replication.models import CopyJob, Lane, ReplicationEventRecord
 from replication.regions.copying import compare_and_copy, job_scheduler, unchanged_copies
 from replication.regions.rules import rule_writes
 from replication.regions.sync_status import canaries
+from replication.repair import index_repair
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import Bucket, ObjectVersion
 from tests.integration.replication.regions.region_pair import WEST, deliver, put, texts
@@ -109,6 +110,18 @@ def test_repair_deletes_copy_of_object_purged_at_source(regions, west, old, fini
     with regions.at(WEST):
         assert "k4" not in texts("photos")
     assert verify(finish).differing == 0
+
+
+def test_repair_keeps_the_copy_of_an_entry_that_was_lost_to_damage(regions, west, old, finish):
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
+    finish("backfill:out")
+    ObjectVersion.objects.filter(key="k4").update(etag="rotten")
+    index_repair.repair_rows(ObjectVersion.objects.get(key="k4").pk)
+    assert index_repair.delete_unrepairable_rows() == 1
+    assert verify(finish, repairs=True).repaired == 0
+    deliver(WEST)
+    with regions.at(WEST):
+        assert texts("photos") == ALL
 
 
 def test_repair_keeps_objects_from_another_source_bucket(regions, west, old, finish):

@@ -17,9 +17,10 @@ from replication.models import DamagedBody, DropMark, HealingItem, HealingJob, J
 from replication.repair.healing import body_health, healing_jobs, scrub
 from replication.repair.peer_views import body_inventory
 from rs3gw.common import clock
-from rs3gw.storage import blobs, body_upkeep, file_sums, rows
+from rs3gw.storage import blobs, body_upkeep, file_sums, rows, unknown_files, unused_bodies
+from rs3gw.storage.disks import blind_periods
 from rs3gw.storage.errors import BodyLost, BodyMissing
-from rs3gw.storage.models import InlineBody
+from rs3gw.storage.models import ClockShard, InlineBody, ObjectVersion
 
 
 @pytest.fixture(autouse=True)
@@ -161,6 +162,22 @@ def test_scrub_quarantines_only_corrupt_files_and_rows(region, put):
     assert DamagedBody.objects.filter(repaired_at__isnull=True).count() == 0
     assert body_health.healing_counts()["damaged"].bodies == 3
     assert body_health.last_scrub_at() > 0
+
+
+def test_damaged_unknown_file_stays_in_quarantine_until_it_is_released(region, put, monkeypatch):
+    monkeypatch.setattr(scrub, "QUARANTINE_RETENTION_SECONDS", -60)
+    sha256, _, _ = put("a")
+    corrupt_file(sha256, flip)
+    ObjectVersion.objects.all().delete()
+    ClockShard.objects.update(hlc=0)
+    blind_periods.record_start()
+    unused_bodies.search_unknown_files()
+    run_scrub()
+    run_scrub()
+    assert list(body_upkeep.quarantine_directory().glob(f"{sha256}*"))
+    unknown_files.release_all()
+    run_scrub()
+    assert not list(body_upkeep.quarantine_directory().glob(f"{sha256}*"))
 
 
 def test_scrub_resumes_from_checkpoint(region, put, monkeypatch):

@@ -1,0 +1,23 @@
+"""Changes that count as applied here, although the index never got them or has lost them.
+
+A comparison takes an applied write without an entry for deleted. It must not do that for these.
+"""
+
+from collections.abc import Callable, Collection
+
+from replication.models import AbsentChanges
+
+
+def record(actor: int, low: int, high: int) -> None:
+    """Note a range of a writer's numbers, in the caller's transaction."""
+    if not AbsentChanges.objects.filter(actor=actor, low=low, high=high).exists():
+        AbsentChanges.objects.create(actor=actor, low=low, high=high)
+
+
+def lookup(actors: Collection[int]) -> Callable[[int, int], bool]:
+    """Return a test whether a change of one of these writers is absent; few writers have any."""
+    rows = AbsentChanges.objects.all()
+    affected = set(rows.filter(actor__in=actors).values_list("actor", flat=True).distinct())
+    return lambda actor, seq: (
+        actor in affected and rows.filter(actor=actor, low__lte=seq, high__gte=seq).exists()
+    )
