@@ -77,6 +77,9 @@ def describe_upload(
     upload_id: str, *, after: int = 0, limit: int | None = None
 ) -> UploadDescription | None:
     """Return this node's description of an upload, None if it is unknown here."""
+    upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
+    parts = list(upload.parts.filter(number__gt=after)[:limit]) if upload else []
+    # Read last: an upload that ends meanwhile must not seem to be open without its parts.
     ended = multipart_parts.find_ended_upload(upload_id)
     if ended is not None:
         state: UploadOutcomeReport = {
@@ -85,12 +88,11 @@ def describe_upload(
             "is_confirmed": ended.is_confirmed,
         }
         return {"ended": state}
-    upload = MultipartUpload.objects.filter(upload_id=upload_id).select_related("bucket").first()
     if upload is None:
         return None
     return {
         "upload": _upload_record(upload),
-        "parts": [_part_record(p) for p in upload.parts.filter(number__gt=after)[:limit]],
+        "parts": [_part_record(p) for p in parts],
     }
 
 

@@ -4,6 +4,7 @@ import uuid
 from datetime import timedelta
 
 import pytest
+from django.db import connection
 
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
@@ -140,3 +141,16 @@ def test_upload_record_omits_checksums_that_older_nodes_cannot_compute(bucket):
 
     assert told("sha256", "COMPOSITE") == ("sha256", "COMPOSITE")
     assert told("xxhash3", "COMPOSITE") == told("", "") == ("", "")
+
+
+def test_upload_that_ends_while_it_is_described_does_not_seem_to_lack_parts(upload, named):
+    rivals = [lambda: complete(upload, named)]
+
+    def complete_before_parts_are_read(execute, sql, *more):
+        if "storage_uploadpart" in sql and rivals:
+            rivals.pop()()
+        return execute(sql, *more)
+
+    with connection.execute_wrapper(complete_before_parts_are_read), pytest.raises(NoSuchUpload):
+        complete(upload, named)
+    assert repeat_completion(upload, named)["etag"].endswith("-1")
