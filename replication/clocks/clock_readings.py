@@ -7,7 +7,7 @@ from django.db.models import Max
 
 from replication.clocks.core import clock_history
 from replication.clocks.core.clock_history import Reading
-from replication.models import ClockReading
+from replication.models import ClockReading, Register
 from rs3gw.common import clock
 from rs3gw.storage import commit
 from rs3gw.storage.models import ClockShard
@@ -21,8 +21,10 @@ def tolerance_ms() -> int:
 
 
 def read_now() -> Reading:
+    # A repair stores registers without advancing the shards.
+    tables = (ClockShard.objects, Register.objects)
     return Reading(
-        newest_hlc=ClockShard.objects.aggregate(newest=Max("hlc", default=0))["newest"],
+        newest_hlc=max(rows.aggregate(newest=Max("hlc", default=0))["newest"] for rows in tables),
         boot_id=clock.boot_id(),
         uptime_ms=clock.uptime_ms(),
         wall_ms=clock.now_ms(),

@@ -107,10 +107,10 @@ def _plan(votes: Votes, *, is_at_once: bool) -> TimeMapping:
     is_alone = not votes.asked and not ReplicationRegion.objects.exists()
     was_cut_off = all(abs(one.error_ms) > WINDOW_SECONDS * 1000 + tolerance_ms for one in undone)
     is_unsent = undone and is_at_once and (is_alone or was_cut_off)
-    last_contact_ms = undone[0].start_ms if is_unsent else now.wall_ms + votes.lead_ms
+    accepted_ms = max(now.wall_ms + votes.lead_ms + tolerance_ms, votes.held_ms)
     return TimeMapping(
         periods=periods,
-        kept_until_ms=last_contact_ms + tolerance_ms,
+        kept_until_ms=undone[0].start_ms + tolerance_ms if is_unsent else accepted_ms,
         now_ms=now.wall_ms,
         tolerance_ms=tolerance_ms,
     )

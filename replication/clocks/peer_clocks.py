@@ -2,19 +2,23 @@
 
 from typing import TypedDict
 
+from django.db.models import Max
+
 from cluster import selectors as cluster
 from cluster.peer.serving import Caller, serve
 from cluster.request_signing import is_clock_refusal
 from cluster.rpc import EMPTY, MEMBERS_AND_REGIONS, Endpoint, Peer, call_many, json_of
 from replication.clocks import clock_readings
-from replication.clocks.core.clock_history import Votes
+from replication.clocks.core.clock_history import RECEIVED_AHEAD_MS_MAX, Votes
 from replication.regions.sync_status import region_watch
-from rs3gw.common import clock, node_confirmation
+from rs3gw.common import clock, hlc, node_confirmation
+from rs3gw.storage.models import Bucket, VersionAttribute
 
 
 class ClockAnswer(TypedDict):
     now_ms: int
     is_set_back: bool
+    newest_ms: int
 
 
 CLOCK = Endpoint(
@@ -29,7 +33,15 @@ CLOCK = Endpoint(
 
 @serve(CLOCK)
 def handle_clock_request(_caller: Caller, _: None) -> ClockAnswer:
-    return {"is_set_back": clock_readings.ahead_ms() > 0, "now_ms": clock.now_ms()}
+    # Repairs store these without advancing the shards.
+    found = Bucket.objects.aggregate(Max("create_hlc"), Max("delete_hlc"))
+    found |= VersionAttribute.objects.aggregate(Max("set_hlc"))
+    newest = max([clock_readings.read_now().newest_hlc, *filter(None, found.values())])
+    return {
+        "is_set_back": clock_readings.ahead_ms() > 0,
+        "newest_ms": hlc.physical_ms(newest),
+        "now_ms": clock.now_ms(),
+    }
 
 
 def collect_votes() -> Votes:
@@ -43,11 +55,13 @@ def collect_votes() -> Votes:
         for answer in replies.answers.values()
         if sent_ms - margin_ms <= answer["now_ms"] <= clock.now_ms() + margin_ms
     ]
+    held = [answer["newest_ms"] for answer in agreeing if not answer["is_set_back"]]
     refusing = sum(is_clock_refusal(error.message) for error in replies.errors.values())
     return Votes(
         asked=len(peers),
         agreeing=len(agreeing),
-        steady=sum(not answer["is_set_back"] for answer in agreeing),
+        steady=len(held),
+        held_ms=max((one for one in held if one <= sent_ms + RECEIVED_AHEAD_MS_MAX), default=0),
         differing=len(replies.answers) - len(agreeing) + refusing,
         lead_ms=max([0, *(answer["now_ms"] - sent_ms for answer in agreeing)]),
     )

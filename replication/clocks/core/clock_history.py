@@ -13,6 +13,9 @@ from rs3gw.common import hlc
 # Nodes with a common time source must arrive at the same error, although each measures it itself.
 ERROR_UNIT_MS = 100
 JITTER_MS = 10
+# Members talk while their clocks differ by less than five minutes. A quorum read or a repair may
+# then bring a timestamp that is this far ahead, which says nothing about this node's clock.
+RECEIVED_AHEAD_MS_MAX = 330_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,6 +66,7 @@ class Votes:
     Attributes:
         steady: Those of `agreeing` whose own clock was not set back.
         lead_ms: How far the fastest agreeing clock is ahead of this one.
+        held_ms: The time of the newest change that a steady node holds.
     """
 
     asked: int = 0
@@ -70,6 +74,7 @@ class Votes:
     steady: int = 0
     differing: int = 0
     lead_ms: int = 0
+    held_ms: int = 0
 
     @property
     def is_veto(self) -> bool:
@@ -99,7 +104,9 @@ def to_periods(readings: Sequence[Reading], now: Reading) -> list[Period]:
 def ahead_ms(periods: Sequence[Period], now: Reading) -> int:
     """Return how far in the future the times may be that this node has stored."""
     shown = [period.end_ms + period.error_ms for period in periods]
-    return max([now.wall_ms, hlc.physical_ms(now.newest_hlc), *shown]) - now.wall_ms
+    if hlc.drift_ms(now.newest_hlc, now.wall_ms) > RECEIVED_AHEAD_MS_MAX:
+        shown.append(hlc.physical_ms(now.newest_hlc))
+    return max([now.wall_ms, *shown]) - now.wall_ms
 
 
 def undone_periods(periods: Sequence[Period], tolerance_ms: int) -> Sequence[Period]:
