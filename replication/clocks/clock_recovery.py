@@ -117,6 +117,7 @@ def _plan(votes: Votes, *, is_at_once: bool) -> TimeMapping:
 
 
 def _send_again() -> None:
+    link_breakers.close_all()
     # A sender that has read events before they moved must not record their refusal.
     Lane.objects.update(lease_token="", lease_until=None, next_attempt_at=None)
     Delivery.objects.filter(state=DeliveryState.PARKED, cause=Cause.CLOCK_SKEW.value).update(

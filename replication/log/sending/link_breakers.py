@@ -13,10 +13,12 @@ from functools import lru_cache, partial
 from operator import itemgetter
 
 from django.conf import settings
+from django.db.models import F
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.node import NodeInfo
+from cluster.request_signing import is_clock_refusal
 from cluster.rpc import recent_failures
 from cluster.rpc.membership_endpoints import PING
 from cluster.rpc.peer_threads import threads
@@ -31,7 +33,7 @@ from replication.log.core.circuit_breaker import (
 from replication.log.errors import DestinationRefused
 from replication.log.member_endpoints import EVENTS
 from replication.log.sending import event_transport, lanes
-from replication.models import DestinationKind, Lane, LinkTraffic, PeerLink
+from replication.models import DestinationKind, Lane, LinkState, LinkTraffic, PeerLink
 from rs3gw.common import clock, process_state
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared
@@ -321,7 +323,7 @@ def on_member_failed(node_id: str) -> None:
 
 def on_member_message(node_id: str) -> None:
     """Probe an unreachable member soon, because a message from it has arrived."""
-    _probe_member_early(node_id, core.after_inbound_message)
+    _probe_member_early(node_id, _after_message)
 
 
 def on_member_recovered(node_id: str) -> None:
@@ -339,7 +341,27 @@ def _probe_member_early(node_id: str, reschedule: Callable[..., Breaker]) -> Non
 
 def on_region_message(name: str) -> None:
     """Probe an unreachable region soon, because a message from it has arrived."""
-    _probe_early(region_key(name), core.after_inbound_message)
+    _probe_early(region_key(name), _after_message)
+
+
+def _after_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
+    # The time in its signature was accepted, so the two clocks agree again.
+    is_over = is_clock_refusal(breaker.reason)
+    reschedule = core.with_early_probe if is_over else core.after_inbound_message
+    return reschedule(breaker, now=now, limits=limits)
+
+
+def close_all() -> None:
+    """Try every destination again, because this node itself was the cause of the failures."""
+    PeerLink.objects.exclude(state=LinkState.CLOSED).update(
+        state=LinkState.CLOSED,
+        since=clock.utcnow(),
+        openings=0,
+        probe_at=None,
+        cause="",
+        reason="",
+        revision=F("revision") + 1,
+    )
 
 
 def probe_soon(key: LinkKey) -> None:

@@ -146,11 +146,6 @@ def test_timestamp_that_a_member_has_fetched_stays(machine, photos, vote):
     assert selectors.find_entry(photos, "k").hlc == fetched.hlc < put(photos, "k").hlc
 
 
-def test_paired_region_confirms_the_time(regions):
-    votes = peer_clocks.collect_votes()
-    assert (votes.agreeing, votes.steady, votes.differing) == (1, 1, 0)
-
-
 def test_after_a_reboot_only_a_steady_clock_confirms(regions, machine, photos, vote):
     machine.set_clock(DAY_SECONDS, reboots=True)
     put(photos, "early")

@@ -67,6 +67,13 @@ def test_link_row_is_written_only_when_breaker_opens(django_assert_num_queries):
     assert link_breakers.send_permission(KEY) is Permission.WAIT
 
 
+def test_message_ends_the_wait_after_a_refusal_for_the_clock():
+    link_breakers.record_outcome(KEY, Outcome.CONFIG_ERROR, "The sender's clock is +400 s off.")
+    move_probe(200)
+    link_breakers.on_member_message("node-2")
+    assert link_breakers.send_permission(KEY) is Permission.PROBE
+
+
 def test_only_one_process_may_probe_an_open_circuit_breaker():
     fail(5)
     move_probe(-1)
