@@ -42,7 +42,7 @@ from replication.log.status import member_progress, selectors
 from replication.log.writes import key_claims, quorum_reads
 from replication.models import DropMark, HealingItem
 from replication.repair import catch_up, index_repair, returned_members
-from replication.repair.anti_entropy import index_queries
+from replication.repair.anti_entropy import future_changes, index_queries
 from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
 from rs3gw.common import database
 from rs3gw.storage import blobs, rows, unused_bodies
@@ -156,14 +156,18 @@ def entries_by_dot(_: Caller, request: Dots) -> bytes:
     return copy_on_join.encode_entries_by_dot(request["dots"][:DOTS_PER_BATCH])
 
 
-def _merge_batch(caller: Caller, batch: bytes) -> None:
+@serve(MERGE_KEY)
+def merge_key(caller: Caller, batch: bytes) -> None:
     _reject_if_evicted(caller)
     with reject_parse_errors():
         index_repair.merge_with_repair(decode_batch(batch))
 
 
-merge_entries = serve(MERGE_ENTRIES)(_merge_batch)
-merge_key = serve(MERGE_KEY)(_merge_batch)
+@serve(MERGE_ENTRIES)
+def merge_entries(caller: Caller, batch: bytes) -> None:
+    _reject_if_evicted(caller)
+    with reject_parse_errors():
+        index_repair.merge_with_repair(future_changes.acceptable_entries(decode_batch(batch)))
 
 
 @serve(KNOWN_VERSIONS)
@@ -184,7 +188,7 @@ def read_registers(_: Caller, query: RegisterQuery) -> ControlSnapshot:
 def merge_registers(caller: Caller, snapshot: ControlSnapshot) -> None:
     _reject_if_evicted(caller)
     with reject_parse_errors():
-        copy_on_join.merge_control_snapshot(snapshot)
+        copy_on_join.merge_control_snapshot(future_changes.acceptable_settings(snapshot))
 
 
 @serve(READ_KEY)

@@ -157,13 +157,6 @@ class Experiment:
         asked = self.cluster.all if nodes is None else nodes
         self.last = [self._snapshot(n, b) for b in self.buckets for n in asked]
 
-    def show_alike(self, nodes):
-        """Do so as soon as they show the same, or when the time for that is over."""
-        deadline = time.monotonic() + CONVERGENCE_SECONDS_MAX
-        self.show(nodes)
-        while checkers.nodes_agree(self.last) and time.monotonic() < deadline:
-            self.show(nodes)
-
     def check(self, *, history=None, but=(), had_faults=True):
         """Ask all checkers; fail with what they found.
 

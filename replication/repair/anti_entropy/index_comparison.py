@@ -30,7 +30,7 @@ from replication.log.sending.event_transport import read_frontiers
 from replication.log.status.selectors import frontiers
 from replication.models import Comparison
 from replication.repair import index_repair
-from replication.repair.anti_entropy import index_queries
+from replication.repair.anti_entropy import future_changes, index_queries
 from replication.repair.anti_entropy.index_queries import CONTROL, KEYS_MAX, RANGES_MAX, IndexQuery
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range, differing_ranges
 from rs3gw.common import clock, hlc
@@ -102,7 +102,7 @@ class _Comparer:
             is_equal = self._is_control_equal()
         if not is_equal and self._repairs_max:
             snapshot = self._call(READ_REGISTERS, RegisterQuery())
-            copy_on_join.merge_control_snapshot(snapshot)
+            copy_on_join.merge_control_snapshot(future_changes.acceptable_settings(snapshot))
             self._call(MERGE_REGISTERS, copy_on_join.control_snapshot())
             is_equal = self._is_control_equal()
         return is_equal
@@ -220,7 +220,8 @@ class _Comparer:
         index_repair.repair_dots(wanted)
         for dots in _chunks(wanted, DOTS_PER_BATCH):
             endpoint = ENTRIES_BY_DOT.parsed_by(decode_batch)
-            index_repair.merge_with_repair(self._call(endpoint, Dots(dots=list(dots))))
+            batch = self._call(endpoint, Dots(dots=list(dots)))
+            index_repair.merge_with_repair(future_changes.acceptable_entries(batch))
         lacking = sorted({(item.actor, item.seq) for one in differences for item in one.only_here})
         for dots in _chunks(lacking, DOTS_PER_BATCH):
             self._call(MERGE_ENTRIES, copy_on_join.encode_entries_by_dot(dots))

@@ -7,8 +7,10 @@ from django.contrib.auth.models import User
 from django.core.management import call_command
 
 from replication.clocks import clock_recovery, tasks
+from replication.log.receiving import copy_on_join
 from replication.log.writes import bandwidth_limits, bucket_writes
 from replication.models import BandwidthLimit, ClockReading, Lane
+from replication.repair.anti_entropy import future_changes
 from rs3gw.common import clock, identity
 from rs3gw.console.clock_findings import clock_findings
 from rs3gw.people import services as people
@@ -124,3 +126,16 @@ def test_deadlines_keep_their_length(machine):
     assert not people.find_valid_token(text)
     assert BandwidthLimit.objects.get().lifted_until < clock.utcnow()
     assert people.find_valid_token(older_text).expires_at == older.expires_at
+
+
+def test_comparison_takes_nothing_from_a_clock_that_is_ahead(machine, photos):
+    old = put(photos, "old")
+    before = copy_on_join.control_snapshot()
+    machine.set_clock(120)
+    batch = copy_on_join.batch_from_entries([old, put(photos, "early")])
+    bucket_writes.put_bucket_setting(bucket=photos, name="tagging", value="early")
+    bucket_writes.create_bucket(name="early")
+    machine.error_seconds = 0
+    taken = future_changes.acceptable_settings(copy_on_join.control_snapshot())
+    assert (taken["buckets"], taken["registers"]) == (before["buckets"], before["registers"])
+    assert [event.key for event in future_changes.acceptable_entries(batch).events] == ["old"]
