@@ -9,8 +9,9 @@ from replication.clocks.core import clock_history
 from replication.clocks.core.clock_history import Reading
 from replication.models import ClockReading, Register
 from rs3gw.common import clock
-from rs3gw.storage import commit
+from rs3gw.storage import clock_shards, commit
 from rs3gw.storage.models import ClockShard
+from rs3gw.storage.rows import observe_clock
 
 READINGS_MAX = 50
 TOLERANCE_MS_MIN = 2000
@@ -53,6 +54,10 @@ def record_jump() -> bool:
     now = replace(now, is_set_back=ahead_ms() > 0)
 
     def store() -> None:
+        if now.is_set_back:
+            # So every timestamp of the new period is above all earlier ones.
+            for shard in range(clock_shards.shard_count()):
+                observe_clock(shard, now.newest_hlc)
         row = ClockReading.objects.create(**asdict(now))
         ClockReading.objects.filter(pk__lte=row.pk - READINGS_MAX).delete()
 

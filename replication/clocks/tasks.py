@@ -4,7 +4,6 @@ from contextlib import suppress
 
 from django.conf import settings
 
-from cluster import selectors as cluster
 from replication.clocks import clock_recovery
 from replication.log import entry_conversion, event_log
 from replication.log.errors import ControlError
@@ -34,9 +33,9 @@ def _finish_correction() -> bool:
             for sha256, _size in entry_conversion.event_bodies(entry.event):
                 # The collector spares a file until its date has passed.
                 blobs.reset_age(sha256)
-    if cluster.peers() and moved.filter(kind__in=list(entry_conversion.ATTRIBUTE_NAMES)).exists():
-        # Tags that lost against a wrong timestamp were not kept here, and may win now.
-        with suppress(ControlError):
-            comparison_jobs.start(author="clock correction")
+    # Tags that lost against a wrong timestamp were not kept here, and may win now. It is refused
+    # if no other member is up.
+    with suppress(ControlError):
+        comparison_jobs.start(author="clock correction")
     commit.run(lambda: ClockReading.objects.filter(pk=reading.pk).update(unchecked_since_ms=0))
     return True
