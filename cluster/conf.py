@@ -137,6 +137,7 @@ def configured_labels() -> Mapping[str, str]:
         "failover gate history mail minio notifications people read-through sts timed-pauses"
         " kept-marks"
         " endpoint-class mirror notification_formats people-shares forwarded-bodies"
+        " promises"
         f" {WRITE_CAUSES} third-region-copies"
     )
     labels[LABEL_SETTINGS] = to_label(shared_settings())

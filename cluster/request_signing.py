@@ -5,17 +5,16 @@ The key is derived from the shared secret *and the sender's name*, so a signatur
 A receiver refuses a request that is older than `WINDOW_SECONDS` or whose nonce it has seen.
 """
 
-import fcntl
 import hashlib
 import hmac
 import mmap
 import os
-import threading
 from collections.abc import Mapping
 from dataclasses import dataclass
 
 from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.errors import SignatureError
+from rs3gw.common.shared_state import ProcessLock
 
 WINDOW_SECONDS = 300
 NONCES_MAX = 2**18
@@ -196,24 +195,17 @@ class NonceCache:
         self._hashes = mmap.mmap(-1, self._RINGS * self._RING_BYTES)
         self._next_offsets = memoryview(mmap.mmap(-1, self._RINGS * 2)).cast("H")
         self._key = os.urandom(16)
-        self._thread_lock = threading.Lock()
-        # The kernel releases a lock when its process dies. A pipe can be locked, and needs no disk.
-        reading_end, self._lock_file = os.pipe()
-        os.close(reading_end)
+        self._lock = ProcessLock()
 
     def use(self, nonce: str) -> bool:
         """Remember a nonce; return False when it was used before."""
         digest = hashlib.blake2s(nonce.encode(), key=self._key).digest()
         ring, short = int.from_bytes(digest[-2:]) % self._RINGS, digest[: self._HASH_BYTES]
         start = ring * self._RING_BYTES
-        with self._thread_lock:
-            fcntl.lockf(self._lock_file, fcntl.LOCK_EX)
-            try:
-                if self._hashes.find(short, start, start + self._RING_BYTES) >= 0:
-                    return False
-                offset = self._next_offsets[ring]
-                self._hashes[start + offset : start + offset + self._HASH_BYTES] = short
-                self._next_offsets[ring] = (offset + self._HASH_BYTES) % self._RING_BYTES
-                return True
-            finally:
-                fcntl.lockf(self._lock_file, fcntl.LOCK_UN)
+        with self._lock:
+            if self._hashes.find(short, start, start + self._RING_BYTES) >= 0:
+                return False
+            offset = self._next_offsets[ring]
+            self._hashes[start + offset : start + offset + self._HASH_BYTES] = short
+            self._next_offsets[ring] = (offset + self._HASH_BYTES) % self._RING_BYTES
+            return True

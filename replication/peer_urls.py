@@ -5,6 +5,7 @@ from django.urls import path
 from cluster.peer.serving import routes
 from replication.clocks import peer_clocks
 from replication.log import peer_views as log
+from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
 from replication.regions import share_comparison
 from replication.regions.copying import mirror_digests
@@ -21,6 +22,7 @@ urlpatterns = [
     path("blob/<str:sha256>", log.blob),
     path("blobs/forwarded", log.forwarded_blob),
     *routes(log.blobs_wanted, log.read_upload, log.end_upload, log.list_uploads),
+    *routes(visibility.promise, visibility.note_changes, visibility.read_changes),
     *routes(repair.read_key, repair.merge_key, repair.claim_key, repair.release_key),
     *routes(repair.frontier, repair.digest, repair.blobs_held, repair.known_versions),
     *routes(repair.entry_page, repair.entries_by_dot, repair.merge_entries),

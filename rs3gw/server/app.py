@@ -9,12 +9,14 @@ import json
 import logging
 import re
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from functools import lru_cache, partial
 from http import HTTPStatus
 from types import SimpleNamespace
 from typing import Any
 from urllib.parse import unquote
 
+from django.conf import settings
 from django.core.handlers.wsgi import WSGIHandler, WSGIRequest
 from django.db import OperationalError
 from django.http import HttpRequest
@@ -24,6 +26,7 @@ from django.utils.module_loading import import_string
 
 from replication.clocks.peer_clocks import CLOCK
 from replication.log.receiving import deferral
+from replication.log.visibility import change_notes, latest_changes
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.database import release_connections, thread_connection
@@ -186,6 +189,9 @@ def s3_port_app() -> WsgiApp:
             if not is_monitoring:
                 clock_jumps.check()
                 deferral.before_client_request()
+                # If the database is down, the view says so. An open page must not cost renewals.
+                with suppress(OperationalError):
+                    latest_changes.fetch_settings(is_read=False, renews=False)
             chunks: Iterable[bytes] = control(environ, start_response)
             if is_monitoring or _wait_until_durable(thread_connection(), environ):
                 return chunks
@@ -196,7 +202,7 @@ def s3_port_app() -> WsgiApp:
         ClientRequests.count += 1
         return endpoint(environ, start_response)
 
-    return app
+    return partial(change_notes.run_client_request, app) if settings.RS3GW_CLUSTER_ENABLED else app
 
 
 def is_s3_request(request: Request) -> bool:

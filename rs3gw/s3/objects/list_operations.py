@@ -127,7 +127,7 @@ def list_objects(request: S3Request) -> HttpResponse:
         "max_keys": limit,
     }
     owner = bucket.owner if with_owner else ""
-    read_repair.prepare_listing(bucket)
+    read_repair.prepare_listing(bucket, where["prefix"])
     action = "s3:ListBucket" if request.as_of is None else "s3:ListBucketVersions"
     where["is_visible"] = authorization.listing_filter(request, action)
     page: Page[Any]
@@ -198,7 +198,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         raise S3Error(
             "InvalidArgument", "A version-id marker cannot be specified without a key marker."
         )
-    read_repair.prepare_listing(bucket)
+    read_repair.prepare_listing(bucket, query.get("prefix", ""))
     page = listing.list_versions(
         bucket=bucket,
         prefix=query.get("prefix", ""),
