@@ -5,6 +5,7 @@ from django.conf import settings
 from replication.log.status import link_samples
 from replication.models import UnconfirmedKey
 from replication.regions import grant_rows
+from replication.regions.conflicts import kept_bodies
 from replication.regions.copying import job_scheduler, resending, unchanged_copies
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
@@ -111,3 +112,13 @@ def share_grants(**_: object) -> bool:
         late_claims.withdraw_late_claims, grant_rows.publish_unsent
     )
     return bool(are_all_sent)
+
+
+@background_task(
+    "replication.tasks.fetch_conflict_bodies",
+    Every(60.0, "fetch-conflict-bodies"),
+    hangs_after_seconds=3600,
+)
+def fetch_conflict_bodies(**_: object) -> bool:
+    """Fetch the data of replaced writes whose conflict waits for a decision."""
+    return kept_bodies.fetch_missing()

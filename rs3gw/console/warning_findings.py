@@ -23,7 +23,7 @@ from replication.regions.standby import held_changes
 from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
 from rs3gw.common import clock, node_confirmation
-from rs3gw.common.units import format_bytes
+from rs3gw.common.units import format_bytes, format_exact_duration
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.console import nodes
 from rs3gw.console.clock_findings import clock_findings
@@ -33,6 +33,7 @@ from rs3gw.console.disk_findings import disk_findings
 from rs3gw.console.mirror_findings import incomplete_mirror_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
+from rs3gw.s3.lifecycle import expiry_waits
 from rs3gw.storage import quota_usage
 
 OPEN_WORK = Button("Open running work", "admin:work")
@@ -55,6 +56,7 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_certificate_findings(),
         *_quorum_findings(),
         *unreturned_write_findings(),
+        *_lifecycle_findings(),
         *stuck,
     ]
 
@@ -115,6 +117,19 @@ def _failover_findings() -> Iterator[Finding]:
             yield Finding(
                 "info", f"This region refuses writes to {abbreviated_list(held)}", detail, [button]
             )
+
+
+def _lifecycle_findings() -> Iterator[Finding]:
+    if waits := expiry_waits.read_waits():
+        peers = abbreviated_list(sorted({peer for one in waits.values() for peer in one.peers}))
+        limit = format_exact_duration(settings.RS3GW_LIFECYCLE_WAIT_MAX_SECONDS)
+        detail = (
+            f"At their last run, changes of {peers} may not have arrived here. Expired objects "
+            f"stay until they have, for {limit} at most."
+        )
+        yield Finding(
+            "info", f"Lifecycle rules wait in {abbreviated_list(sorted(waits))}", detail, []
+        )
 
 
 def _mirror_offer_findings() -> Iterator[Finding]:

@@ -1,9 +1,12 @@
 """Two conditional writes that both succeeded are kept, and shown until a person decides."""
 
 import re
+from hashlib import sha256
 
 import pytest
 
+from replication.log import bodies
+from replication.regions.tasks import fetch_conflict_bodies
 from rs3gw.alerts import tasks as alert_tasks
 from rs3gw.alerts.models import AlertStanding
 from rs3gw.storage import tasks as storage_tasks
@@ -119,3 +122,18 @@ def test_plain_copies_of_a_conditional_write_need_no_person(both):
         region.s3(ALICE, "PUT", "/app/copy", headers={"x-amz-copy-source": "app/k"})
     work(*both)
     assert [one["state"] for one in both[0].api("GET", "conflicts/")["results"]] == ["auto"]
+
+
+def test_node_fetches_a_body_that_only_its_conflict_needs(both, monkeypatch):
+    us, eu = both
+    text = "large" * 9000
+    us.s3(ALICE, "PUT", "/app/k", body=text, headers=IS_NEW)
+    put(eu)
+    work(eu)
+    us.delete("app/k")
+    [file] = us.directory.rglob(sha256(text.encode()).hexdigest())
+    file.unlink()
+    with us.entered(), monkeypatch.context() as members:
+        members.setattr(bodies, "read_body_range", lambda *_: iter([text.encode()]))
+        fetch_conflict_bodies()
+    assert kept_texts(us) == {text, eu.region}

@@ -1,0 +1,32 @@
+"""Fetches the bodies that only an open conflict still needs.
+
+The nodes that hold such a body may not know the conflict, and would collect it.
+"""
+
+import logging
+
+from replication.log import bodies
+from rs3gw.storage import conflicts
+from rs3gw.storage.errors import BodyLost, StorageError
+from rs3gw.storage.models import ConflictState, ConflictValue
+
+logger = logging.getLogger(__name__)
+VALUES_MAX = 10_000
+
+
+def fetch_missing() -> bool:
+    """Put these bodies on this node, the newest first; return whether none is left to retry."""
+    values = ConflictValue.objects.filter(
+        record__state=ConflictState.OPEN, record__is_standing=False
+    )
+    is_done = True
+    for value in values.select_related("record").order_by("-pk")[:VALUES_MAX]:
+        entry = conflicts.read_entry(value)
+        if entry is None or all(bodies.has_body(sha256) for sha256, _ in entry.bodies()):
+            continue
+        try:
+            bodies.fetch_tiered_bodies(entry)
+        except StorageError as error:
+            logger.info("a write of the conflict %s is not here: %s", value.record.identity, error)
+            is_done &= isinstance(error, BodyLost)
+    return is_done
