@@ -164,6 +164,7 @@ def _connect_peer_secrets() -> None:
 def _connect_log() -> None:
     """Connect the log with the regions and the repairs above it."""
     region_hooks.regions_sharing_settings.connect(pairing_keys.sharing_regions)
+    region_hooks.mark_if_mirrored.connect(outgoing_settings.marked)
     region_hooks.shared_event_filter.connect(pairing_keys.shared_event_filter)
     region_hooks.start_resync.connect(partial(start_resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)

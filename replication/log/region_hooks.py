@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from replication.core.events import ReplicationEvent
+from replication.core.rules import Rule
 from replication.log.core.batch_encoding import Batch, ItemResult
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket
@@ -53,3 +54,5 @@ bucket_created: Slot[[Bucket], None] = Slot()
 # These raise an error if the acting person may not give a setting this text, or delete a bucket.
 check_setting: Slot[[Bucket, str, str], None] = Slot()
 check_deletion: Slot[[Bucket], None] = Slot()
+# Given the rules of an event's bucket to a region, marks a change that only a mirror sends.
+mark_if_mirrored: Slot[[ReplicationEvent, Sequence[Rule]], ReplicationEvent] = Slot()

@@ -74,6 +74,7 @@ class BacklogCounter:
         for entry in event_log.read_rows(list(dates)):
             event, position = entry.event, max(position, entry.position)
             rules = bucket_owners.rules_for_event(event, enabled.by_bucket.get(event.bucket, ()))
+            event = region_hooks.mark_if_mirrored(event, rules)
             rule = choose_rule(rules, event, own_region=own_region)
             rule = rule or choose_removal_rule(rules, event, own_region=own_region)
             name = rule.name if rule else SHARED_SETTINGS
