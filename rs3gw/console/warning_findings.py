@@ -9,6 +9,7 @@ from cluster import selectors as cluster
 from replication.core.pause import Pause
 from replication.models import BucketReplicationConfig
 from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.expiry import expiry_waits
 from replication.regions.failover import (
     drills,
     main_sites,
@@ -33,7 +34,6 @@ from rs3gw.console.disk_findings import disk_findings
 from rs3gw.console.mirror_findings import incomplete_mirror_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
-from rs3gw.s3.lifecycle import expiry_waits
 from rs3gw.storage import quota_usage
 
 OPEN_WORK = Button("Open running work", "admin:work")

@@ -25,6 +25,7 @@ from replication.log.errors import WriteRefused, WritesHeld
 from replication.log.writes import bucket_consistency, multipart_uploads, object_writes
 from replication.log.writes.object_writes import DeleteRequest
 from replication.regions import mirror_terms
+from replication.regions.expiry.expiry_waits import ChangesUnseen, ExpiryWaits
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.regions.standby.lifecycle_limits import ExpiryLimit
 from rs3gw.common import clock, node_confirmation
@@ -39,7 +40,6 @@ from rs3gw.s3.lifecycle.core.expiry_decisions import (
     RuleSet,
     should_abort_upload,
 )
-from rs3gw.s3.lifecycle.expiry_waits import ChangesUnseen, ExpiryWaits
 from rs3gw.s3.lifecycle.version_groups import (
     PAGE_ROWS,
     VersionGroup,

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from replication.regions.sync_status import unseen_changes
+from replication.regions.expiry import unseen_changes
 from rs3gw.common import clock
 from rs3gw.s3.lifecycle.expiry_run import Checkpoint, LifecycleScan
 from tests.integration.replication.regions.mirrors.mirrored_regions import (

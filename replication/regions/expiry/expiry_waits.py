@@ -12,7 +12,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from replication.regions.sync_status.unseen_changes import ANSWER_LASTS_SECONDS, ArrivalCheck
+from replication.regions.expiry.unseen_changes import ANSWER_LASTS_SECONDS, ArrivalCheck
 from rs3gw.common import clock, unchanged_files
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket

@@ -1,0 +1,1 @@
+"""Keeps lifecycle rules from deleting what another node or region has changed."""
