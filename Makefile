@@ -114,7 +114,7 @@ soak: setup apt ## run load for MINUTES=20 with one fault a minute (or FAULTS=no
 
 ##@ Write pages and pictures of docs/
 
-s3-clients: all-clients ## all S3 clients over HTTP and TLS; writes docs/s3-clients.md
+s3-clients: all-clients ## all S3 clients over HTTP and TLS, and against three nodes; writes docs/s3-clients.md
 	$(BIN)/python -m tests.clients.matrix --write-docs
 
 screenshots: setup apt ## pictures of every page from real nodes, into docs/screenshots

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from tests.clients import report
 from tests.clients.node import ACCESS_KEY, SECRET_KEY, Node
+from tests.clients.region import Region
 from tests.clients.roster import ROOT, ROSTER
 from tests.clients.step_names import STEP_NAMES
 from tests.guard.plugin import refused_calls
@@ -23,6 +24,8 @@ from tests.servers import patience, python_path
 
 CLIENT_SECONDS = 150
 REGION = "us-east-1"
+# By the option that chooses each.
+TRANSPORTS = {"plain": "HTTP", "tls": "TLS", "region": Region.transport}
 
 
 def say(text):
@@ -71,7 +74,7 @@ def _environment(directory, node):
         inherited.pop(name, None)
         inherited.pop(name.lower(), None)
     if node.ca_file:
-        # Polars and pyiceberg have no option for a private authority.
+        # LanceDB, Polars and pyiceberg have no option for a private authority.
         inherited["SSL_CERT_FILE"] = node.ca_file
     return inherited | {
         "HOME": str(directory),
@@ -136,10 +139,15 @@ def note_server_errors(result, counts):
         result.error = f"{result.error} The server answered {told}.".strip()
 
 
+def server_for(transport):
+    """Return the node or the region that clients reach in this way, not yet started."""
+    return Region() if transport == Region.transport else Node(transport)
+
+
 def run_transport(entries, transport, verbose):
-    """Start a node and run the clients one after another."""
+    """Start the server and run the clients one after another."""
     results = []
-    with Node(transport) as node:
+    with server_for(transport) as node:
         for entry in entries:
             results.append(run_client(entry, node))
             say(report.line(results[-1]))
@@ -154,16 +162,17 @@ def parse(arguments):
     """Return the options."""
     parser = argparse.ArgumentParser(prog="tests.clients.matrix")
     parser.add_argument("--client", action="append", help="only this one; may be repeated")
-    parser.add_argument("--tls", action="store_true", help="only over TLS")
-    parser.add_argument("--plain", action="store_true", help="only over plain HTTP")
+    parser.add_argument("--tls", action="store_true", help="only one node, over TLS")
+    parser.add_argument("--plain", action="store_true", help="only one node, over plain HTTP")
+    parser.add_argument("--region", action="store_true", help="only three nodes behind a proxy")
     parser.add_argument("--write-docs", action="store_true", help="write docs/s3-clients.md")
     parser.add_argument("--verbose", action="store_true", help="show tracebacks and server log")
     options = parser.parse_args(arguments)
     known = [entry.name for entry in ROSTER]
     if unknown := set(options.client or []) - set(known):
         parser.error(f"no client {sorted(unknown)}; there are {', '.join(known)}")
-    if options.write_docs and (options.client or options.tls or options.plain):
-        parser.error("--write-docs needs all clients over both transports")
+    if options.write_docs and (options.client or options.tls or options.plain or options.region):
+        parser.error("--write-docs needs all clients over all transports")
     return options
 
 
@@ -171,9 +180,9 @@ def main():
     """Run what was asked for; return the exit status."""
     options = parse(sys.argv[1:])
     entries = [entry for entry in ROSTER if not options.client or entry.name in options.client]
-    transports = ["HTTP"] * (not options.tls) + ["TLS"] * (not options.plain)
+    chosen = [name for option, name in TRANSPORTS.items() if getattr(options, option)]
     results = []
-    for transport in transports:
+    for transport in chosen or TRANSPORTS.values():
         results += run_transport(entries, transport, options.verbose)
     say("\n" + report.table(results))
     if options.write_docs:

@@ -25,6 +25,9 @@ from tests.servers import (
 ROOT = Path(__file__).resolve().parents[2]
 ACCESS_KEY, SECRET_KEY = "RSTESTACCESSKEY", "test-secret-key-of-the-run"
 DOMAIN = "s3.localhost"
+MANAGE = (sys.executable, str(ROOT / "manage.py"))
+FIRST_KEY = {"RS3GW_INIT_ACCESS_KEY": ACCESS_KEY, "RS3GW_INIT_SECRET_KEY": SECRET_KEY}
+ALONE = FIRST_KEY | {"RS3GW_WEB_PROCESSES": "1", "RS3GW_S3_DOMAIN": DOMAIN}
 
 METRICS_TOKEN = "test-metrics-token-of-the-run"
 SERVER_ERROR = re.compile(
@@ -35,10 +38,12 @@ SERVER_ERROR = re.compile(
 class Node:
     """A node with a directory and a port of its own; `transport` is "HTTP" or "TLS"."""
 
-    def __init__(self, transport):
-        self.transport = transport
+    def __init__(self, transport, *, settings=ALONE, port=None, has_worker=False):
+        self.transport, self.settings = transport, settings
+        self._serve = ["serve", "--init", *["--worker"] * has_worker]
+        self._secret_key = secrets.token_hex(32)
         self.directory = scratch_directory("rs3gw-clients-")
-        self.port = free_port()
+        self.port = port or free_port()
         self._certificate = dev_authority.make(self.directory) if transport == "TLS" else None
         self.ca_file = str(self._certificate.ca) if self._certificate else None
         self.url = f"{'https' if self._certificate else 'http'}://localhost:{self.port}"
@@ -46,43 +51,54 @@ class Node:
     def _environment(self):
         env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
         env |= {
-            "RS3GW_SECRET_KEY": secrets.token_hex(32),
+            "RS3GW_SECRET_KEY": self._secret_key,
             "RS3GW_DATA_DIR": str(self.directory / "data"),
             "RS3GW_BIND_ADDR": f"127.0.0.1:{self.port}",
-            "RS3GW_INIT_ACCESS_KEY": ACCESS_KEY,
-            "RS3GW_INIT_SECRET_KEY": SECRET_KEY,
-            "RS3GW_WEB_PROCESSES": "1",
-            "RS3GW_S3_DOMAIN": DOMAIN,
             "RS3GW_METRICS_TOKEN": METRICS_TOKEN,
         }
         if self._certificate:
             cert, key = self._certificate.cert, self._certificate.key
             env |= {"RS3GW_TLS_CERT": str(cert), "RS3GW_TLS_KEY": str(key)}
-        return env
+        return env | self.settings
 
     def __enter__(self):
         write_empty_database(self.directory / "data" / "rs3gw.sqlite3")
         with (self.directory / "log").open("ab") as log:
             self._process = subprocess.Popen(
-                [*ENDS_WITH_US, sys.executable, str(ROOT / "manage.py"), "serve", "--init"],
+                [*ENDS_WITH_US, *MANAGE, *self._serve],
                 env=self._environment(),
                 stdout=log,
                 stderr=subprocess.STDOUT,
             )
         try:
-            wait_until(self._is_live, seconds=60, what="the node answers")
+            wait_until(lambda: self._is_healthy("live"), seconds=60, what="the node answers")
         except BaseException:
             self.__exit__()
             raise
         return self
 
-    def _is_live(self):
+    def command(self, *words):
+        """Run a command of `rs3gw` on this node, and return what it printed."""
+        done = subprocess.run(
+            [*MANAGE, *words], env=self._environment(), capture_output=True, text=True, timeout=300
+        )
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def is_ready(self):
+        """Return whether a proxy would send it requests."""
+        return self._is_healthy("ready")
+
+    def _is_healthy(self, check):
         assert self._process.poll() is None, self.log()
         trust = ssl.create_default_context(cafile=self.ca_file)
         try:
-            address = f"{self.url}/healthz/live"
+            address = f"{self.url}/healthz/{check}"
             with urllib.request.urlopen(address, timeout=2, context=trust) as answer:
                 return answer.status == 200
+        except urllib.error.HTTPError as error:
+            error.close()
+            return False
         except urllib.error.URLError as error:
             if isinstance(error.reason, ssl.SSLError):
                 raise error.reason from None

@@ -79,6 +79,7 @@ ROSTER = [
     Entry("django-storages", "django_storages_client.DjangoStorages", PYPI, "django-storages"),
     Entry("pyarrow", "pyarrow_client.PyArrow", PYPI, "pyarrow"),
     Entry("pyiceberg", "pyiceberg_client.PyIceberg", PYPI, "pyiceberg"),
+    Entry("LanceDB", "lancedb_client.LanceDb", PYPI, "lancedb"),
     Entry("Polars", "polars_client.Polars", PYPI, "polars"),
     Entry("DuckDB httpfs", "duckdb_client.DuckDb", PYPI, "duckdb"),
     Entry("AWS SDK for JavaScript", "js_client.AwsSdkJs", NPM, AWS_SDK),

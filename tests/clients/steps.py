@@ -15,6 +15,7 @@ LARGE_KEY = "large/20 MiB.bin"
 METADATA = {"colour": "blue", "owner-id": "o 17"}
 LARGE_BYTES = 20 * 2**20
 RANGE = (1_000_003, 1_065_538)
+PARQUET_REMARK = "rows of a Parquet table, in ranges of the client's choice"
 NAMES = ["list/a.txt", "list/b ü+.txt", "list/sub/c.txt", "list/sub/deep/d.txt", "other.txt"]
 
 
@@ -74,8 +75,8 @@ class Steps:
 
     def ranged_read(self):
         if read_table := getattr(self._client, "read_table", None):
-            same(read_table(self._bucket), True, "rows of a Parquet table")
-            return "rows of a Parquet table, in ranges of the client's choice"
+            same(read_table(self._bucket), True, "the rows of a table")
+            return getattr(self._client, "table_remark", PARQUET_REMARK)
         body = body_of("range", RANGE[1] * 2)
         self._witness.put(self._bucket, "range.bin", body)
         found = self._client.read_range(self._bucket, "range.bin", *RANGE)

@@ -1,17 +1,24 @@
-"""Every client behaves against a real node as docs/s3-clients.md documents."""
+"""Every client behaves against real nodes as docs/s3-clients.md documents."""
 
 import pytest
 
 from tests.clients import matrix, report
-from tests.clients.node import Node
+from tests.clients.region import Region
 from tests.clients.roster import ROSTER
 
 pytestmark = [pytest.mark.clients, pytest.mark.timeout(900)]
 
 
-@pytest.fixture(scope="module", params=["HTTP", pytest.param("TLS", marks=pytest.mark.long)])
+@pytest.fixture(
+    scope="module",
+    params=[
+        "HTTP",
+        pytest.param("TLS", marks=pytest.mark.long),
+        pytest.param(Region.transport, marks=pytest.mark.needs("haproxy")),
+    ],
+)
 def node(request):
-    with Node(request.param) as running:
+    with matrix.server_for(request.param) as running:
         yield running
 
 

@@ -166,7 +166,7 @@ TEST_ALL = [
     _probe_lane("Single nodes", "not (shared_cluster or own_cluster)"),
     pytest_lane("Browser", BROWSER, ALL, "-v", niceness=FIRST),
     pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, "--database", "postgres", python=NEWEST_PYTHON),
-    pytest_lane("Other clients, and TLS", CLIENTS, LEFT),
+    pytest_lane("Other clients, TLS, three nodes", CLIENTS, LEFT),
     pytest_lane("Other S3 servers", OTHER_STORES, ALL),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
     pytest_lane("Simulations", SIMULATIONS, ALL, python=NEWEST_PYTHON, niceness=LAST),
