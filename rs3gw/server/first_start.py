@@ -28,7 +28,7 @@ from rs3gw.server import (
     token_startup,
     unconfirmed_start,
 )
-from rs3gw.storage import clock_shards, s3_bodies, unused_bodies
+from rs3gw.storage import clock_shards, s3_bodies, unknown_files, unused_bodies
 from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 
@@ -226,6 +226,7 @@ def _check_body_endpoint() -> None:
         return
     try:
         s3_bodies.endpoint()
+        unknown_files.skip_empty_body_store()
     except BodyStoreRefused as error:
         raise SettingError("RS3GW_BODY_STORE_URL", f"s3://{config.bucket}", error.reason) from None
     except BodyStoreDown:

@@ -66,6 +66,12 @@ def search_body_store(is_known: IsKnown) -> None:
         search(BODY_STORE, BODY_STORE, (one for one in store.listing() if not is_known(one[0])))
 
 
+def skip_empty_body_store() -> None:
+    """An empty store needs no search, which could take a new node's first files for unknown."""
+    if next(s3_bodies.iter_body_names(), None) is None:
+        search(BODY_STORE, BODY_STORE, ())
+
+
 def search(place: str, store: str, unused: Iterable[Found]) -> None:
     """Keep the unused files from a place's blind period; without one, `unused` is not read."""
     period = blind_periods.open_periods().get(place)

@@ -20,7 +20,7 @@ from rs3gw.remote.commands import management_commands
 # Numbers without a unit. The name of any other numeric field must end in its unit.
 PLAIN = {
     *("quota_objects", "soft_events", "hard_events", "count", "part_number", "limit", "offset"),
-    *("port", "priority", "queue_limit", "compression_level", "lane", "shard", "weight"),
+    *("port", "priority", "queue_limit", "compression_level", "files", "lane", "shard", "weight"),
     "after",
 }
 # For each unit, a text and its number.
