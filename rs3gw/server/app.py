@@ -202,7 +202,7 @@ def s3_port_app() -> WsgiApp:
         ClientRequests.count += 1
         return endpoint(environ, start_response)
 
-    return partial(change_notes.run_client_request, app) if settings.RS3GW_CLUSTER_ENABLED else app
+    return change_notes.for_clients(app) if settings.RS3GW_CLUSTER_ENABLED else app
 
 
 def is_s3_request(request: Request) -> bool:

@@ -17,6 +17,7 @@ def apart(pair):
     def part(bucket):
         clients = [pair.s3(node) for node in pair.nodes]
         clients[0].create_bucket(Bucket=bucket)
+        pair.api(pair.nodes[0], "PUT", f"/api/buckets/{bucket}/consistency/", {"read": "local"})
         clients[0].put_object(Bucket=bucket, Key="shared", Body=b"of both")
         wait_until(lambda: read(clients[1], bucket, "shared") == b"of both", 30, "both have it")
         for node in pair.nodes:

@@ -36,7 +36,7 @@ def all_read(cluster, nodes, bucket, body):
 
 def test_conflict_has_one_winner_and_one_record_until_resolved(cluster, east, bucket):
     path = f"/api/buckets/{bucket}"
-    cluster.api(east[0], "PUT", f"{path}/consistency/", {"write": "async"})
+    cluster.api(east[0], "PUT", f"{path}/consistency/", {"write": "async", "read": "local"})
     cluster.api(east[0], "PUT", f"{path}/conflict-resolution/", {"strategy": "first_write_wins"})
     wait_until(
         lambda: (

@@ -32,6 +32,7 @@ def test_lagging_node_reads_missed_writes_from_peers(pair):
     pair.kill(second["node_id"])
     writer = pair.s3(first)
     writer.create_bucket(Bucket="late")
+    pair.api(first, "PUT", "/api/buckets/late/consistency/", {"read": "local"})
     writer.put_object(Bucket="late", Key="away", Body=BODY)
     pair.steer_lanes(first, "pause")
     pair.start_alone(second["node_id"])

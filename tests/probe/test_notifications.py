@@ -173,6 +173,8 @@ def test_node_that_gets_notification_rule_late_still_notifies_of_its_writes(pair
     nodes = first, second = pair.in_region("us-east-1")
     clients = [pair.s3(node) for node in nodes]
     clients[0].create_bucket(Bucket="missed")
+    # Otherwise the node would fetch the rule before the write.
+    pair.api(first, "PUT", "/api/buckets/missed/consistency/", {"read": "local"})
     clients[1].get_waiter("bucket_exists").wait(Bucket="missed", WaiterConfig={"Delay": 1})
 
     def write():

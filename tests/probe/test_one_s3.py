@@ -87,7 +87,7 @@ def test_overwrites_in_turn_are_no_conflict(region, s3, name):
 
     assert [read(s3(), name, "k") for _ in range(3)] == [b"4"] * 3
     for node in region.nodes:
-        assert region.api(node, "GET", f"/api/conflicts/?bucket={name}")["results"] == []
+        assert region.api(node, "GET", f"/api/conflicts/?bucket__name={name}")["results"] == []
 
 
 def test_versioning_tags_and_legal_holds_apply_at_the_next_node(s3, name):

@@ -42,16 +42,20 @@ _Unsent = tuple[Note, Collection[str]]
 _unsent: ContextVar[list[_Unsent] | None] = ContextVar("unsent_notes", default=None)
 
 
-def run_client_request(handle: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-    """Handle a client's request, and send the notes of its changes before it is answered."""
-    unsent: list[_Unsent] = []
-    token = _unsent.set(unsent)
-    try:
-        return handle(*args, **kwargs)
-    finally:
-        _unsent.reset(token)
-        if unsent:
-            _announce(unsent)
+def for_clients(handle: Callable[P, T]) -> Callable[P, T]:
+    """Wrap a handler of requests, so that the notes of its changes are sent before its response."""
+
+    def handle_and_announce(*args: P.args, **kwargs: P.kwargs) -> T:
+        unsent: list[_Unsent] = []
+        token = _unsent.set(unsent)
+        try:
+            return handle(*args, **kwargs)
+        finally:
+            _unsent.reset(token)
+            if unsent:
+                _announce(unsent)
+
+    return handle_and_announce
 
 
 def is_client_request() -> bool:

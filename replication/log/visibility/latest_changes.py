@@ -31,6 +31,9 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.errors import StorageBusy
 
 logger = logging.getLogger(__name__)
+LANE_PAUSES_SECONDS = (0.001, 0.001, 0.002, 0.002, 0.004, 0.004, *[0.008] * 6)
+# A lane that is further behind is not waited for.
+LANE_EVENTS_MAX = 200
 FETCH_SECONDS_MAX = 5.0
 # For a member that answers from its memory, but not from its database.
 SKIP_SECONDS = 5.0
@@ -66,6 +69,8 @@ class _Progress:
 
 _SETTINGS = _Scope()
 _progress: dict[tuple[int, _Scope], _Progress] = process_state.resettable({})
+# By writer: where its lane was when a wait for it ran out. Nobody waits again until it moves.
+_stalled_at: dict[int, int] = process_state.resettable({})
 _skipped_until: dict[str, float] = process_state.resettable({})
 
 
@@ -131,8 +136,10 @@ def _fetch_from(
     member: Member, writer: KnownWriter, scope: _Scope, through: int, wait_seconds: float
 ) -> None:
     actor = writer.actor
-    (applied,) = database.fetch_one(_FRONTIER, (actor,)) or (0,)
-    is_complete = applied >= through
+    progress = _progress_of(actor, scope)
+    is_awaited = progress.through < through and _is_usable(member, wait_seconds)
+    applied = _wait_for_lane(actor, through if is_awaited else 0)
+    is_complete = max(applied, progress.through) >= through
     if not is_complete:
         request = ChangesRequest(
             actor=actor,
@@ -142,7 +149,7 @@ def _fetch_from(
             key=scope.key,
             is_prefix=scope.is_prefix,
         )
-        is_complete = _fetch_pages(member, request, _progress_of(actor, scope), wait_seconds)
+        is_complete = _fetch_pages(member, request, progress, wait_seconds)
     has_settings = is_complete and scope is _SETTINGS
     if has_settings:
         # The process that stored them empties the caches only after its commit.
@@ -152,6 +159,27 @@ def _fetch_from(
             writer.applied = max(writer.applied, applied)
             if has_settings:
                 writer.settings_in_effect = max(writer.settings_in_effect, through)
+
+
+def _is_usable(member: Member, wait_seconds: float) -> bool:
+    now = clock.monotonic()
+    return member.is_up(now, wait_seconds) and now >= _skipped_until.get(member.node.node_id, 0.0)
+
+
+def _wait_for_lane(actor: int, through: int) -> int:
+    """Wait a moment for a writer's changes; return the number up to which all are stored here.
+
+    They are usually on their way, and a fetch would do the same work again.
+    """
+    pauses = iter(LANE_PAUSES_SECONDS)
+    while True:
+        (applied,) = database.fetch_one(_FRONTIER, (actor,)) or (0,)
+        if applied >= through or _stalled_at.get(actor) == applied:
+            return int(applied)
+        if through - applied <= LANE_EVENTS_MAX and (pause := next(pauses, 0.0)):
+            clock.sleep(pause)
+        else:
+            _stalled_at[actor] = applied
 
 
 def _progress_of(actor: int, scope: _Scope) -> _Progress:
@@ -171,9 +199,7 @@ def _fetch_pages(
     node_id, deadline = member.node.node_id, clock.monotonic() + FETCH_SECONDS_MAX
 
     def is_due() -> bool:
-        now = clock.monotonic()
-        is_up = member.is_up(now, wait_seconds) and now >= _skipped_until.get(node_id, 0.0)
-        return is_up and progress.through < request["through"]
+        return progress.through < request["through"] and _is_usable(member, wait_seconds)
 
     while is_due() and not member_progress.is_evicted_or_removed(node_id):
         if clock.monotonic() > deadline:
