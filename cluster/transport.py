@@ -11,6 +11,7 @@ import contextlib
 import http.client
 import logging
 import os
+import socket
 import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -239,6 +240,17 @@ class PeerClient:
         is_reusable = response.isclosed() and not response.will_close
         response.close()
         self._release(connection, is_reusable=is_reusable)
+
+    def take_connection(self, path: str, *, timeout_seconds: float) -> socket.socket:
+        """Return the connection of a request that ends HTTP on it. Raises as `request` does."""
+        call = _Call(method="POST", path=path, headers={}, timeout_seconds=timeout_seconds)
+        with _as_unreachable(self.address):
+            connection, (response, _) = self._exchange(call, _read_whole)
+        if response.status >= 400:
+            connection.close()
+        self._check_status(response)
+        sock: socket.socket = connection.sock
+        return sock
 
     def _require_confirmed(self, path: str) -> None:
         if not (

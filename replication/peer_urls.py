@@ -21,6 +21,7 @@ urlpatterns = [
     path("events", log.events),
     path("blob/<str:sha256>", log.blob),
     path("blobs/forwarded", log.forwarded_blob),
+    path("notes/stream", visibility.note_stream),
     *routes(log.blobs_wanted, log.read_upload, log.end_upload, log.list_uploads),
     *routes(visibility.promise, visibility.note_changes, visibility.read_changes),
     *routes(repair.read_key, repair.merge_key, repair.claim_key, repair.release_key),

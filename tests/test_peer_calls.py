@@ -31,18 +31,21 @@ LONG_RUNNING = {
     "replication/log/writes/quorum_writes.py",
     # Renews the members' promises while this node has clients.
     "replication/log/visibility/promise_requests.py",
+    # Receives on connections that stay open.
+    "replication/log/visibility/note_streams.py",
     # Runs whole drills and fail-overs.
     "replication/regions/failover/supervision.py",
     # Notices that this process was suspended.
     "replication/repair/catch_up.py",
 }
-# Views that read their request themselves: pings, the rate limit of joins, batches and bodies.
+# Views that read their request themselves: pings, the rate limit of joins, batches and streams.
 OWN_VIEWS = {
     "cluster/peer/auth.py",
     "cluster/peer/serving.py",
     "cluster/peer/views.py",
     "cluster/peer/join_requests.py",
     "replication/log/peer_views.py",
+    "replication/log/visibility/peer_views.py",
 }
 
 

@@ -247,6 +247,7 @@ NOTE_CHANGES = Endpoint(
     answer=EMPTY,
     timeout_seconds=QUICK_SECONDS,
 )
+NOTE_STREAM_PATH = "/_cluster/notes/stream"
 READ_CHANGES = Endpoint("POST", "/_cluster/changes", request=json_of(ChangesRequest), answer=_BATCH)
 
 

@@ -10,6 +10,7 @@ from http import HTTPStatus
 from typing import Any
 
 from rs3gw.common import clock
+from rs3gw.common.web.taken_connections import IncompleteRecordError
 from rs3gw.server import disk_downloads
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.http_limits import (
@@ -22,7 +23,7 @@ from rs3gw.server.http_limits import (
 )
 from rs3gw.server.http_parser import RequestParser
 from rs3gw.server.request_admission import Admission, Outcome
-from rs3gw.server.socket_io import RECEIVE_BYTES_MAX, Channel, HandshakeError, IncompleteRecordError
+from rs3gw.server.socket_io import RECEIVE_BYTES_MAX, Channel, HandshakeError
 from rs3gw.server.wsgi_exchange import Exchange
 
 logger = logging.getLogger(__name__)
@@ -34,13 +35,14 @@ class NextStep(enum.Enum):
 
     PARK waits for input in the selector, AGAIN for a thread, and QUEUE for an admission slot.
     LINGERING_CLOSE discards input for a moment, so that the client can still read the response.
-    MOVE passes the connection to another process.
+    MOVE passes the connection to another process. TAKEN leaves it to the application.
     """
 
     PARK = enum.auto()
     AGAIN = enum.auto()
     QUEUE = enum.auto()
     MOVE = enum.auto()
+    TAKEN = enum.auto()
     CLOSE = enum.auto()
     LINGERING_CLOSE = enum.auto()
 
@@ -215,6 +217,9 @@ class Connection:
         finally:
             if outcome is Outcome.RUN and admission and (waiter := admission.release()):
                 listener.ready.put(waiter)
+        if exchange.connection_handler is not None:
+            exchange.connection_handler(self._channel)
+            return NextStep.TAKEN
         self._parser.requests.popleft()
         self.waits_since = clock.monotonic()
         if self.moves_to is not None and self.movable_socket is not None:

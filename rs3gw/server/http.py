@@ -523,12 +523,13 @@ class Listener(ListenerState):
             return
         with self._lock:
             self._busy.discard(connection)
-            is_over = step is NextStep.CLOSE or self._stopping.is_set()
+            is_over = step in (NextStep.CLOSE, NextStep.TAKEN) or self._stopping.is_set()
             if not is_over:
                 self._served.put((connection, step))
         if is_over:
             self.open_count()
-            connection.close()
+            if step is not NextStep.TAKEN:
+                connection.close()
         else:
             self._wake()
 

@@ -25,10 +25,6 @@ DISCARD_BYTES = 64 * 1024
 SENDFILE_BYTES = 16 * 1024 * 1024
 
 
-class IncompleteRecordError(BlockingIOError):
-    """Only a part of a TLS handshake or record has arrived."""
-
-
 class HandshakeError(ConnectionError):
     """The client has no TLS version in common with this server, or violates the protocol."""
 

@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Protocol
 
 from rs3gw.common.errors import SettingError
+from rs3gw.common.web.taken_connections import IncompleteRecordError
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.http_limits import BadRequestError, ClientGoneError
-from rs3gw.server.socket_io import Channel, HandshakeError, IncompleteRecordError, buffers
+from rs3gw.server.socket_io import Channel, HandshakeError, buffers
 
 logger = logging.getLogger(__name__)
 PROTOCOL = "http/1.1"

@@ -15,6 +15,7 @@ from typing import Any, Protocol
 from urllib.parse import unquote_to_bytes
 
 from rs3gw.common import clock
+from rs3gw.common.web.taken_connections import TAKE_CONNECTION, ConnectionHandler
 from rs3gw.server.file_slice import FileSlice, file_wrapper
 from rs3gw.server.http_limits import ClientGoneError, Request, ServerLimits, WsgiApp
 
@@ -61,6 +62,7 @@ class Exchange:
     _status = ""
     _headers: Iterable[tuple[str, str]] = ()
     _left_bytes: int | None = None
+    connection_handler: ConnectionHandler | None = None
 
     def __init__(self, client: Client, request: Request, *, keeps_alive: bool) -> None:
         self._client = client
@@ -125,6 +127,9 @@ class Exchange:
             self._client.receive_body(request)
         return bool(request.body)
 
+    def _take_connection(self, handler: ConnectionHandler) -> None:
+        self.connection_handler = handler
+
     def _environ(self, base: dict[str, Any]) -> dict[str, Any]:
         request = self._request
         target = request.target.decode("latin-1")
@@ -141,6 +146,7 @@ class Exchange:
             "REMOTE_ADDR": self._client.peer[0],
             "REMOTE_PORT": str(self._client.peer[1]),
             "wsgi.input": self,
+            TAKE_CONNECTION: self._take_connection,
             PLAIN_HEADERS: request.headers,
         }
         environ.update(zip(map(_wsgi_key, request.headers), request.headers.values(), strict=True))

@@ -14,8 +14,8 @@ from collections.abc import Iterable, Sequence
 from ctypes import Structure, c_bool, c_double, c_int64
 from typing import TypedDict
 
-PROMISE_SECONDS = 0.6
-RENEW_SECONDS = 0.2
+PROMISE_SECONDS = 0.7
+RENEW_SECONDS = 0.4
 # A member that was silent is waited for again if nobody has asked it for this long.
 SILENCE_KEPT_SECONDS = 3.0
 SHARDS_MAX = 4

@@ -19,7 +19,6 @@ from cluster.errors import PeerTimeout
 from cluster.rpc import start_calls
 from replication.core.events import ReplicationEvent
 from replication.log.core.promises import (
-    PROMISE_SECONDS,
     SETTINGS_SLOT,
     SHARDS_MAX,
     Note,
@@ -29,7 +28,7 @@ from replication.log.core.promises import (
 )
 from replication.log.entry_conversion import KEY_KINDS
 from replication.log.member_endpoints import NOTE_CHANGES, ChangeNotes
-from replication.log.visibility import promise_table
+from replication.log.visibility import note_streams, promise_table
 from replication.log.visibility.promise_table import Member, lock, table
 from rs3gw.common import clock, database, identity
 from rs3gw.storage.models import ClockShard
@@ -133,12 +132,10 @@ _rounds = _Rounds()
 
 def _deliver(notes: Mapping[str, list[Note]]) -> None:
     """Return when each member has its notes or no longer has a promise."""
-    members = promise_table.members()
-    with lock:
-        now = clock.monotonic()
-        holders = [m for m in members if m.node.node_id in notes and m.given.until > now]
-    requests = [(m.client, ChangeNotes(notes=newest_notes(notes[m.node.node_id]))) for m in holders]
-    errors = start_calls(NOTE_CHANGES, requests, timeout_seconds=PROMISE_SECONDS).wait().errors
+    holders = [member for member in promise_table.members() if member.node.node_id in notes]
+    # The round before this one may have waited for the end of a promise.
+    holders = [m for m in holders if m.given.term or m.given.until > clock.monotonic()]
+    errors = note_streams.send([(m, newest_notes(notes[m.node.node_id])) for m in holders])
     ends_at = 0.0
     for member in holders:
         if error := errors.get(member.node.node_id):

@@ -1,8 +1,12 @@
 """Endpoints for promises, notes and the latest changes. None of them waits for this node's disk."""
 
+from functools import partial
+
 from django.conf import settings
+from django.http import HttpResponse
 
 from cluster import conf
+from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import Caller, RequestRefused, serve
 from replication.log import event_log
 from replication.log.core.batch_encoding import Batch, encode_batch
@@ -17,12 +21,17 @@ from replication.log.member_endpoints import (
 from replication.log.receiving.copy_on_join import PAGE_ROWS, inline_bodies_of
 from replication.log.sending.event_transport import bucket_records
 from replication.log.status import member_progress
-from replication.log.visibility import change_notes, promise_table
+from replication.log.visibility import change_notes, note_streams, promise_table
 from rs3gw.common import database, identity
+from rs3gw.common.web.taken_connections import TAKE_CONNECTION
 
 PAGE_BYTES_MAX = 4 * 2**20
 # One request searches no more of a backlog for settings or for a prefix.
 SEARCHED_EVENTS_MAX = 50_000
+
+
+class UnknownMember(RequestRefused):
+    default_message = "This node has not heard of the sender yet. Retry in a moment."
 
 
 @serve(PROMISE)
@@ -36,11 +45,20 @@ def promise(caller: Caller, _: None) -> Promise:
 def note_changes(caller: Caller, request: ChangeNotes) -> None:
     member = promise_table.find_member(caller.node_id)
     if member is None:
-        raise RequestRefused(f"This node does not know {caller.node_id} as a member.")
-    with promise_table.lock:
-        for note in request["notes"]:
-            member.held.record_note(note)
+        raise UnknownMember
+    member.record_notes(request["notes"])
     database.answer_without_sync()
+
+
+@signed(body="stream")
+def note_stream(request: SignedRequest) -> HttpResponse:
+    """Receive notes on this request's connection from now on."""
+    member = promise_table.find_member(request.peer.node_id)
+    if member is None:
+        return error_response(400, UnknownMember())
+    request.META[TAKE_CONNECTION](partial(note_streams.start_receiving, member))
+    database.answer_without_sync()
+    return HttpResponse()
 
 
 @serve(READ_CHANGES)

@@ -3,7 +3,7 @@
 import ctypes
 import hashlib
 import mmap
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from cluster import selectors as cluster_selectors
@@ -14,6 +14,7 @@ from replication.log.core.promises import (
     GivenPromise,
     HeldPromise,
     KnownWriter,
+    Note,
     OwnNumbers,
 )
 from rs3gw.common import process_state, shared_state
@@ -48,6 +49,11 @@ class Member:
     @property
     def is_alive(self) -> bool:
         return self.node.liveness == Liveness.ALIVE
+
+    def record_notes(self, notes: Iterable[Note]) -> None:
+        with lock:
+            for note in notes:
+                self.held.record_note(note)
 
     def is_up(self, now: float, wait_seconds: float) -> bool:
         return self.held.is_up(now, is_alive=self.is_alive, wait_seconds=wait_seconds)
