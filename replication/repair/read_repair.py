@@ -44,6 +44,8 @@ _remote_lookups = Counter(
 # The changes that this node lacks; threads of both ports use it.
 _lag_tracker = shared_state.in_supervisor(__name__, LagTracker(clock.monotonic()))
 _lock = threading.Lock()
+# Saves most answers of 404 a call to the supervisor.
+_current_until = [0.0]
 _own_frontiers = cached_while_quiet(frontiers)
 
 
@@ -51,6 +53,7 @@ _own_frontiers = cached_while_quiet(frontiers)
 def _reset_lag_tracker() -> None:
     with _lock:
         _lag_tracker.forget(clock.monotonic())
+        _current_until[0] = 0.0
 
 
 def record_frontiers(node_id: str, theirs: Mapping[int, int]) -> None:
@@ -75,8 +78,11 @@ def _peers_if_behind() -> list[NodeInfo]:
 
 
 def _is_behind(peers: list[NodeInfo]) -> bool:
-    with _lock:
-        return _lag_tracker.is_behind([node.node_id for node in peers], clock.monotonic())
+    now = clock.monotonic()
+    if now >= _current_until[0]:
+        with _lock:
+            _current_until[0] = _lag_tracker.current_until([node.node_id for node in peers], now)
+    return now >= _current_until[0]
 
 
 def fetch_key_if_behind(bucket: Bucket, key: str) -> bool:

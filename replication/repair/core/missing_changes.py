@@ -49,11 +49,11 @@ class LagTracker:
             actor: one for actor, one in self._missing.items() if one.seq > own.get(actor, 0)
         }
 
-    def is_behind(self, peers: Collection[str], now: float) -> bool:
-        """Return whether a change has been missing for more than a moment, or may be missing."""
+    def current_until(self, peers: Collection[str], now: float) -> float:
+        """Return the earliest time at which this node can be behind, whatever peers report."""
         if now - self.started_at < START_SECONDS_MAX and not self._reported.issuperset(peers):
-            return True
-        return any(now - change.since >= GRACE_SECONDS for change in self._missing.values())
+            return now
+        return min([now, *(change.since for change in self._missing.values())]) + GRACE_SECONDS
 
 
 def highest_applied(frontiers: Iterable[Mapping[int, int]]) -> dict[int, int]:
