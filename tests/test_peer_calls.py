@@ -33,6 +33,8 @@ LONG_RUNNING = {
     "replication/log/visibility/promise_requests.py",
     # Receives on connections that stay open.
     "replication/log/visibility/note_streams.py",
+    # Renews a claim while its write is under way.
+    "replication/log/writes/key_claims.py",
     # Runs whole drills and fail-overs.
     "replication/regions/failover/supervision.py",
     # Notices that this process was suspended.

@@ -225,7 +225,12 @@ class S3Request:
         """Fetch the buckets, settings and keys that other nodes have acknowledged."""
         name = self.target.bucket
         found = _bucket_with_settings(name) if name else None
-        if found is None or not bucket_consistency.has_local_reads(found[0]):
+        # The source of a copy may be in another bucket.
+        if (
+            found is None
+            or "x-amz-copy-source" in self.headers
+            or not bucket_consistency.has_local_reads(found[0])
+        ):
             is_read = found is None or self.method in operation_routing.READS
             latest_changes.fetch_settings(is_read=is_read)
 

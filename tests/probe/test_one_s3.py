@@ -132,6 +132,13 @@ def test_one_of_many_conditional_writes_wins(clients, name):
             condition = {"IfMatch": stored["ETag"]}
 
 
+def test_rest_lists_a_write_of_another_node(region, clients, name):
+    clients[0].put_object(Bucket=name, Key="k")
+
+    page = region.api(region.nodes[1], "GET", f"/api/buckets/{name}/versions")
+    assert [version["key"] for version in page["versions"]] == ["k"]
+
+
 def test_bucket_with_local_reads_fetches_nothing(region, clients, name):
     path = f"/api/buckets/{name}/consistency/"
     region.api(region.nodes[0], "PUT", path, {"read": "local"})

@@ -19,6 +19,7 @@ from cluster.errors import PeerTimeout
 from cluster.rpc import start_calls
 from replication.core.events import ReplicationEvent
 from replication.log.core.promises import (
+    PROMISE_SECONDS,
     SETTINGS_SLOT,
     SHARDS_MAX,
     Note,
@@ -164,8 +165,12 @@ def give_promise(node_id: str) -> Promise:
 
 
 def _send_test_note(member: Member) -> None:
+    """Let a member have promises again if it confirms a note well within the time of one."""
+    deadline = clock.monotonic() + PROMISE_SECONDS / 2
+
     def on_answer(*_: object) -> None:
-        member.given.has_missed_note = False
+        if clock.monotonic() < deadline:
+            member.given.has_missed_note = False
 
     start_calls(NOTE_CHANGES, [(member.client, ChangeNotes(notes=[]))], on_answer=on_answer)
 

@@ -86,10 +86,22 @@ def fetch_settings(*, is_read: bool, renews: bool = True) -> None:
         _fetch(members, _SETTINGS, SETTINGS_SLOT, is_read=is_read)
 
 
-def fetch_key(bucket_name: str, key: str, *, is_read: bool = True) -> None:
-    """Fetch the changes of a key; for a read, raise `ReadRefused` if they are too many."""
+def fetch_key(bucket_name: str, key: str, *, is_read: bool = True) -> Sequence[str]:
+    """Fetch the changes of a key; return the members of which some may still be missing.
+
+    Raises:
+        ReadRefused: It is a read, and they are too many.
+    """
     if members := _members():
-        _fetch(members, _Scope(bucket_name, key), slot_of(bucket_name, key), is_read=is_read)
+        return _fetch(members, _Scope(bucket_name, key), slot_of(bucket_name, key), is_read=is_read)
+    return ()
+
+
+def silent_member_ids() -> set[str]:
+    """Return the members that a client's request must not wait for again."""
+    members = _members()
+    promise_requests.wait_for_promises(members, clock.monotonic(), READ_WAIT_SECONDS)
+    return {m.node.node_id for m in members if not m.is_up(clock.monotonic(), READ_WAIT_SECONDS)}
 
 
 def fetch_prefix(bucket_name: str, prefix: str) -> None:
@@ -112,19 +124,24 @@ def _members() -> Sequence[Member]:
     return promise_table.members() if change_notes.is_client_request() else ()
 
 
-def _fetch(members: Sequence[Member], scope: _Scope, slot: int, *, is_read: bool) -> None:
-    began_at = clock.monotonic()
+def _fetch(members: Sequence[Member], scope: _Scope, slot: int, *, is_read: bool) -> list[str]:
+    began_at, incomplete = clock.monotonic(), []
     wait_seconds = READ_WAIT_SECONDS if is_read else WRITE_WAIT_SECONDS
     for member in members:
         if member.held.until < began_at and _may_wait():
             promise_requests.wait_for_promises(members, began_at, wait_seconds)
+        is_complete = member.held.until >= began_at
         for writer in member.writers:
             if writer.actor and (through := writer.missing_through(slot)) and _may_wait():
                 try:
-                    _fetch_from(member, writer, scope, through, wait_seconds)
+                    is_complete &= _fetch_from(member, writer, scope, through, wait_seconds)
                 except ReadRefused:
                     if is_read:
                         raise
+                    is_complete = False
+        if not is_complete:
+            incomplete.append(member.node.node_id)
+    return incomplete
 
 
 def _may_wait() -> bool:
@@ -134,7 +151,7 @@ def _may_wait() -> bool:
 
 def _fetch_from(
     member: Member, writer: KnownWriter, scope: _Scope, through: int, wait_seconds: float
-) -> None:
+) -> bool:
     actor = writer.actor
     progress = _progress_of(actor, scope)
     is_awaited = progress.through < through and _is_usable(member, wait_seconds)
@@ -159,6 +176,7 @@ def _fetch_from(
             writer.applied = max(writer.applied, applied)
             if has_settings:
                 writer.settings_in_effect = max(writer.settings_in_effect, through)
+    return is_complete
 
 
 def _is_usable(member: Member, wait_seconds: float) -> bool:

@@ -9,15 +9,16 @@ import contextlib
 import random
 import secrets
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 
 from cluster import selectors as cluster_selectors
 from cluster.errors import PeerError
-from cluster.rpc import call, call_many, start_calls
+from cluster.rpc import Peer, call, call_many, start_calls
 from replication.log.errors import KeyClaimed, ReadRefused
 from replication.log.member_endpoints import CLAIM_KEY, RELEASE_KEY, ClaimRequest
+from replication.log.status import member_progress
 from replication.log.visibility import change_notes, latest_changes, promise_table
 from replication.log.visibility.promise_requests import READ_WAIT_SECONDS
 from replication.log.visibility.promise_table import Member
@@ -29,6 +30,7 @@ CLAIM_WAIT_SECONDS_MAX = 3.0
 CLAIM_SECONDS = 15.0
 # An `async` write waits out the claim of a node that has died, so that claim is short.
 ASYNC_CLAIM_SECONDS = 5
+RENEW_SECONDS = 1.5
 CLAIMS_MAX = 100_000
 
 
@@ -38,6 +40,7 @@ def lock_key_at_live_members(bucket: Bucket, key: str) -> Iterator[None]:
 
     Raises:
         KeyClaimed: Others hold the key for too long.
+        ReadRefused: A member is up, but its changes of the key cannot be fetched.
     """
     if not change_notes.is_client_request() or not promise_table.members():
         yield
@@ -47,12 +50,17 @@ def lock_key_at_live_members(bucket: Bucket, key: str) -> Iterator[None]:
     members, token = promise_table.members(), secrets.token_hex(12)
     request = ClaimRequest(bucket=bucket.name, key=key, token=token, seconds=ASYNC_CLAIM_SECONDS)
     asked: dict[str, Member] = {}
+    answered: set[str] = set()
 
     def claim_at(member: Member) -> bool:
         if member.is_up(clock.monotonic(), READ_WAIT_SECONDS):
             asked[member.node.node_id] = member
             with contextlib.suppress(PeerError):
-                return call(member.client, CLAIM_KEY, request, timeout_seconds=READ_WAIT_SECONDS)
+                is_granted = call(
+                    member.client, CLAIM_KEY, request, timeout_seconds=READ_WAIT_SECONDS
+                )
+                answered.add(member.node.node_id)
+                return is_granted
         return True
 
     attempts = {member.node.node_id: partial(claim_at, member) for member in members}
@@ -62,12 +70,32 @@ def lock_key_at_live_members(bucket: Bucket, key: str) -> Iterator[None]:
         # All nodes claim in the same order, so no two of them wait for each other.
         for node_id in sorted(attempts):
             _retry_until_granted(attempts[node_id], deadline)
-        latest_changes.fetch_key(bucket.name, key)
-        yield
-        change_notes.send_now()
+        with _renewing(request, [member.client for member in asked.values()]):
+            unfetched = answered.intersection(latest_changes.fetch_key(bucket.name, key))
+            if not all(map(member_progress.is_evicted_or_removed, unfetched)):
+                raise ReadRefused(latest_changes.STILL_FETCHING)
+            yield
+            change_notes.send_now()
     finally:
         claims.release(bucket.name, key, token)
         start_calls(RELEASE_KEY, [(member.client, request) for member in asked.values()])
+
+
+@contextlib.contextmanager
+def _renewing(request: ClaimRequest, peers: Sequence[Peer]) -> Iterator[None]:
+    """Keep a claim for as long as a slow disk or a large body delays its write."""
+    is_done = threading.Event()
+
+    def renew() -> None:
+        while not is_done.wait(RENEW_SECONDS):
+            start_calls(CLAIM_KEY, [(peer, request) for peer in peers])
+            grant(request)
+
+    threading.Thread(target=renew, name="claim", daemon=True).start()
+    try:
+        yield
+    finally:
+        is_done.set()
 
 
 def grant(request: ClaimRequest) -> bool:
@@ -94,7 +122,7 @@ def lock_key(bucket: Bucket, key: str, *, purpose: str = "") -> Iterator[None]:
 
     Args:
         purpose: Claims of different purposes do not exclude each other; "" is that of conditional
-            writes.
+            writes, and is renewed while it is held.
 
     Raises:
         KeyClaimed: Somebody else holds the key for too long.
@@ -112,8 +140,10 @@ def lock_key(bucket: Bucket, key: str, *, purpose: str = "") -> Iterator[None]:
 
     try:
         _retry_until_granted(attempt, clock.monotonic() + CLAIM_WAIT_SECONDS_MAX)
-        refresh_key(bucket, key)
-        yield
+        request = ClaimRequest(bucket=scope, key=key, token=token)
+        with contextlib.nullcontext() if purpose else _renewing(request, usable_peers()):
+            refresh_key(bucket, key)
+            yield
     finally:
         _release_claim(scope, key, token)
 

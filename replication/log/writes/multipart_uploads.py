@@ -33,6 +33,8 @@ from replication.log.member_endpoints import (
     UploadPage,
     UploadQuery,
 )
+from replication.log.visibility import latest_changes
+from replication.log.writes import bucket_consistency
 from replication.log.writes.object_writes import Condition, commit_upload
 from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
@@ -153,6 +155,7 @@ def _other_members() -> list[NodeInfo]:
 
 def _filter_routable(nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
     routable = {node.node_id for node in cluster_selectors.routable()}
+    routable -= latest_changes.silent_member_ids()
     return [node for node in nodes if node.node_id in routable]
 
 
@@ -490,9 +493,12 @@ def _replicate_object(ended: EndedUpload) -> None:
         content_type="",
         metadata={},
     )
+    config = cluster_config()
+    if bucket := selectors.find_bucket(event.bucket):
+        config = replace(config, replication_mode=bucket_consistency.write_mode(bucket))
     # If the log no longer has the event, every node has it.
     with contextlib.suppress(ControlError):
-        ReplicationEngine(cluster_config()).replicate(event)
+        ReplicationEngine(config).replicate(event)
 
 
 def abort_upload(*, upload: MultipartUpload) -> None:

@@ -10,6 +10,7 @@ from django.views.decorators.http import require_POST, require_safe
 
 from replication.log.errors import WriteIndeterminate
 from replication.log.status import selectors as replication
+from replication.log.visibility import latest_changes
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, RefusedBucket
 from replication.regions import bucket_copies, mirror_terms
 from replication.regions.openings.selectors import taken_names
@@ -134,6 +135,7 @@ def _read_page(
     bucket: Bucket, prefix: str, after: str, *, has_deleted: bool
 ) -> tuple[list[Entry], list[str], str]:
     """Return one page of objects and folders, and where the next one starts; "" after the last."""
+    latest_changes.fetch_prefix(bucket.name, prefix)
     if has_deleted:
         # Of a deleted object, only the newest version is shown here: its delete marker.
         versions = listing.list_versions(

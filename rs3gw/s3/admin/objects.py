@@ -6,6 +6,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
 from replication.log.body_holders import holder_ids
 from replication.log.errors import WriteIndeterminate
+from replication.log.visibility import latest_changes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.pages import page, respond
@@ -95,6 +96,7 @@ def _presigned_link(request: HttpRequest, bucket: Bucket, key: str, version_id: 
 def _render_object(
     request: HttpRequest, bucket: Bucket, key: str, version_id: str | None, link: Link | None = None
 ) -> HttpResponse:
+    latest_changes.fetch_key(bucket.name, key)
     entry = selectors.find_version(bucket, key, version_id)
     versions, folder = _version_rows(bucket, key), parent_folder(key)
     if entry is None and not versions:

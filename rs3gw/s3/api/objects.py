@@ -17,6 +17,7 @@ from rest_framework.views import APIView
 from replication.log import bodies as bodies_service
 from replication.log.body_holders import holder_ids
 from replication.log.errors import WritesHeld
+from replication.log.visibility import latest_changes
 from replication.models import CopyJob
 from replication.regions.copying.api import CopyJobSerializer
 from rs3gw.common import typed_values
@@ -111,6 +112,7 @@ class VersionsView(APIView):
     def get(self, request: Request, data: Data, name: str) -> Data:
         """List versions, newest first within a key."""
         bucket = selectors.get_bucket(name)
+        latest_changes.fetch_prefix(name, data.get("prefix", ""))
         page = listing.list_versions(bucket=bucket, max_keys=data.pop("limit"), **data)
         return {
             "versions": [_version_fields(entry, bucket) for entry in page.entries],

@@ -7,6 +7,7 @@ from dataclasses import replace
 from urllib.parse import quote
 
 from replication.log.errors import WriteIndeterminate
+from replication.log.visibility import latest_changes
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
@@ -27,6 +28,7 @@ _NOT_TOKEN = re.compile(r"[^A-Za-z0-9._ -]")
 
 def get_version(bucket: Bucket, key: str, version_id: str | None = None) -> Entry:
     """Return a version of an object, also a delete marker; the newest when None is given."""
+    latest_changes.fetch_key(bucket.name, key)
     entry = selectors.find_version(bucket, key, version_id)
     if entry is None:
         raise NoSuchKey if version_id is None else S3Error("NoSuchVersion", "No such version.")

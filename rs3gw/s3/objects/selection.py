@@ -11,6 +11,7 @@ from typing import Any
 from django.http import StreamingHttpResponse
 
 from replication.log import bodies
+from replication.log.visibility import latest_changes
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.objects.admin_actions import content_disposition
@@ -82,6 +83,7 @@ class Selection:
 
 def zip_response(selection: Selection) -> StreamingHttpResponse:
     """Return the objects as a ZIP file that is written while it is sent."""
+    latest_changes.fetch_prefix(selection.bucket.name, selection.prefix)
     if selection.as_of:
         count = sum(1 for _ in islice(selection.entries(), ZIP_FILES_MAX + 1))
     else:

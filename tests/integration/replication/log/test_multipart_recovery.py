@@ -6,10 +6,12 @@ from datetime import timedelta
 import pytest
 from django.db import connection
 
+from cluster import selectors as cluster_selectors
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
-from replication.log.errors import UploadSettling, WriteIndeterminate
-from replication.log.writes import multipart_uploads, write_modes
+from replication.log.core.consistency_and_quorum_sizes import make_consistency
+from replication.log.errors import UploadSettling, WriteIndeterminate, WriteRefused
+from replication.log.writes import bucket_writes, multipart_uploads, write_modes
 from replication.log.writes.multipart_uploads import Completion, previous_completion
 from rs3gw.common import clock
 from rs3gw.storage import blobs, bucket_rows, clock_shards, multipart_parts, rows
@@ -73,6 +75,17 @@ def test_completion_without_quorum_is_indeterminate_until_confirmed(upload, name
     cut_off()
     assert repeat_completion(upload, named)["etag"].endswith("-1")
     assert EndedUpload.objects.get().is_confirmed
+
+
+def test_repeated_completion_waits_as_its_bucket_asks(upload, named, monkeypatch, settings):
+    settings.RS3GW_REPLICATION_MODE = "async"
+    bucket_writes.save_consistency(bucket=upload.bucket, wanted=make_consistency("quorum"))
+    complete(upload, named)
+    EndedUpload.objects.update(is_confirmed=False)
+    monkeypatch.setattr(cluster_selectors, "quorum_size", lambda: 3)
+
+    with pytest.raises(WriteRefused):
+        repeat_completion(upload, named)
 
 
 def test_unconfirmed_completion_is_confirmed_in_background(upload, named, cut_off):
