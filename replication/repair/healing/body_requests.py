@@ -1,6 +1,7 @@
 """Queries which bodies other nodes have, and sends and fetches bodies."""
 
 import contextlib
+import hashlib
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -14,6 +15,7 @@ from cluster.rpc import call, recent_failures
 from replication.jobs.job_throttling import RateLimiter
 from replication.log.bodies import BLOB_PATH, blob_path
 from replication.log.member_endpoints import HELD_BODIES, OfferedBodies
+from replication.log.sending.throttling import TransferInterrupted
 from replication.models import HealingJob
 from rs3gw.common import clock, process_state
 from rs3gw.storage import blobs
@@ -102,6 +104,20 @@ def fetch(node: NodeInfo, sha256: str, size_bytes: int, paced: Paced) -> blobs.S
         return staged
     staged.discard()
     return None
+
+
+def has_intact_copy(node: NodeInfo, body: Body, is_halted: Callable[[], bool]) -> bool:
+    """Read a node's copy of a body; return whether all of it arrived and matches its hash."""
+    digest = hashlib.sha256()
+    with (
+        contextlib.suppress(transport.PeerError, TransferInterrupted),
+        transport.client(node).open_stream(
+            blob_path(*body), timeout_seconds=READ_TIMEOUT_SECONDS
+        ) as chunks,
+    ):
+        for chunk in pace.paced(chunks, is_halted):
+            digest.update(chunk)
+    return digest.hexdigest() == body[0]
 
 
 def send(node: NodeInfo, sha256: str, size_bytes: int, is_halted: Callable[[], bool]) -> bool:

@@ -225,15 +225,21 @@ def move_misplaced(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     """Send bodies to the nodes where they belong, and delete them here.
 
     A body stays here while fewer than `RS3GW_REPLICATION_FACTOR` of those nodes say that they have
-    it, if it arrived within `RS3GW_BLOB_GRACE`, and if it is a part of an open upload.
+    it, while none of their copies matches its hash, if it arrived within `RS3GW_BLOB_GRACE`, and if
+    it is a part of an open upload.
     """
     nodes = {node.node_id: node for node in body_requests.reachable_peers()}
-    if send_to_targets(turn, misplaced, nodes, holder_ids):
-        _drop_surplus_replicas(turn, misplaced)
+    sent: set[Body] = set()
+    if send_to_targets(turn, misplaced, nodes, holder_ids, sent.add):
+        _drop_surplus_replicas(turn, misplaced, sent)
 
 
 def send_to_targets(
-    turn: Turn[HealingJob], to_send: Sequence[Body], nodes: Mapping[str, NodeInfo], targets: Targets
+    turn: Turn[HealingJob],
+    to_send: Sequence[Body],
+    nodes: Mapping[str, NodeInfo],
+    targets: Targets,
+    on_sent: Callable[[Body], None] = lambda _: None,
 ) -> bool:
     """Send each body to those of its targets that lack it; return whether all of it was done.
 
@@ -243,7 +249,7 @@ def send_to_targets(
     answers = fetch_target_inventories(to_send, nodes, targets)
     own = identity.load().node_id
     return all(
-        _send(turn, nodes[node_id], body)
+        _send(turn, nodes[node_id], body, on_sent)
         for body in to_send
         for node_id in targets(body[0])
         if node_id != own
@@ -267,7 +273,9 @@ def fetch_target_inventories(
     }
 
 
-def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
+def _send(
+    turn: Turn[HealingJob], node: NodeInfo, body: Body, on_sent: Callable[[Body], None]
+) -> bool:
     if turn.is_halted():
         return False
     try:
@@ -278,14 +286,17 @@ def _send(turn: Turn[HealingJob], node: NodeInfo, body: Body) -> bool:
         turn.set_error(f"{node.node_id} did not accept {body[0][:16]}…: {error.message}")
         return False
     if is_sent:
+        on_sent(body)
         add_to_counter("sent", 1, body[1])
         turn.job.moved_bodies += 1
         turn.job.moved_bytes += body[1]
     return True
 
 
-def _drop_surplus_replicas(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
-    """Delete the bodies that enough other nodes have.
+def _drop_surplus_replicas(
+    turn: Turn[HealingJob], misplaced: Sequence[Body], sent: set[Body]
+) -> None:
+    """Delete the bodies that enough other nodes have; they have checked those just `sent`.
 
     Two nodes must not delete the last two copies because each has counted on the other. So this
     node marks its copies, and from then on does not say that it holds them, before it asks.
@@ -297,11 +308,12 @@ def _drop_surplus_replicas(turn: Turn[HealingJob], misplaced: Sequence[Body]) ->
     try:
         nodes = {node.node_id: node for node in body_requests.reachable_peers()}
         answers = fetch_target_inventories(misplaced, nodes, holder_ids)
-        if turn.is_halted():
-            return
-        for sha256, size_bytes in misplaced:
-            confirmed = [n for n, answer in answers.items() if sha256 in answer.held]
-            if _drop_replica(sha256, confirmed):
+        for body in misplaced:
+            if turn.is_halted():
+                return
+            sha256, size_bytes = body
+            holders = [nodes[n] for n, answer in answers.items() if sha256 in answer.held]
+            if _drop_replica(turn, body, holders, is_checked=body in sent):
                 add_to_counter("dropped", 1, size_bytes)
                 turn.job.dropped_bodies += 1
                 turn.job.dropped_bytes += size_bytes
@@ -309,12 +321,26 @@ def _drop_surplus_replicas(turn: Turn[HealingJob], misplaced: Sequence[Body]) ->
         DropMark.objects.filter(sha256__in=names).delete()
 
 
-def _drop_replica(sha256: str, confirmed: Sequence[str]) -> bool:
-    is_allowed = may_drop_replica(
+def _drop_replica(
+    turn: Turn[HealingJob], body: Body, holders: Sequence[NodeInfo], *, is_checked: bool
+) -> bool:
+    sha256, cutoff = body[0], clock.now() - settings.RS3GW_BLOB_GRACE_SECONDS
+    status = blobs.file_status(sha256)
+    if not _is_surplus(sha256, holders) or (status and status.st_mtime >= cutoff):
+        return False
+    # The holders have compared only its size.
+    if is_checked or any(body_requests.has_intact_copy(n, body, turn.is_halted) for n in holders):
+        # The members may have changed during a long read.
+        return _is_surplus(sha256, holders) and body_upkeep.drop(sha256, older_than=cutoff)
+    if not turn.is_halted():
+        turn.set_error(f"{sha256[:16]}… stays here: no holder has sent an intact copy. Scrub them.")
+    return False
+
+
+def _is_surplus(sha256: str, holders: Sequence[NodeInfo]) -> bool:
+    return may_drop_replica(
         own=identity.load().node_id,
         holder_ids=holder_ids(sha256),
-        confirmed=confirmed,
+        confirmed=[node.node_id for node in holders],
         replication_factor=settings.RS3GW_REPLICATION_FACTOR,
     )
-    grace_seconds = settings.RS3GW_BLOB_GRACE_SECONDS
-    return is_allowed and body_upkeep.drop(sha256, older_than=clock.now() - grace_seconds)

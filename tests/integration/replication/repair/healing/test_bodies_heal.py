@@ -148,6 +148,19 @@ def test_replica_is_kept_until_enough_holders_confirm(
     MultipartUpload.objects.all().delete()
 
 
+def test_replica_is_kept_until_a_holder_has_an_intact_copy(region, put, monkeypatch):
+    place_bodies(monkeypatch, others=["node-2", "node-3"])
+    two, three = region.add("node-2", "node-3")
+    sha256, data, _ = put("a")
+    two.take((sha256, bytes(len(data))))
+    three.take((sha256, bytes(len(data))))
+    run()
+    assert blobs.file_path(sha256).read_bytes() == data
+    three.take((sha256, data))
+    run()
+    assert not blobs.has_file(sha256)
+
+
 def test_replica_rewritten_during_drop_is_kept(region, put, monkeypatch, settings):
     place_bodies(monkeypatch, others=["node-2", "node-3"])
     settings.RS3GW_BLOB_GRACE_SECONDS = 60.0
