@@ -23,8 +23,8 @@ from rs3gw.storage.disks import disk_list
 
 UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
 UNIT_DIR = Path("/etc/systemd/system")
-# Always writable, so that a disk can be added there while the services run.
-MOUNTS = "/mnt"
+# Writable for a node that has a disk there, so that more can be added while the services run.
+MOUNTS = Path("/mnt")
 _WRITABLE_LINE = re.compile(r"^[ \t]*(ReadWritePaths *= *\S(?:.*\\\n)*.*)", re.MULTILINE)
 # `ProtectHome` hides them from the services. `Path.expanduser` fails where passwd lacks the user.
 HOMES = (Path("/home"), Path(os.path.expanduser("~root")), Path("/run/user"))  # noqa: PTH111
@@ -71,11 +71,14 @@ def _folders() -> list[str]:
     """
     values = env_file.read(str(SETTINGS)) if os.access(SETTINGS, os.R_OK) else {}
     data_dir = Path(_setting(values, "RS3GW_DATA_DIR") or DATA_DIR)
-    paths = [MOUNTS, *settings.RS3GW_BODY_DIRS, *_setting(values, "RS3GW_BODY_DIRS").split(",")]
+    paths = [*settings.RS3GW_BODY_DIRS, *_setting(values, "RS3GW_BODY_DIRS").split(",")]
     for folder in (data_dir, settings.RS3GW_DATA_DIR):
         with suppress(OSError):
             paths += [disk.path for disk in disk_list.all_disks(folder)]
-    folders = [data_dir, *(Path(path.strip()) for path in paths)]
+    disks = [Path(path.strip()) for path in paths]
+    folders = [data_dir, *disks]
+    if any(disk.is_relative_to(MOUNTS) for disk in disks):
+        folders.append(MOUNTS)
     return [str(folder) for folder in folders if folder.is_absolute() and folder != DATA_DIR]
 
 

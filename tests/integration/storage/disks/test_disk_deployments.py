@@ -26,8 +26,14 @@ def test_services_may_write_to_the_folders_of_their_settings_file_and_to_added_d
         f"RS3GW_DATA_DIR={data}\nRS3GW_BODY_DIRS='/srv/a, /srv/b/'\nRS3GW_SECRET_KEY_FILE=/none\n"
     )
     for name in systemd.UNITS:
-        for path in (data, "/srv/a", "/srv/b", "/srv/added", "/mnt"):
+        for path in (data, "/srv/a", "/srv/b", "/srv/added"):
             assert f'\nReadWritePaths="-{path}"\n' in systemd.unit(name)
+
+
+@pytest.mark.parametrize("disk", ["", "/srv/a", "/mnt/a"])
+def test_only_a_node_with_a_disk_below_mnt_may_write_there(disk):
+    systemd.SETTINGS.write_text(f"RS3GW_BODY_DIRS={disk}\n")
+    assert ('ReadWritePaths="-/mnt"' in systemd.unit(systemd.UNITS[0])) == (disk == "/mnt/a")
 
 
 def test_upgrade_keeps_the_folders_that_a_service_may_write_to(tmp_path):
