@@ -68,10 +68,12 @@ def rotate(*, author: str) -> ClusterSecret:
             "it waits for. Remove a member that does not come back."
         )
     _store_initial_secret()
+    # The newest secret wins, and a clock that was ahead may have dated the last one.
+    last_ms = max(Row.objects.values_list("made_at_ms", flat=True))
     secret = _encrypt_secret(
         secrets.token_hex(SECRET_BYTES),
         made_by=f"{author or 'an operator'} on {identity.load().node_id}",
-        made_at_ms=clock.now_ms(),
+        made_at_ms=max(clock.now_ms(), last_ms + 1),
     )
     merge_secrets([secret])
     audit_trail.record_change("cluster secret", secret.name, None, {"made_by": secret.made_by})

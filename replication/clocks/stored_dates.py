@@ -13,7 +13,9 @@ from django.conf import settings
 from django.db.models import DateTimeField, F, Model, QuerySet, Value
 from django.db.models.functions import Least
 
+from cluster.core.signing_secrets import GRACE_MS
 from replication.clocks.core.time_mapping import TimeMapping
+from replication.log.sending.operator_actions import FORCE_SECONDS_MAX
 from rs3gw.common import clock
 
 # Times that are stored as numbers: milliseconds if the name says so, else seconds.
@@ -46,9 +48,12 @@ def correct(mapping: TimeMapping) -> None:
             created_at = clock.from_ms(mapping.moment_ms(clock.to_ms(token.created_at)))
             expires_at = created_at + (token.expires_at - token.created_at)
             _rows(label).filter(pk=token.pk).update(expires_at=expires_at)
-    login_ends_at = now + timedelta(seconds=settings.SESSION_COOKIE_AGE)
-    logins = _rows("sessions.Session").filter(expire_date__gt=login_ends_at)
-    logins.update(expire_date=login_ends_at)
+    for label, column, latest in (
+        ("sessions.Session", "expire_date", now + timedelta(seconds=settings.SESSION_COOKIE_AGE)),
+        ("replication.PeerLink", "force_until", now + timedelta(seconds=FORCE_SECONDS_MAX)),
+        ("cluster.ClusterSecret", "ends_at_ms", mapping.now_ms + GRACE_MS),
+    ):
+        _rows(label).filter(**{f"{column}__gt": latest}).update(**{column: latest})
     for label, columns in NUMBER_COLUMNS.items():
         for column in columns:
             limit = mapping.now_ms if column.endswith("_ms") else mapping.now_ms / 1000

@@ -6,6 +6,7 @@ from django.db.models import Q, QuerySet
 
 from replication.log import registers
 from replication.log.writes import register_writes
+from replication.models import RegisterRevision
 from rs3gw.common import cache, clock, ids
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
@@ -60,10 +61,24 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         "is_enabled": is_enabled,
         **({"ends_at_ms": clock.to_ms(ends_at)} if ends_at else {}),
         "revoked": 0,
-        "created_at_ms": clock.now_ms(),
+        "created_at_ms": _creation_ms(key_id),
     }
     register_writes.put_register(scope=users.KEY_SCOPE, name=key_id, value=value, author=author)
     return AccessKey.objects.get(access_key_id=key_id), secret
+
+
+def _creation_ms(key_id: str) -> int:
+    """Return now, or later if a clock that was ahead has dated a former key with this id.
+
+    That key's sessions stay ended only if the sum of these two fields grows.
+    """
+    former = RegisterRevision.objects.filter(register__scope=users.KEY_SCOPE, register__name=key_id)
+    counts = [
+        users.int_field(value, "created_at_ms") + users.int_field(value, "revoked")
+        for value in former.values_list("value", flat=True)
+        if value
+    ]
+    return max(clock.now_ms(), max(counts, default=0) + 1)
 
 
 def rotate_access_key(

@@ -66,6 +66,16 @@ def test_secret_rotation_waits_for_all_members_at_each_step(seeded, ticker, sett
     assert "The rotation is finished" in run_command("status")
 
 
+def test_rotation_replaces_a_secret_that_is_dated_in_the_future(seeded):
+    seeded()
+    early = secret_rotation.rotate(author="")
+    secret_rotation.progress()
+    secret_rotation.run_rotation_step()
+    ClusterSecret.objects.filter(name=early.name).update(made_at_ms=2 * early.made_at_ms)
+    ClusterSecret.objects.exclude(name=early.name).update(ends_at_ms=1)
+    assert secret_rotation.rotate(author="").name == secret_rotation.progress().newest
+
+
 def test_secret_can_be_rotated_in_admin_and_by_rest(seeded, client):
     seeded("node-2")
     client.force_login(User.objects.create_superuser("root"))

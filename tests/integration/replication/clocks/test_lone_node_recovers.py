@@ -6,14 +6,18 @@ import pytest
 from django.contrib.auth.models import User
 from django.core.management import call_command
 
+from cluster.models import ClusterSecret
 from replication.clocks import clock_recovery, tasks
 from replication.log.receiving import copy_on_join
 from replication.log.writes import bandwidth_limits, bucket_writes
-from replication.models import BandwidthLimit, ClockReading, Lane
+from replication.models import BandwidthLimit, ClockReading, Lane, PeerLink
+from replication.models.link import LinkTraffic
 from replication.repair.anti_entropy import future_changes
 from rs3gw.common import clock, identity
 from rs3gw.console.clock_findings import clock_findings
 from rs3gw.people import services as people
+from rs3gw.s3.accounts import access_keys, sessions, users
+from rs3gw.s3.core.errors import S3Error
 from rs3gw.storage import clock_shards, key_heads, selectors
 from tests.integration.replication.regions.region_pair import put, texts
 from tests.wrong_clock import DAY_SECONDS, Machine
@@ -139,3 +143,32 @@ def test_comparison_takes_nothing_from_a_clock_that_is_ahead(machine, photos):
     taken = future_changes.acceptable_settings(copy_on_join.control_snapshot())
     assert (taken["buckets"], taken["registers"]) == (before["buckets"], before["registers"])
     assert [event.key for event in future_changes.acceptable_entries(batch).events] == ["old"]
+
+
+def test_replaced_secret_and_forced_link_do_not_last_a_year(machine):
+    machine.set_clock(365 * DAY_SECONDS)
+    ClusterSecret.objects.create(name="replaced", ends_at_ms=clock.now_ms())
+    PeerLink.objects.create(
+        kind="member",
+        destination="b",
+        traffic=LinkTraffic.values[0],
+        force="open",
+        force_until=clock.utcnow(),
+    )
+    machine.set_clock(0)
+    assert ClusterSecret.objects.get().ends_at_ms <= clock.now_ms() + 60_000
+    assert PeerLink.objects.get().force_until <= clock.utcnow() + timedelta(days=7)
+
+
+def test_sessions_of_a_deleted_key_stay_ended_when_it_is_created_again(machine):
+    users.create_user(user_id="ada")
+    machine.set_clock(DAY_SECONDS)
+    key, secret = access_keys.create_access_key(owner="ada")
+    machine.set_clock(0)
+    draft = sessions.Session(user_id="ada", account_id="ada", source_key_id=key.access_key_id)
+    session, *_ = sessions.issue_session(draft, duration_seconds=HOUR_SECONDS)
+    assert sessions.validate_session(session)
+    access_keys.delete_access_key(key)
+    access_keys.create_access_key(owner="ada", access_key_id=draft.source_key_id, secret_key=secret)
+    with pytest.raises(S3Error, match="ended this session"):
+        sessions.validate_session(session)
