@@ -26,7 +26,9 @@ from replication.log.writes import bucket_consistency, multipart_uploads, object
 from replication.log.writes.object_writes import DeleteRequest
 from replication.regions import mirror_terms
 from replication.regions.expiry.expiry_waits import ChangesUnseen, ExpiryWaits
+from replication.regions.held_change_values import DELETION
 from replication.regions.importing.import_jobs import is_exact_import_open
+from replication.regions.standby import held_changes
 from replication.regions.standby.lifecycle_limits import ExpiryLimit
 from rs3gw.common import clock, node_confirmation
 from rs3gw.common.errors import Rs3gwError
@@ -202,6 +204,7 @@ class LifecycleScan:
         self._keys_left = keys_max
         self._is_late = is_late
         self._result = RunResult()
+        self._settings: tuple[object, ...] = ()
         self._waits = ExpiryWaits(is_forced=is_forced)
 
     def run(self, *, is_acting: bool) -> None:
@@ -213,6 +216,7 @@ class LifecycleScan:
 
     def _walk_buckets(self, buckets: Sequence[Bucket], *, is_acting: bool) -> None:
         for bucket in buckets:
+            self._settings = _deciding_settings(bucket)
             rules = RuleSet(lifecycle_rules(bucket) + history_expiry_rules(bucket))
             if bucket.name < self.position.bucket or not any(rule.is_enabled for rule in rules):
                 continue
@@ -236,6 +240,7 @@ class LifecycleScan:
 
     def run_bucket(self, bucket: Bucket) -> RunResult:
         """Apply the saved rules of one bucket, also to the uploads of other nodes."""
+        self._settings = _deciding_settings(bucket)
         rules, result = lifecycle_rules(bucket), self._result
         result.is_complete = self._walk_bucket(bucket, rules) and self._abort_uploads(
             bucket, rules, multipart_uploads.gather_uploads
@@ -293,9 +298,20 @@ class LifecycleScan:
             self._waits.catch_up(bucket)
         return is_needed
 
+    def _require_same_settings(self, bucket: Bucket) -> None:
+        current = selectors.find_bucket(bucket.name)
+        if (
+            current
+            and current.pk == bucket.pk
+            and current.settings_revision == bucket.settings_revision
+        ):
+            return
+        if current is None or _deciding_settings(current) != self._settings:
+            raise _SettingsChanged
+
     def _delete(self, bucket: Bucket, entry: Entry, deletion: Deletion, rules: RuleSet) -> None:
         is_current = deletion.kind == DeletionKind.EXPIRE_CURRENT
-        _require_same_settings(bucket)
+        self._require_same_settings(bucket)
         bucket_consistency.preflight(bucket)
         delete = DeleteRequest(
             key=entry.key,
@@ -348,7 +364,7 @@ class LifecycleScan:
                     day_seconds=self._day_seconds,
                 ):
                     self._waits.catch_up_with_members(bucket)
-                    _require_same_settings(bucket)
+                    self._require_same_settings(bucket)
                     # It may have been completed or aborted concurrently.
                     with contextlib.suppress(NoSuchUpload):
                         multipart_uploads.abort_upload(upload=upload)
@@ -361,13 +377,12 @@ class LifecycleScan:
         return True
 
 
-def _require_same_settings(bucket: Bucket) -> None:
-    current = selectors.find_bucket(bucket.name)
-    if current is None or (current.pk, current.settings_revision) != (
-        bucket.pk,
-        bucket.settings_revision,
-    ):
-        raise _SettingsChanged
+def _deciding_settings(bucket: Bucket) -> tuple[object, ...]:
+    """Return the settings on which it depends what a run deletes."""
+    rules = lifecycle_rules(bucket)
+    has_work = bool(rules or bucket.history)
+    deletion = held_changes.read(bucket, DELETION) if has_work else None
+    return bucket.pk, bucket.versioning, bucket.history, bucket.writes_held_for, rules, deletion
 
 
 def _own_tags(entry: Entry) -> Mapping[str, str]:

@@ -89,6 +89,21 @@ def test_objects_expire_when_they_are_due_and_not_before():
     assert keys(other) == ["a"]
 
 
+@pytest.mark.parametrize(
+    ("name", "value", "left"), [("tagging", '{"team": "a"}', []), ("versioning", "Enabled", ["a"])]
+)
+def test_only_a_setting_that_decides_about_deletes_stops_a_run(name, value, left):
+    bucket = make("photos", EXPIRES)
+    put(bucket, "a")
+
+    def change_meanwhile():
+        bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=value)
+        return False
+
+    walk(is_late=change_meanwhile)
+    assert keys(bucket) == left
+
+
 def test_run_with_a_delete_that_may_succeed_later_does_not_count_as_done(monkeypatch):
     def refuse(*_):
         raise StorageBusy
