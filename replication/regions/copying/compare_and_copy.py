@@ -256,6 +256,9 @@ def _repair(
     if _restores_deleted_copies(turn.job) and not _targets_s3_endpoint(turn.job):
         parcels = list(map(_with_refill_flag, parcels))
     failed = send_events(turn, sender, parcels)
+    if turn.job.kind != CopyKind.VERIFY and not _targets_s3_endpoint(turn.job):
+        # No lane has sent these, and the copy has just got the bucket's present policy.
+        send_events(turn, sender, list(local_versions.delete_notices(selection, page.page)))
     repaired = sum(bool(d.only_here) for d in page.differences) - len(failed)
     items = [item for difference in deleted for item in difference.only_there]
     live = ObjectVersion.objects.filter(

@@ -17,6 +17,7 @@ from replication.log.senders import Original, OutgoingEvent
 from replication.log.status.selectors import frontiers
 from replication.models import AppliedActor, Register
 from replication.regions.core.copy_comparison import ATTRIBUTE, encode_attribute_change
+from replication.regions.kept_back.delete_notices import choose_notice
 from replication.regions.standby import outgoing_settings
 from replication.regions.transforms.core.event_rewriting import destination_key, restoration_event
 from rs3gw.common import database, hlc, identity
@@ -219,6 +220,19 @@ def _source_events_for_entry(selection: Selection, page: Page, entry: Entry) -> 
             is_replica=entry.actor in selection.remote,
         )
         yield from _source_event_if_selected(selection, item_from_attribute(entry, change), event)
+
+
+def delete_notices(selection: Selection, page: Page) -> Iterator[OutgoingEvent]:
+    """Yield a notice for each delete of a page that no rule copies."""
+    for entry in page.entries:
+        region = selection.region_of(entry.actor)
+        if not region or not (entry.is_tombstone or (entry.is_delete_marker and entry.is_latest)):
+            continue
+        event = entry_conversion.event_from_entry(entry, selection.bucket, origin_region=region)
+        if choose_rule(selection.ranked, event, own_region=settings.RS3GW_REGION) is None:
+            found = choose_notice(selection.ranked, event, own_region=settings.RS3GW_REGION)
+            if found and not found[1].is_paused:
+                yield to_outgoing_event(*found)
 
 
 def last_tag_change_hlc(changes: Iterable[Attribute]) -> int:

@@ -179,6 +179,32 @@ def test_rule_without_deletes_opens_only_what_its_source_still_has(
         assert_only_the_owner_has_secrets(region)
 
 
+@pytest.mark.parametrize(
+    ("gap", "copies_deletes", "is_versioned"),
+    [("pause", False, False), ("off", False, False), ("off", False, True), ("off", True, False)],
+)
+def test_deletes_from_a_gap_in_the_rule_are_closed_after_it(
+    regions, gap, copies_deletes, is_versioned
+):
+    us, eu = regions
+    fill(us, is_versioned=is_versioned)
+    add_rule(us, delete_markers=copies_deletes, version_deletes=copies_deletes)
+    work(us, eu)
+
+    def switch(*, is_on):
+        if gap == "pause":
+            us.api("POST", "rules/r/resume/" if is_on else "rules/r/pause/")
+        else:
+            us.api("PATCH", "rules/r/", {"is_enabled": is_on})
+
+    switch(is_on=False)
+    delete_secrets(us, eu)
+    allow(us)
+    switch(is_on=True)
+    work(us, eu)
+    assert_only_the_owner_has_secrets(eu)
+
+
 @pytest.mark.parametrize("protection", ["history", "legal hold"])
 def test_protected_version_is_not_opened(regions, protection):
     us, eu = regions
