@@ -222,6 +222,22 @@ def test_last_intact_copy_of_duplicate_objects_survives_delete(tier, minio, is_m
     assert (read("old/b"), remote_keys(tier)) == (DATA, [named["Key"]])
 
 
+@pytest.mark.parametrize("data", [DATA, DATA[::-1]], ids=["same bytes", "other bytes"])
+def test_write_that_a_transition_had_not_seen_stays(tier, data):
+    moved = put("old/a")
+    run()
+    client_of_views().delete_bucket_lifecycle(Bucket="photos")
+    (body := blobs.stage([data])).install()
+    # Another node wrote it before the move.
+    unseen = replace(
+        moved, row_id=None, actor=moved.actor ^ 2**20, hlc=moved.hlc + 1, sha256=body.sha256_hex
+    )
+    commit.run(lambda: versions.merge_replica(unseen))
+    run(3)
+    assert not selectors.find_entry(photos(), "old/a").headers.tier
+    assert (blobs.has_file(unseen.sha256), read("old/a")) == (True, data)
+
+
 def withdraw(entry):
     """Remove a replica as a rule of its region does; return a function that sends it again."""
     commit.run(lambda: rows.delete_versions([entry.row_id], keeps_attributes=True))

@@ -123,6 +123,19 @@ def test_disks_that_a_new_index_takes_over_keep_their_files_through_a_drain(moun
     assert sum(len(files_on(mount)) for mount in mounts[1:]) == 12
 
 
+def test_file_of_an_interrupted_write_stays_without_a_warning(node, admin_client):
+    put("a")
+    # File systems round times down.
+    clock.sleep(0.02)
+    (body := blobs.stage([os.urandom(50_000)])).install()
+    written_at = entry("a").last_modified.timestamp() + 0.01
+    os.utime(blobs.file_path(body.sha256_hex), (written_at, written_at))
+    unconfirmed_start.detect_restore_or_copy()
+    collect()
+    assert unknown_report.report().files == 1
+    assert "that its index does not know" not in admin_client.get("/api/overview").text
+
+
 def test_admin_sees_and_deletes_unknown_files(node, admin_client):
     put_many(2)
     lose_entries()
