@@ -7,7 +7,7 @@ import pytest
 
 from cluster import selectors as cluster
 from replication.log.receiving import copy_on_join
-from replication.models import DeleteHold
+from replication.models import DeleteHold, ReplicationEventRecord
 from replication.regions.delete_guard import held_deletes
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey
@@ -189,6 +189,9 @@ def test_deletes_from_a_gap_in_the_rule_are_closed_after_it(
     us, eu = regions
     fill(us, is_versioned=is_versioned)
     add_rule(us, delete_markers=copies_deletes, version_deletes=copies_deletes)
+    # Another rule moves the lanes past the deletes.
+    assert us.put("other") == 200
+    add_rule(us, name="other", bucket="other")
     work(us, eu)
 
     def switch(*, is_on):
@@ -199,6 +202,10 @@ def test_deletes_from_a_gap_in_the_rule_are_closed_after_it(
 
     switch(is_on=False)
     delete_secrets(us, eu)
+    if gap == "off":
+        # The log keeps nothing for a rule that is off.
+        with us.entered():
+            ReplicationEventRecord.objects.filter(key__in=SECRETS).delete()
     allow(us)
     switch(is_on=True)
     work(us, eu)
