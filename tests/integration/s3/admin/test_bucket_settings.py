@@ -216,7 +216,7 @@ def test_legacy_bucket_admin_url_redirects_to_bucket_settings(console, bucket):
     former = f"/admin/storage/bucket/{bucket.pk}/change/"
     page = console.get(former, follow=True)
     assert page.redirect_chain == [(f"{PAGE}&rollout=1#tab-replication", 302)]
-    facts = ("one node has stored", "A read asks", "in effect on 1 of 1", "Backpressure", "root")
+    facts = ("one node has stored", "A read sees", "in effect on 1 of 1", "Backpressure", "root")
     for fact in (*facts, bucket.region, str(bucket.incarnation)):
         assert fact in page.text
     assert "Not saved" in console.post(former, {"write": "sync"}, follow=True).text
