@@ -177,7 +177,7 @@ def test_versioning_lifecycle_lock_quota_and_policy_are_set(page, s3):
     see(page, "Allow everybody")
     press(page, "Bucket replication")
     press(page, "Change Write and read modes")
-    see(page, "A read asks")
+    see(page, "A read sees")
     press(page, "Save")
     see(page, "Saved: Write and read modes")
     s3.put_object(Bucket="records", Key="a", Body=bytes(1536))

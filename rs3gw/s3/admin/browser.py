@@ -15,7 +15,7 @@ from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, Re
 from replication.regions import bucket_copies, mirror_terms
 from replication.regions.openings.selectors import taken_names
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3 import quota_checks
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
@@ -85,6 +85,8 @@ def browse(request: HttpRequest) -> HttpResponse:
     prefix, find = requested_prefix(request), request.GET.get("find", "")
     has_deleted = bool(bucket.versioning) and "deleted" in request.GET
     after = request.GET.get("after", "")
+    with errors_as_messages(request):
+        latest_changes.fetch_prefix(bucket.name, prefix + find)
     entries, groups, next_marker = _read_page(bucket, prefix + find, after, has_deleted=has_deleted)
     folder = {"bucket": bucket.name, "prefix": prefix}
     deleted = "1" if has_deleted else None
@@ -135,7 +137,6 @@ def _read_page(
     bucket: Bucket, prefix: str, after: str, *, has_deleted: bool
 ) -> tuple[list[Entry], list[str], str]:
     """Return one page of objects and folders, and where the next one starts; "" after the last."""
-    latest_changes.fetch_prefix(bucket.name, prefix)
     if has_deleted:
         # Of a deleted object, only the newest version is shown here: its delete marker.
         versions = listing.list_versions(

@@ -9,7 +9,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.visibility import latest_changes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
-from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, requested_key, require_permission
 from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import (
@@ -96,7 +96,8 @@ def _presigned_link(request: HttpRequest, bucket: Bucket, key: str, version_id: 
 def _render_object(
     request: HttpRequest, bucket: Bucket, key: str, version_id: str | None, link: Link | None = None
 ) -> HttpResponse:
-    latest_changes.fetch_key(bucket.name, key)
+    with errors_as_messages(request):
+        latest_changes.fetch_key(bucket.name, key)
     entry = selectors.find_version(bucket, key, version_id)
     versions, folder = _version_rows(bucket, key), parent_folder(key)
     if entry is None and not versions:
