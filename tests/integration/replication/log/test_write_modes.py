@@ -4,6 +4,7 @@ A function simulates the other members and responds to each push and each query.
 """
 
 import json
+import threading
 from dataclasses import replace
 
 import pytest
@@ -274,6 +275,14 @@ def test_conditional_write_fails_while_key_is_claimed_elsewhere(region, bucket):
         region.answers = dict.fromkeys(PEERS, b"held")
         put(bucket, "new", condition=refuse_existing)
     assert selectors.find_entry(bucket, "new") is None
+
+
+def test_claim_is_renewed_while_its_write_is_under_way(region, bucket, monkeypatch):
+    region.answers, renewed = dict.fromkeys(PEERS, b"granted"), threading.Event()
+    monkeypatch.setattr(key_claims, "refresh_key", lambda *_: None)
+    monkeypatch.setattr(key_claims, "grant", lambda _: renewed.set())
+    with key_claims.lock_key(bucket, "k"):
+        assert renewed.wait(60)
 
 
 def test_conditional_write_without_a_majority_stores_nothing(region, bucket):

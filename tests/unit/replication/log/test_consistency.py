@@ -67,3 +67,15 @@ def test_synchronous_bucket_degrades_after_configured_timeout(after, silences, m
 
 def test_bucket_without_write_mode_uses_default():
     assert effective_write_mode(DEFAULT, QUORUM, [9999.0]) == QUORUM
+
+
+def test_former_default_of_local_reads_becomes_the_new_default():
+    assert parse('{"write":"sync","read":"local","degrade_after_seconds":0}').read == "latest"
+
+
+@pytest.mark.parametrize("read", ["latest", "local"])
+def test_read_mode_is_stored_in_a_form_that_earlier_releases_read(read):
+    text = make_consistency(read=read).to_text()
+
+    assert parse(text).read == read
+    assert '"read":"local"' in text
