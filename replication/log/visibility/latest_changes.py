@@ -34,7 +34,7 @@ logger = logging.getLogger(__name__)
 LANE_PAUSES_SECONDS = (0.001, 0.001, 0.002, 0.002, 0.004, 0.004, *[0.008] * 6)
 # A lane that is further behind is not waited for.
 LANE_EVENTS_MAX = 200
-FETCH_SECONDS_MAX = 5.0
+FETCH_SECONDS_MAX = 20.0
 # For a member that answers from its memory, but not from its database.
 SKIP_SECONDS = 5.0
 SCOPES_MAX = 2000
@@ -59,11 +59,16 @@ class _Scope(NamedTuple):
 
 
 class _Progress:
-    """How far this process has fetched one writer's changes of a scope."""
+    """How far this process has fetched one writer's changes of a scope.
+
+    Attributes:
+        wanted: The highest number that a request waits for, so that one fetch serves them all.
+        failures: Counts failed fetches; requests that waited for one do not repeat it.
+    """
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
-        self.through = 0
+        self.through = self.wanted = self.failures = 0
         self.has_refused_events = False
 
 
@@ -215,17 +220,19 @@ def _fetch_pages(
         ReadRefused: They keep arriving, but are too many. The next request goes on from here.
     """
     node_id, deadline = member.node.node_id, clock.monotonic() + FETCH_SECONDS_MAX
+    progress.wanted, failures = max(progress.wanted, request["through"]), progress.failures
 
     def is_due() -> bool:
-        return progress.through < request["through"] and _is_usable(member, wait_seconds)
+        is_missing = progress.through < request["through"]
+        return is_missing and progress.failures == failures and _is_usable(member, wait_seconds)
 
     while is_due() and not member_progress.is_evicted_or_removed(node_id):
         if clock.monotonic() > deadline:
             raise ReadRefused(STILL_FETCHING)
         if progress.lock.acquire(timeout=promise_requests.POLL_SECONDS):
             try:
-                if is_due() and not _fetch_page(member, request, progress):
-                    break
+                if is_due() and not _fetch_page(member, request.copy(), progress):
+                    progress.failures += 1
             finally:
                 progress.lock.release()
     return progress.through >= request["through"]
@@ -235,6 +242,7 @@ def _fetch_page(member: Member, request: ChangesRequest, progress: _Progress) ->
     """Fetch and store the next events; return False if the member or this node's disk fails."""
     node_id, asked_at = member.node.node_id, clock.monotonic()
     request["after"] = max(request["after"], progress.through)
+    request["through"] = max(request["through"], progress.wanted)
     try:
         batch = call(member.client, _CHANGES, request, timeout_seconds=READ_WAIT_SECONDS)
         if batch.events and not _store(batch, node_id):

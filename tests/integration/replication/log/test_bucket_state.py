@@ -234,6 +234,6 @@ def test_bucket_is_not_deleted_while_its_changes_are_in_flight(monkeypatch):
     tombstone = VectorClock({B: 2})
     members = [SimpleNamespace(actor=B)]
     monkeypatch.setattr(bucket_state.cluster_selectors, "members", lambda: members)
-    assert bucket_state.delete_context(tombstone) is None
+    assert bucket_state.delete_context(tombstone, {}) is None
     AppliedActor.objects.create(actor=B, frontier=2)
-    assert bucket_state.delete_context(tombstone) == tombstone
+    assert bucket_state.delete_context(tombstone, {}) == tombstone
