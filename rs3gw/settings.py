@@ -81,15 +81,8 @@ RS3GW_READERS_MAX = envint("RS3GW_READERS_MAX", PROCESSES_MAX, minimum=0, maximu
 RS3GW_WEB_PROCESSES = envint(
     "RS3GW_WEB_PROCESSES", min(_processes, RS3GW_READERS_MAX + 1), minimum=1, maximum=PROCESSES_MAX
 )
-# A number of processes that was set is fixed, and so is one that a request limit is divided by.
-_is_fixed = any(
-    map(is_set, ["RS3GW_WEB_PROCESSES", "RS3GW_REQUESTS_MAX", "RS3GW_REQUESTS_QUEUE_MAX"])
-)
-_processes_min = envint("RS3GW_WEB_PROCESSES_MIN", 1, minimum=1, maximum=PROCESSES_MAX)
-RS3GW_WEB_PROCESSES_SCALE = is_set("RS3GW_WEB_PROCESSES_MIN") or not _is_fixed
-RS3GW_WEB_PROCESSES_MIN = (
-    min(_processes_min, RS3GW_WEB_PROCESSES) if RS3GW_WEB_PROCESSES_SCALE else RS3GW_WEB_PROCESSES
-)
+# They have no effect, but files of settings that name them stay valid.
+RS3GW_WEB_PROCESSES_MIN = envint("RS3GW_WEB_PROCESSES_MIN", 1, minimum=1, maximum=PROCESSES_MAX)
 RS3GW_WEB_QUIET_SECONDS = envduration("RS3GW_WEB_QUIET", 15, minimum=1, maximum=86_400)
 RS3GW_HOME_CORE = envbool("RS3GW_HOME_CORE", default=True)
 RS3GW_HTTP_THREADS = envint("RS3GW_HTTP_THREADS", 32, minimum=2, maximum=512)

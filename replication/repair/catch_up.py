@@ -72,11 +72,11 @@ class _CatchUpMonitor:
         self._after_start: CatchUp | None = None
         self._is_node_current = shared_state.shared_integers()
 
-    def start(self, *, is_serving: bool = False) -> None:
+    def start(self) -> None:
         """Start the watcher thread, assuming that this process has missed changes."""
         now = clock.monotonic()
         self._due_at = now + CHECK_SECONDS
-        self._catch_up = self._after_start = _new_catch_up(now, is_serving=is_serving)
+        self._catch_up = self._after_start = _new_catch_up(now)
         threading.Thread(target=self._run, name="catch-up", daemon=True).start()
 
     def current(self) -> CatchUp | None:
@@ -166,13 +166,9 @@ def _advance(known: CatchUp, peers: Sequence[NodeInfo]) -> None:
 _monitor = _CatchUpMonitor()
 
 
-def start(*, is_serving: bool = False) -> None:
-    """Start catching up; call it when this process begins to answer S3 requests.
-
-    Args:
-        is_serving: The node is ready already, and stays so even if it is cut off.
-    """
-    _monitor.start(is_serving=is_serving)
+def start() -> None:
+    """Start catching up; call it when this process begins to answer S3 requests."""
+    _monitor.start()
 
 
 def is_caught_up() -> bool:

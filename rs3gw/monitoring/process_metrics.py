@@ -50,12 +50,6 @@ class ProcessReports:
             self._of_dead = sum_metrics([*self._of_dead, *(f for f in former if f.type != "gauge")])
         self._latest[number] = pid, taken_at, families
 
-    def remove(self, number: int) -> None:
-        """Keep the counters of a process that has ended, and its start as that of the node."""
-        _, _, families = self._latest.pop(number, (0, 0.0, ()))
-        kept = [f for f in families if f.type != "gauge" or f.name.endswith(NON_ADDITIVE_SUFFIXES)]
-        self._of_dead = sum_metrics([*self._of_dead, *kept])
-
     def have_all_reported(self, since: float) -> bool:
         return all(taken_at >= since for _, taken_at, _ in self._latest.values())
 
@@ -65,7 +59,6 @@ class ProcessReports:
 
 _reports = shared_state.in_supervisor(__name__, ProcessReports())
 _wakeup_fds: list[int] = []
-_reporting = threading.Lock()
 
 
 def create_wakeup_fds(process_count: int) -> None:
@@ -77,22 +70,13 @@ def start_reporting(number: int) -> None:
     def report() -> None:
         while os.eventfd_read(_wakeup_fds[number]):
             try:
-                send_report(number)
+                _reports.add(number, os.getpid(), clock.monotonic(), list(REGISTRY.collect()))
             except (shared_state.SupervisorTimeout, OSError):
                 logger.exception("web process %d cannot report its metrics", number)
 
     with contextlib.suppress(shared_state.SupervisorTimeout):
         _reports.add(number, os.getpid(), clock.monotonic(), ())
     threading.Thread(target=report, name="metrics", daemon=True).start()
-
-
-def send_report(number: int) -> None:
-    with _reporting:
-        _reports.add(number, os.getpid(), clock.monotonic(), list(REGISTRY.collect()))
-
-
-def forget_process(number: int) -> None:
-    _reports.remove(number)
 
 
 def collect() -> Iterable[Metric]:

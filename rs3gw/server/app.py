@@ -50,20 +50,12 @@ _STATUS_LINES = {status.value: f"{status.value} {status.phrase}" for status in H
 View = Callable[..., HttpResponseBase]
 
 
-class ClientRequests:
-    """Counts this process's requests on the S3 port, except health checks."""
-
-    count = 0
-
-
 class ControlHandler(WSGIHandler):
     """Django's handler; health checks have their own URLs, so they do not load all the others."""
 
     def get_response(self, request: HttpRequest) -> HttpResponseBase:
         if _is_health_check(request.path_info):
             request.urlconf = HEALTH_URLS
-        else:
-            ClientRequests.count += 1
         return super().get_response(request)
 
 
@@ -199,7 +191,6 @@ def s3_port_app() -> WsgiApp:
             return _disk_failure_response(start_response, is_s3=False)
         clock_jumps.check()
         deferral.before_client_request()
-        ClientRequests.count += 1
         return endpoint(environ, start_response)
 
     return change_notes.for_clients(app) if settings.RS3GW_CLUSTER_ENABLED else app

@@ -1,11 +1,9 @@
 """One HTTP/1.1 connection: reads and parses requests, and answers each in turn."""
 
-import contextlib
 import enum
 import logging
 import queue
 import socket
-from collections import deque
 from http import HTTPStatus
 from typing import Any
 
@@ -35,13 +33,12 @@ class NextStep(enum.Enum):
 
     PARK waits for input in the selector, AGAIN for a thread, and QUEUE for an admission slot.
     LINGERING_CLOSE discards input for a moment, so that the client can still read the response.
-    MOVE passes the connection to another process. TAKEN leaves it to the application.
+    TAKEN leaves it to the application.
     """
 
     PARK = enum.auto()
     AGAIN = enum.auto()
     QUEUE = enum.auto()
-    MOVE = enum.auto()
     TAKEN = enum.auto()
     CLOSE = enum.auto()
     LINGERING_CLOSE = enum.auto()
@@ -54,19 +51,12 @@ class ListenerState:
         admission: None if requests are not limited.
         ready: Connections that wait for a thread.
         is_closing: The server stops, so each connection ends with its next response.
-        moves: The processes that get the next connections with a request, one each.
-        report_at_count: `report_activity` is due at this `answered_count`.
     """
 
     admission: Admission | None = None
     ready: "queue.SimpleQueue[Any]"
     is_closing = False
     answered_count = 0
-    moves: deque[int]
-    report_at_count = float("inf")
-
-    def report_activity(self) -> None:
-        raise NotImplementedError
 
 
 class Connection:
@@ -75,11 +65,9 @@ class Connection:
     Attributes:
         waits_since: When it began to wait for a request, its headers or a slot (monotonic seconds).
         outcome: The admission decision that was made while its request was queued.
-        moves_to: The process that gets it after the current response.
     """
 
     outcome: Outcome | None = None
-    moves_to: int | None = None
     _is_new = True
     _is_inside_record = False
 
@@ -114,12 +102,6 @@ class Connection:
             return False
         waited_seconds = clock.monotonic() - self.waits_since
         return not self._is_new or waited_seconds > self.limits.first_request_seconds
-
-    @property
-    def movable_socket(self) -> socket.socket | None:
-        """Its socket, if this process holds nothing of it: no part of a request, no TLS keys."""
-        is_empty = not self._parser.requests and self._parser.failure is None
-        return self._channel.socket if is_empty and type(self._channel) is Channel else None
 
     def abort(self) -> None:
         """Shut the socket down while another thread is serving it."""
@@ -191,18 +173,11 @@ class Connection:
     ) -> NextStep | None:
         """Answer, queue or reject one request; return None if the next one may follow."""
         listener.answered_count += 1
-        if listener.answered_count >= listener.report_at_count:
-            listener.report_activity()
         admission = listener.admission
         outcome = Outcome.EXEMPT if admission is None else admission.admit(self, request)
         if outcome is Outcome.WAIT:
             return NextStep.QUEUE
         keeps_alive = request.keeps_alive
-        if listener.moves and keeps_alive:
-            with contextlib.suppress(IndexError):
-                self.moves_to = listener.moves.popleft()
-                # A client with TLS has to connect again.
-                keeps_alive = type(self._channel) is Channel
         if outcome is Outcome.SHED:
             assert admission is not None
             app, keeps_alive = admission.config.shed_app, keeps_alive and request.is_complete
@@ -222,8 +197,6 @@ class Connection:
             return NextStep.TAKEN
         self._parser.requests.popleft()
         self.waits_since = clock.monotonic()
-        if self.moves_to is not None and self.movable_socket is not None:
-            return NextStep.MOVE
         return None
 
     def _drain(self, request: Request) -> bool:

@@ -28,14 +28,9 @@ def check() -> None:
             raise SettingError("RS3GW_INIT_BUCKETS", name, problem)
 
 
-def is_creating() -> bool:
-    """Return whether a node in a cluster still waits to create its buckets."""
-    return bool(settings.RS3GW_INIT_BUCKETS and settings.RS3GW_CLUSTER_ENABLED and not _is_done[0])
-
-
 def create_in_background() -> None:
     """Create the buckets in the background, because a cluster node cannot write at once."""
-    if is_creating():
+    if settings.RS3GW_INIT_BUCKETS and settings.RS3GW_CLUSTER_ENABLED and not _is_done[0]:
         threading.Thread(target=create_missing, name="first-buckets", daemon=True).start()
 
 

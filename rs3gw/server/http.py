@@ -5,8 +5,7 @@ write on one node waits for the cluster port of another. A thread stays with a c
 requests follow each other quickly; a connection that is idle, slow with its head, or closing
 waits in a selector and costs no thread. At the limit of connections, idle ones make way for new.
 
-Threads start when they are needed, and end when they are not. Processes come and go too, so a
-listener can pass its connections to the same port's listener in another process.
+Threads start when they are needed, and end when they are not.
 """
 
 import logging
@@ -14,13 +13,11 @@ import queue
 import selectors
 import socket
 import threading
-from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from rs3gw.common import clock, shared_state
 from rs3gw.server.connection import Connection, ListenerState, NextStep
-from rs3gw.server.connection_handover import Inboxes, plan_moves
 from rs3gw.server.http_limits import ServerLimits, WsgiApp
 from rs3gw.server.request_admission import Admission
 from rs3gw.server.socket_io import Channel
@@ -39,11 +36,6 @@ JOIN_SECONDS = 1.0
 # Threads that were not needed for this long end, except for the last ones.
 SPARE_THREAD_SECONDS = 15.0
 THREADS_KEPT = 2
-# A connection counts as active for this long after a response.
-ACTIVE_SECONDS = 0.1
-REQUESTS_PER_REPORT = 32
-# How often connections are spread; each one with TLS costs a handshake.
-SPREAD_SECONDS, SPREAD_TLS_SECONDS = 0.2, 2.0
 BUSY = (
     b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\n"
     b"Connection: close\r\n\r\n"
@@ -93,13 +85,8 @@ class Listener(ListenerState):
         # While this process leaves a connection to others: until when, and `_accepted` then.
         self._yielded: tuple[float, int] | None = None
         self._accepted = shared_state.shared_integers()
-        self._active_counts = shared_state.shared_integers(config.processes)
-        self._is_accepting = shared_state.shared_integers(config.processes)
-        self._inboxes = Inboxes(config.processes)
-        self._is_handing_over = self._has_left_port = self._has_handed_over = False
-        self._spread_at = 0.0
-        self.moves = deque()
-        self.on_activity: Callable[[], None] = _noop
+        # How many it accepts if the others have taken none meanwhile.
+        self._takeover_count = 1
         self._worker_count = self._busy_peak = 0
         self._peak_since = 0.0
         self.ready = queue.SimpleQueue()
@@ -126,16 +113,11 @@ class Listener(ListenerState):
     def start(self, process: int = 0) -> None:
         """Start to accept connections, in the process with this number."""
         self._process = process
-        self.forget_process(process)
+        self._open_counts[process] = self._idle_counts[process] = 0
         self._wake_in, self._wake_out = socket.socketpair()
         self._wake_in.setblocking(False)
         self._wake_out.setblocking(False)
         self._start_thread(self._select)
-        self._is_accepting[process] = True
-
-    def forget_process(self, process: int) -> None:
-        self._open_counts[process] = self._idle_counts[process] = self._active_counts[process] = 0
-        self._is_accepting[process] = False
 
     def _start_thread(self, target: Callable[[], None]) -> None:
         name = f"{self._config.name}-{len(self._threads)}"
@@ -171,12 +153,10 @@ class Listener(ListenerState):
         self._close_unserved()
         self._wake_in.close()
         self._wake_out.close()
-        self._inboxes.close()
 
     def close(self) -> None:
         """Close the port in a process that did not call `start`."""
         self._socket.close()
-        self._inboxes.close()
 
     def _close_unserved(self) -> None:
         """Close the connections that still waited for a thread when the last one ended."""
@@ -201,131 +181,27 @@ class Listener(ListenerState):
         except BlockingIOError:
             logger.debug("the selector is awake already")
 
-    # --- sharing the load with other processes ---------------------------------------------
-
-    def accepting(self) -> list[int]:
-        """Return the numbers of the processes that take connections."""
-        return [process for process, does in enumerate(self._is_accepting) if does]
-
-    @property
-    def is_crowded(self) -> bool:
-        return len(self._busy) * 2 >= max(self._config.threads, 2 * THREADS_KEPT + 1)
-
-    @property
-    def has_unused_process(self) -> bool:
-        """Whether another process has no connection of this port yet."""
-        return not all(self._open_counts[n] for n in self.accepting() if n != self._process)
-
-    def report_activity(self) -> None:
-        """Call `on_activity`, but not again before `rearm_activity`."""
-        if self.report_at_count != float("inf"):
-            self.report_at_count = float("inf")
-            self.on_activity()
-
-    def rearm_activity(self) -> None:
-        self.report_at_count = self.answered_count + REQUESTS_PER_REPORT
-
-    def publish_activity(self) -> int:
-        """Return the number of active connections, and publish it to the other processes."""
-        since = clock.monotonic() - ACTIVE_SECONDS
-        count = len(self._busy) + self._served.qsize()
-        count += sum(connection.waits_since > since for connection in list(self._parked))
-        self._active_counts[self._process] = count
-        return count
-
-    def rest(self) -> None:
-        """Call it before `publish_activity` pauses."""
-        self._active_counts[self._process] = len(self._busy)
-        self.moves.clear()
-
-    def spread_connections(self) -> None:
-        """Pass active connections to processes that have fewer, each after its next response."""
-        counts = {process: self._active_counts[process] for process in self.accepting()}
-        if clock.monotonic() < self._spread_at or self._process not in counts:
-            return
-        targets = plan_moves(self._process, counts)
-        self.moves = deque(targets)
-        if targets:
-            seconds = SPREAD_TLS_SECONDS if self._config.certificate else SPREAD_SECONDS
-            self._spread_at = clock.monotonic() + seconds
-
-    def hand_over_all(self) -> bool:
-        """Take no more connections, and pass the open ones on; call it until it returns True.
-
-        A connection with TLS ends with its next response, or at its idle timeout.
-        """
-        self._is_accepting[self._process] = False
-        self._is_handing_over = True
-        others = self.accepting()
-        self.moves = deque(others * (self.open_count() + 1))
-        self._wake()
-        return self._has_handed_over
-
-    def _hand_over_parked(self, selector: selectors.BaseSelector) -> None:
-        if not self._has_left_port:
-            if not self._yielded:
-                selector.unregister(self._socket)
-            self._yielded = None
-        self._receive_moved(selector)
-        if others := self.accepting():
-            for index, connection in enumerate([c for c in self._parked if c.movable_socket]):
-                selector.unregister(connection)
-                del self._parked[connection]
-                self._move(selector, connection, others[index % len(others)])
-        self._has_left_port = True
-        # Only this thread knows that no connection is between two of its states.
-        self._has_handed_over = not self._closing and not self.open_count()
-
-    def _move(self, selector: selectors.BaseSelector, connection: Connection, target: int) -> None:
-        sock, connection.moves_to = connection.movable_socket, None
-        if sock is None or not self._is_accepting[target] or not self._inboxes.send(target, sock):
-            self._park(selector, connection)
-            return
-        connection.close()
-        if not self._is_accepting[target]:
-            # It began to end just now, and may not read its inbox again.
-            self._receive_moved(selector, target)
-        self.open_count()
-
-    def _receive_moved(self, selector: selectors.BaseSelector, process: int | None = None) -> None:
-        limits = self._config.limits
-        for sock in self._inboxes.receive(self._process if process is None else process):
-            try:
-                peer, channel = sock.getpeername(), Channel(sock, limits.progress_timeout_seconds)
-            except OSError:
-                sock.close()
-            else:
-                self._park(selector, Connection(channel, peer[:2], self._base, limits))
-        self.open_count()
-
     # --- the selector's thread -------------------------------------------------------------
 
     def _select(self) -> None:
         with selectors.DefaultSelector() as selector:
             selector.register(self._socket, selectors.EVENT_READ, self._accept_or_yield)
             selector.register(self._wake_out, selectors.EVENT_READ, self._collect_served)
-            inbox = self._inboxes.reader(self._process)
-            selector.register(inbox, selectors.EVENT_READ, self._receive_moved)
             swept_at = clock.monotonic()
             while not self._stopping.is_set():
                 sweep_at = self._next_sweep(swept_at)
                 wake_at = self._yielded[0] if self._yielded else sweep_at
                 timeout = None if wake_at is None else max(0.0, wake_at - clock.monotonic())
                 self._poll_once(selector, timeout)
-                if self._is_handing_over:
-                    self._hand_over_parked(selector)
                 if self._yielded and clock.monotonic() >= self._yielded[0]:
                     self._resume_accepting(selector)
                 if sweep_at is not None and clock.monotonic() >= sweep_at:
                     self._sweep(selector)
                     swept_at = clock.monotonic()
             # What has arrived by now is still served.
-            if not self._has_left_port:
-                self._receive_moved(selector)
-                self._accept_all(selector)
-                if not self._yielded:
-                    selector.unregister(self._socket)
-            selector.unregister(inbox)
+            self._accept_up_to(selector, BACKLOG)
+            if not self._yielded:
+                selector.unregister(self._socket)
             self._socket.close()
             self._poll_once(selector, 0)
             for connection in (*self._parked, *self._closing):
@@ -360,9 +236,6 @@ class Listener(ListenerState):
             self._busy.add(connection)
             busy_count = len(self._busy)
         self._busy_peak = max(self._busy_peak, busy_count)
-        # Small requests of other nodes come all the time, and two of them often at once.
-        if busy_count > THREADS_KEPT or self.admission is not None:
-            self.report_activity()
         # Each thread has buffers and a database connection, so it starts only when it is needed.
         if self._worker_count < min(busy_count, self._config.threads):
             try:
@@ -384,8 +257,8 @@ class Listener(ListenerState):
 
         Clients keep their connections, so left to the kernel one process would often get most work.
         """
-        counts = [self._open_counts[process] for process in self.accepting()]
-        if self.open_count() <= min(counts, default=0) + 1 or len(counts) < 2:
+        if self.open_count() <= min(self._open_counts) + 1:
+            self._takeover_count = 1
             self._accept(selector)
         else:
             selector.unregister(self._socket)
@@ -393,16 +266,17 @@ class Listener(ListenerState):
 
     def _resume_accepting(self, selector: selectors.BaseSelector) -> None:
         assert self._yielded is not None
-        if self._yielded[1] == self._accepted[0]:
-            # The other process is dead, frozen or too busy.
-            self._accept_all(selector)
+        if self._yielded[1] != self._accepted[0]:
+            self._takeover_count = 1
+        elif self._accept_up_to(selector, self._takeover_count):
+            # The others may be dead or frozen. If they are only late, most is left for them.
+            self._takeover_count = min(BACKLOG, 2 * self._takeover_count)
         self._yielded = None
         selector.register(self._socket, selectors.EVENT_READ, self._accept_or_yield)
 
-    def _accept_all(self, selector: selectors.BaseSelector) -> None:
-        for _ in range(BACKLOG):
-            if not self._accept(selector):
-                return
+    def _accept_up_to(self, selector: selectors.BaseSelector, count: int) -> bool:
+        """Accept waiting connections; return whether there were that many."""
+        return all(self._accept(selector) for _ in range(count))
 
     def _accept(self, selector: selectors.BaseSelector) -> bool:
         """Accept one connection; return False if none waits."""
@@ -470,8 +344,6 @@ class Listener(ListenerState):
             connection, step = self._served.get()
             if step is NextStep.PARK:
                 self._park(selector, connection)
-            elif step is NextStep.MOVE and connection.moves_to is not None:
-                self._move(selector, connection, connection.moves_to)
             else:
                 self._close_connection(selector, connection, step)
 
@@ -548,27 +420,6 @@ class HttpServer:
     def close(self) -> None:
         for listener in self.listeners:
             listener.close()
-
-    def accepting(self) -> list[int]:
-        """Return the numbers of the processes that take connections on all ports."""
-        return self.listeners[-1].accepting()
-
-    def call_on_activity(self, callback: Callable[[], None]) -> None:
-        """Have `callback` called when load may have begun, once after each `rearm_activity`."""
-        for listener in self.listeners:
-            listener.on_activity = callback
-
-    def rearm_activity(self) -> None:
-        for listener in self.listeners:
-            listener.rearm_activity()
-
-    def rest(self) -> None:
-        for listener in self.listeners:
-            listener.rest()
-
-    def hand_over_all(self) -> bool:
-        """Pass the connections to other processes; return whether none is left."""
-        return all([listener.hand_over_all() for listener in self.listeners])  # noqa: C419  (all run)
 
     def retire(self) -> None:
         for listener in self.listeners:

@@ -27,10 +27,14 @@ WORKER_MODULES = (
 )
 # Redis's client imports it if it can, for metrics that a node never turns on.
 UNUSED_BY_REDIS = "opentelemetry.sdk.metrics"
+# The admin and the API take a second and 25 MiB to import. More processes than this share them.
+LAZY_PROCESSES_MAX = 2
 
 
 def preload_for_web_processes() -> None:
     import_module("encodings.idna")
+    if settings.RS3GW_WEB_PROCESSES > LAZY_PROCESSES_MAX:
+        import_module(settings.ROOT_URLCONF)
     for model in apps.get_models():
         model._meta.get_fields()
 

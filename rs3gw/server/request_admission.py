@@ -53,15 +53,10 @@ class AdmissionConfig:
 
 
 class Admission:
-    """The request slots and the queue of one port.
-
-    Attributes:
-        unstarted_share: Returns for how many processes that do not run yet this one must queue.
-    """
+    """The request slots and the queue of one port."""
 
     def __init__(self, config: AdmissionConfig) -> None:
         self.config = config
-        self.unstarted_share: Callable[[], float] = lambda: 0.0
         self._running = 0
         self._waiting: deque[Waiter] = deque()
         self._lock = threading.Lock()
@@ -120,8 +115,7 @@ class Admission:
         if self._running < self.config.running_max:
             self._running += 1
             return Outcome.RUN
-        capacity = self.config.running_max + self.config.waiting_max
-        if len(self._waiting) < self.config.waiting_max + capacity * self.unstarted_share():
+        if len(self._waiting) < self.config.waiting_max:
             return Outcome.WAIT
         self.config.on_shed("full")
         return Outcome.SHED

@@ -1,4 +1,4 @@
-"""The main process of `rs3gw serve`: it forks the worker and the wanted web processes.
+"""The main process of `rs3gw serve`: it forks the worker and the web processes.
 
 It has loaded the code and opened the ports, so a new process starts at once and shares most
 of its memory. Threads and database connections do not survive a fork, so the supervisor has none.
@@ -17,7 +17,6 @@ from multiprocessing.connection import Connection, Pipe, wait
 
 from rs3gw.common import clock, shared_state
 from rs3gw.server import free_memory
-from rs3gw.server.process_pool import ProcessPool
 
 logger = logging.getLogger(__name__)
 RESTART_SECONDS_MIN = 2.0
@@ -28,9 +27,6 @@ _SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, FORCE_
 _PR_SET_PDEATHSIG, _PR_SET_NAME = 1, 15
 _libc = ctypes.CDLL(None)
 _is_stopping = shared_state.shared_integers()
-# In a child, the first is a copy from the time of its fork, and the second calls the supervisor.
-pool_at_fork = ProcessPool()
-pool = shared_state.in_supervisor(__name__, pool_at_fork)
 
 
 def die_with_parent() -> None:
@@ -62,28 +58,14 @@ def is_node_stopping() -> bool:
 
 @dataclass(slots=True)
 class Child:
-    """A process that is kept running. The worker stops last: it sends the last writes.
-
-    Attributes:
-        number: That of a web process in the pool; None for the worker.
-        on_exit: Called in the supervisor when a process that is no longer wanted has exited.
-    """
+    """A process that is kept running. The worker stops last: it sends the last writes."""
 
     name: str
     run: Callable[[], object]
-    number: int | None = None
-    on_exit: Callable[[], object] | None = None
+    is_web: bool = True
     pid: int = 0
     start_at: float = 0.0
     pipe: Connection | None = None
-
-    @property
-    def is_web(self) -> bool:
-        return self.number is not None
-
-    @property
-    def is_wanted(self) -> bool:
-        return self.number is None or self.number in pool_at_fork.wanted
 
 
 class Supervisor:
@@ -101,11 +83,10 @@ class Supervisor:
         gc.freeze()
         free_memory.release()
         while not is_node_stopping():
-            wanted = [child for child in self._children if child.is_wanted]
-            for child in wanted:
+            for child in self._children:
                 if not child.pid and child.start_at <= clock.monotonic():
                     self._start(child)
-            starts = [child.start_at for child in wanted if not child.pid]
+            starts = [child.start_at for child in self._children if not child.pid]
             self._wait(min(starts) - clock.monotonic() if starts else None)
 
     def stop(self, seconds_max: float) -> None:
@@ -163,20 +144,11 @@ class Supervisor:
             while (ended := os.waitpid(-1, os.WNOHANG))[0]:
                 for child in [child for child in self._children if child.pid == ended[0]]:
                     child.pid, child.pipe = 0, None
-                    self._on_exit(child, os.waitstatus_to_exitcode(ended[1]))
-
-    def _on_exit(self, child: Child, status: int) -> None:
-        if child.number is not None and not child.is_wanted:
-            child.start_at = 0.0
-            pool_at_fork.on_exit(child.number)
-            if child.on_exit is not None:
-                child.on_exit()
-            if status:
-                logger.warning("process %r exited with status %d", child.name, status)
-        elif not is_node_stopping():
-            # The process may have noticed that the node is behind, and not have passed it on.
-            pool_at_fork.is_node_ready = False
-            logger.warning("process %r exited with status %d; restarting it", child.name, status)
+                    if not is_node_stopping():
+                        status = os.waitstatus_to_exitcode(ended[1])
+                        logger.warning(
+                            "process %r exited with status %d; restarting it", child.name, status
+                        )
 
     def _running(self, *, is_web: bool) -> list[int]:
         return [child.pid for child in self._children if child.pid and child.is_web == is_web]

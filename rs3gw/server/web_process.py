@@ -16,21 +16,18 @@ from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, live_columns, stopping
 from rs3gw.common.background_tasks import clock_jumps, declarations, status_socket
-from rs3gw.common.environment.cpu_cores import PROCESSES_MAX
+from rs3gw.common.environment.cpu_cores import Affinity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.monitoring import process_metrics
 from rs3gw.server import app, first_buckets, free_memory, supervisor
 from rs3gw.server.http import HttpServer, ListenerConfig
 from rs3gw.server.http_limits import ServerLimits
-from rs3gw.server.process_scaling import ProcessScaler
 from rs3gw.server.tls import Certificate, TlsChannel
 from rs3gw.usage import request_rates
 
 logger = logging.getLogger(__name__)
 FINISH_SECONDS_MAX = 10.0
-# Threads finish what the last requests have left them, such as sending to a slower node.
-LINGER_SECONDS = 1.0
 # A signal to all processes of a node may reach this one before it reaches the supervisor.
 SIGNAL_SECONDS_MAX = 0.5
 
@@ -52,24 +49,13 @@ def _raise_open_file_limit(count: int) -> None:
         resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
 
 
-def process_numbers() -> int:
-    """Return how many web processes may exist at once, with those that are ending."""
-    count: int = settings.RS3GW_WEB_PROCESSES
-    return min(PROCESSES_MAX, 2 * count + 1) if settings.RS3GW_WEB_PROCESSES_SCALE else count
-
-
 def open_ports(certificate: Certificate | None) -> HttpServer:
     """Load the code and open the ports, once for all web processes."""
     for urls in (app.HEALTH_URLS, "rs3gw.peer_urls"):
         get_resolver(urls).check()
     declarations.load_all()
-    supervisor.pool.configure(
-        count_min=settings.RS3GW_WEB_PROCESSES_MIN,
-        count_max=settings.RS3GW_WEB_PROCESSES,
-        numbers=process_numbers(),
-    )
     clock_jumps.start_watching()
-    process_metrics.create_wakeup_fds(process_numbers())
+    process_metrics.create_wakeup_fds(settings.RS3GW_WEB_PROCESSES)
     # Two ports, and the files and outgoing connections of their requests.
     _raise_open_file_limit(2 * settings.RS3GW_CONNECTIONS_MAX + 4096)
     limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)
@@ -78,7 +64,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
         host=host.strip("[]"),
         port=int(port),
         app=app.s3_port_app(),
-        processes=process_numbers(),
+        processes=settings.RS3GW_WEB_PROCESSES,
         threads=settings.RS3GW_HTTP_THREADS,
         name="s3",
         limits=limits,
@@ -90,7 +76,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
         on_thread_end=connections.close_all,
     )
     if not settings.RS3GW_CLUSTER_ENABLED:
-        return _create_server([s3])
+        return HttpServer([s3])
     host, _, port = settings.RS3GW_CLUSTER_BIND_ADDR.rpartition(":")
     cluster = replace(
         s3,
@@ -104,17 +90,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
         certificate=None if certificates.tls_mode() is TlsMode.OFF else NodeEncryption(),
         admission=None,
     )
-    return _create_server([s3, cluster])
-
-
-def _create_server(configs: list[ListenerConfig]) -> HttpServer:
-    server = HttpServer(configs)
-    admission = configs[0].admission
-    if settings.RS3GW_WEB_PROCESSES_SCALE and admission is not None:
-        admission.unstarted_share = lambda: max(
-            0.0, settings.RS3GW_WEB_PROCESSES / max(1, len(server.accepting())) - 1
-        )
-    return server
+    return HttpServer([s3, cluster])
 
 
 def reload_certificates(certificate: Certificate | None) -> None:
@@ -131,10 +107,7 @@ def reload_certificates(certificate: Certificate | None) -> None:
 
 
 def run(number: int, server: HttpServer, certificate: Certificate | None) -> None:
-    """Serve until SIGTERM or until the process is no longer needed.
-
-    `number` counts the node's web processes from 0.
-    """
+    """Serve until SIGTERM; `number` counts the node's web processes from 0."""
     signals = StopSignals()
 
     def on_sigterm(*_: object) -> None:
@@ -145,8 +118,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     signal.signal(signal.SIGTERM, on_sigterm)
     signal.signal(supervisor.FORCE_STOP, lambda *_: signals.forced.set())
     signal.signal(signal.SIGHUP, lambda *_: reload_certificates(certificate))
-    scaler = ProcessScaler(number, server, signals)
-    catch_up.start(is_serving=supervisor.pool_at_fork.is_node_ready)
+    catch_up.start()
     status_socket.serve()
     free_memory.release_after_bursts()
     live_columns.start_copying()
@@ -156,24 +128,16 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
         first_buckets.create_in_background()
     server.start(number)
     supervisor.unblock_signals()
-    if scaler.run():
-        server.stop(FINISH_SECONDS_MAX, signals.forced)
-        signals.asked.wait(LINGER_SECONDS)
-        process_metrics.send_report(number)
-        return
+    affinity = Affinity(number)
+    while not signals.asked.wait(affinity.INTERVAL_SECONDS):
+        if settings.RS3GW_HOME_CORE:
+            affinity.rebalance(sum(listener.answered_count for listener in server.listeners))
     if not supervisor.is_node_stopping():
         clock.sleep(SIGNAL_SECONDS_MAX)
     if supervisor.is_node_stopping():
-        drain_and_stop(server, signals, notifies_peers=number == min(server.accepting(), default=0))
+        drain_and_stop(server, signals, notifies_peers=number == 0)
     else:
         server.stop(FINISH_SECONDS_MAX, signals.forced)
-
-
-def clean_up_after(number: int, server: HttpServer) -> None:
-    """Forget a process that was ending, in the supervisor; it may have been killed meanwhile."""
-    for listener in server.listeners:
-        listener.forget_process(number)
-    process_metrics.forget_process(number)
 
 
 def drain_and_stop(

@@ -98,6 +98,9 @@ class Clusters:
 
     def get(self, **plan):
         """Return a running cluster of this plan, the arguments of `DevCluster`."""
+        # Each web process imports the admin, so only the shared cluster has several by default.
+        if plan:
+            plan["settings"] = {"RS3GW_WEB_PROCESSES": "1", **plan.get("settings", {})}
         if self._running is None or self._plan != plan:
             self.end()
             self._running, self._plan = DevCluster(**plan).__enter__(), plan

@@ -17,10 +17,8 @@ replicationMode: quorum
 
 # Any other setting of docs/settings.md, such as RS3GW_REPLICATION_FACTOR: 3
 settings:
-  # Without this or a limit of the pod, a busy node starts one for each core of its machine.
+  # Without this or a limit of the pod, a node starts one for each core of its machine.
   RS3GW_WEB_PROCESSES: 4
-  # Those of an idle node. Give the same number as above to keep all running.
-  RS3GW_WEB_PROCESSES_MIN: 1
 
 # A secret of yours instead of one that is made at the first installation. Its keys: access-key, secret-key,
 # admin-password, cluster-secret (32 or more random bytes), metrics-token.

@@ -56,14 +56,7 @@ class Affinity:
         """Call it every `INTERVAL_SECONDS` with the number of requests so far."""
         is_busy = answered_count - self._answered_count >= self.BUSY_REQUESTS
         self._answered_count = answered_count
-        self._move_to(self._own if is_busy else self._all)
-
-    def release(self) -> None:
-        """Let the threads run on all cores again."""
-        self._move_to(self._all)
-
-    def _move_to(self, cores: list[int]) -> None:
-        if cores != self._cores:
+        if (cores := self._own if is_busy else self._all) != self._cores:
             self._cores = cores
             for thread in threading.enumerate():
                 # The thread has ended, or this service may not choose its cores.

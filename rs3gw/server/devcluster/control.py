@@ -125,7 +125,6 @@ def start_nodes(state: State, directory: Path, nodes: Sequence[Node]) -> None:
     # The nodes share this machine's cores.
     cores = default_web_processes(has_postgresql=state["database"] == "postgres")
     processes = {"RS3GW_WEB_PROCESSES": str(max(2, cores // len(state["nodes"])))}
-    fixing = {"RS3GW_WEB_PROCESSES", "RS3GW_REQUESTS_MAX", "RS3GW_REQUESTS_QUEUE_MAX"}
     first_start = {
         "RS3GW_INIT_ADMIN_USER": state["admin_user"],
         "RS3GW_INIT_ADMIN_PASSWORD": state["admin_password"],
@@ -133,8 +132,7 @@ def start_nodes(state: State, directory: Path, nodes: Sequence[Node]) -> None:
         "RS3GW_INIT_SECRET_KEY": state["secret_key"],
     }
     for node in nodes:
-        scaling = {} if fixing & node["env"].keys() else {"RS3GW_WEB_PROCESSES_MIN": "1"}
-        env = _clean_environment() | processes | scaling | node["env"] | first_start
+        env = _clean_environment() | processes | node["env"] | first_start
         node["pids"]["web"] = _spawn(
             node, "web", installation.management_command_line("serve", "--init"), env
         )

@@ -62,17 +62,12 @@ class Command(BaseCommand):
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
         children = [
-            Child(
-                f"web {number}",
-                partial(web_process.run, number, server, certificate),
-                number,
-                on_exit=partial(web_process.clean_up_after, number, server),
-            )
-            for number in range(web_process.process_numbers())
+            Child(f"web {number}", partial(web_process.run, number, server, certificate))
+            for number in range(settings.RS3GW_WEB_PROCESSES)
         ]
         if has_worker:
             preloading.preload_for_worker()
-            children.append(Child("worker", partial(_run_worker, server)))
+            children.append(Child("worker", partial(_run_worker, server), is_web=False))
         preloading.preload_for_web_processes()
         code_snapshot.install()
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
