@@ -151,7 +151,11 @@ bench-scale: setup apt ## measure a node with up to a million objects, OBJECTS=1
 bench-throttle: setup ## measure how exactly bandwidth limits are kept; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.throttle_bench
 
-bench-regions: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/benchmarks.md
+bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit adds a column, WORDS=--help lists more tables; writes into docs/benchmarks.md and the README
+	bash .ci/conda.sh minio-server minio-client
+	$(BIN)/python -m tests.bench.distance --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
+
+bench-sync: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.region_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
 
 bench-growth: setup ## how each request's cost grows with ten times the versions, buckets and more; writes into docs/benchmarks.md

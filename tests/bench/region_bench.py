@@ -1,4 +1,4 @@
-"""Replication between two regions, beside sync by rclone, aws and SeaweedFS: `make bench-regions`.
+"""Replication between two regions, beside sync by rclone, aws and SeaweedFS: `make bench-sync`.
 
     python -m tests.bench.region_bench [--rounds 3] [--write-docs]
     python -m tests.bench.region_bench --only-lag --before HEAD~1

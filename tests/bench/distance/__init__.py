@@ -1,0 +1,1 @@
+"""Benchmarks on a long line: `make bench-regions`."""
