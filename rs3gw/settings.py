@@ -96,7 +96,7 @@ if RS3GW_REQUESTS_MAX >= RS3GW_HTTP_THREADS:
         f"it must be less than RS3GW_HTTP_THREADS ({RS3GW_HTTP_THREADS}): threads must be left "
         "for health checks and the admin",
     )
-RS3GW_REQUESTS_QUEUE_MAX = envint("RS3GW_REQUESTS_QUEUE_MAX", 128, minimum=0, maximum=60_000)
+RS3GW_REQUESTS_QUEUE_MAX = envint("RS3GW_REQUESTS_QUEUE_MAX", 2048, minimum=0, maximum=60_000)
 # A limit that was set is for the whole node; without one, each web process has the default.
 RS3GW_PROCESS_REQUESTS_MAX, RS3GW_PROCESS_QUEUE_MAX = (
     math.ceil(limit / RS3GW_WEB_PROCESSES) if is_set(name) else limit
@@ -105,7 +105,7 @@ RS3GW_PROCESS_REQUESTS_MAX, RS3GW_PROCESS_QUEUE_MAX = (
         ("RS3GW_REQUESTS_QUEUE_MAX", RS3GW_REQUESTS_QUEUE_MAX),
     ]
 )
-RS3GW_CONNECTIONS_MAX = envint("RS3GW_CONNECTIONS_MAX", 1000, minimum=10, maximum=60_000)
+RS3GW_CONNECTIONS_MAX = envint("RS3GW_CONNECTIONS_MAX", 4096, minimum=10, maximum=60_000)
 RS3GW_WORKER_THREADS = envint("RS3GW_WORKER_THREADS", 4, minimum=1, maximum=64)
 RS3GW_CARRY_THREADS = envint("RS3GW_CARRY_THREADS", 8, minimum=1, maximum=64)
 RS3GW_INLINE_BODY_MAX_BYTES = envsize(

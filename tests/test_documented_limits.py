@@ -20,7 +20,6 @@ CONSTANTS = {
         "rs3gw.server.http_limits.ServerLimits.progress_timeout_seconds"
     ),
     "idle time of a connection": "rs3gw.server.http_limits.ServerLimits.idle_timeout_seconds",
-    "concurrent browser uploads (POST)": "rs3gw.s3.objects.form_upload.FORMS_SHARE",
     "length of a key": "rs3gw.s3.core.name_checks.KEY_BYTES_MAX",
     "metadata of an object": "rs3gw.s3.objects.headers.METADATA_BYTES_MAX",
     "tags of an object": "rs3gw.s3.core.xml.OBJECT_TAGS_MAX",

@@ -18,19 +18,19 @@ NOT_RESET = {
         shared_state._objects turns.kinds
     """,
     "the same for every node": """
-        background.prepare build_info.commit effective_settings._load_manual form_upload._form_slots
+        background.prepare build_info.commit effective_settings._load_manual
         known_fields._operations typed_values.zone_names
     """,
     "threads, locks, buffers and connections": """
         catch_up._monitor socket_io.buffers commit_detection._wal_indexes database._own
-        feature_detection._detection_locks file_sums._buffer peer_threads.threads
+        feature_detection._detection_locks peer_threads.threads
         postgresql_session._configured process_metrics._wakeup_fds quorum_writes.pusher
         disk_downloads._null_device spans.exporter change_notes._rounds promise_requests.renewer
         status_socket._own_socket worker_wakeup.notifier
     """,
     "work in progress, which removes its own entry": """
         delivery._running lanes._in_use large_transfers._sending link_breakers._probing
-        supervision._threads
+        supervision._threads crowd.transfers
     """,
     "about the process's own log and metrics": """
         auth._other_cluster_logged_at ignored_headers._labels process_metrics._reports

@@ -48,6 +48,17 @@ def release_connections() -> None:
         wrapper.close()
 
 
+def release_while_waiting() -> None:
+    """Like `release_connections`, also for SQLite: thousands of threads may wait for clients."""
+    wrapper: Any = _own.wrapper or thread_connection()
+    if wrapper.connection is None:
+        return
+    if wrapper.vendor == "sqlite":
+        wrapper.share_connection()
+    else:
+        release_connections()
+
+
 def wait_for_sync() -> None:
     """Wait until all that was read so far survives a loss of power.
 

@@ -8,6 +8,7 @@ from django.conf import settings
 
 from replication.log.sending.transfer_locks import LARGE_BODY_BYTES_MIN
 from replication.log.writes.body_forwarding import Forwarding
+from rs3gw.common import crowd
 from rs3gw.s3 import ignored_headers, quota_checks
 from rs3gw.s3.core import chunked_bodies, known_elements, known_headers
 from rs3gw.s3.core.errors import S3Error
@@ -108,6 +109,7 @@ def read_document(request: S3Request, *, bytes_max: int = DOCUMENT_BYTES_MAX) ->
     data = bytearray()
     for chunk in decoder or _read_plain_body(request):
         data += chunk
+        crowd.report_kept(request.environ["wsgi.input"], len(data))
         if len(data) > bytes_max:
             raise S3Error("EntityTooLarge", f"The document exceeds {bytes_max} bytes.")
     document = bytes(data)
@@ -138,7 +140,7 @@ def _chunk_decoder(request: S3Request) -> chunked_bodies.ChunkedBody | None:
         signer = chunked_bodies.ChunkSigner(
             signing_key, claim.amz_date, claim.scope, claim.signature
         )
-    read = request.environ["wsgi.input"].read
+    read = crowd.piece_reader(request.environ["wsgi.input"])
     return chunked_bodies.ChunkedBody(read, decoded_bytes=int(size), signer=signer)
 
 
@@ -146,7 +148,7 @@ def _read_plain_body(request: S3Request) -> Iterable[bytes]:
     """Return a plain body in pieces; a small one is one piece, and is read now."""
     text = request.headers.get("content-length", "")
     size_bytes = int(text) if _SIZE.fullmatch(text) else None
-    if size_bytes is None or size_bytes > READ_BYTES:
+    if size_bytes is None or size_bytes > crowd.piece_bytes(READ_BYTES):
         return _read_chunks(request, size_bytes)
     data: bytes = request.environ["wsgi.input"].read(size_bytes)
     if len(data) != size_bytes:
@@ -155,8 +157,8 @@ def _read_plain_body(request: S3Request) -> Iterable[bytes]:
 
 
 def _read_chunks(request: S3Request, size_bytes: int | None) -> Iterator[bytes]:
-    received = 0
-    while chunk := request.environ["wsgi.input"].read(READ_BYTES):
+    received, read = 0, crowd.piece_reader(request.environ["wsgi.input"])
+    while chunk := read(READ_BYTES):
         received += len(chunk)
         yield chunk
     if size_bytes is not None and received != size_bytes:

@@ -19,6 +19,7 @@ for _reason in ("full", "waited"):
     SHED.labels(_reason)
 IN_FLIGHT = Gauge("rs3gw_requests_in_flight", "S3 requests that are being answered.")
 WAITING = Gauge("rs3gw_requests_waiting", "S3 requests that wait for their turn.")
+TRANSFERS = Gauge("rs3gw_long_transfers", "Long S3 uploads and downloads, which hold no turn.")
 BACKPRESSURE_WRITES = Counter(
     "rs3gw_backpressure_writes_total",
     "Writes that were delayed or refused because of a backlog.",

@@ -25,6 +25,7 @@ from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
 from replication.clocks.peer_clocks import CLOCK
+from replication.log.bodies import BLOB_PATH
 from replication.log.receiving import deferral
 from replication.log.visibility import change_notes, latest_changes
 from rs3gw.common import clock
@@ -43,6 +44,7 @@ _MINIO_HEALTH = r"/minio/health/(live|ready|cluster|cluster/read)\Z"
 _is_control = re.compile(rf"({'|'.join(CONTROL_PREFIXES)})(/|\Z)|{_MINIO_HEALTH}").match
 _is_monitoring = re.compile(r"/(healthz|metrics|minio|static)").match
 _is_health_check = re.compile(rf"/healthz/(live|ready)/?\Z|{_MINIO_HEALTH}").match
+_find_key = re.compile(r"(?:Credential=|AWSAccessKeyId=|^AWS )([^/%&:]{1,128})").search
 HEALTH_URLS = "rs3gw.monitoring.health_urls"
 PEER_PREFIX = "/_cluster/"
 WAIT_SECONDS_MAX = 5.0
@@ -205,7 +207,15 @@ def is_s3_request(request: Request) -> bool:
     return is_signed or bool(bucket_from_host(request.headers.get("host", "")))
 
 
-def s3_admission(*, running_max: int, waiting_max: int) -> Admission:
+def access_key_of(request: Request) -> str:
+    """Return the access key that a request names, unchecked; "" for an anonymous one."""
+    found = _find_key(request.headers.get("authorization", "")) or _find_key(
+        request.target.partition(b"?")[2].decode("latin-1")
+    )
+    return found[1] if found else ""
+
+
+def s3_admission(*, running_max: int, waiting_max: int, reserve: int = 0) -> Admission:
     """Return the admission control for this process's S3 requests, with its metrics."""
     from rs3gw.s3 import request_counters
 
@@ -217,11 +227,35 @@ def s3_admission(*, running_max: int, waiting_max: int) -> Admission:
             is_limited=is_s3_request,
             shed_app=LeanHandler("rs3gw.s3.views.slow_down", is_s3=True),
             on_shed=lambda reason: request_counters.SHED.labels(reason).inc(),
+            client_of=access_key_of,
+            reserve=reserve,
         )
     )
     request_counters.IN_FLIGHT.set_function(lambda: admission.running_count)
     request_counters.WAITING.set_function(lambda: admission.waiting_count)
+    request_counters.TRANSFERS.set_function(lambda: admission.aside_count)
     return admission
+
+
+def cluster_admission(*, threads: int, waiting_max: int) -> Admission:
+    """Limit the reads of bodies, so that clients of other nodes leave room for replication."""
+    path = BLOB_PATH.encode()
+    return Admission(
+        AdmissionConfig(
+            running_max=threads // 2,
+            waiting_max=waiting_max,
+            wait_seconds=WAIT_SECONDS_MAX,
+            is_limited=lambda request: request.method == b"GET" and request.target.startswith(path),
+            shed_app=_refuse_peer,
+            on_shed=lambda _: None,
+        )
+    )
+
+
+def _refuse_peer(_: dict[str, Any], start_response: Any) -> Iterable[bytes]:
+    start_response(_STATUS_LINES[429], [("Content-Type", "application/json"), ("Retry-After", "1")])
+    message = "This node is sending too many bodies. Ask another one, or retry."
+    return [json.dumps({"code": "Busy", "message": message}).encode()]
 
 
 def cluster_port_app() -> WsgiApp:

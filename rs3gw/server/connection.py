@@ -3,11 +3,13 @@
 import enum
 import logging
 import queue
+import select
 import socket
+from functools import partial
 from http import HTTPStatus
 from typing import Any
 
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.common.web.taken_connections import IncompleteRecordError
 from rs3gw.server import disk_downloads
 from rs3gw.server.file_slice import FileSlice
@@ -22,10 +24,13 @@ from rs3gw.server.http_limits import (
 from rs3gw.server.http_parser import RequestParser
 from rs3gw.server.request_admission import Admission, Outcome
 from rs3gw.server.socket_io import RECEIVE_BYTES_MAX, Channel, HandshakeError
+from rs3gw.server.transfers import Transfer, Transfers
 from rs3gw.server.wsgi_exchange import Exchange
 
 logger = logging.getLogger(__name__)
 HEAD_RECEIVE_BYTES = 32 * 1024
+# In a crowd, a slow body is read when about this much has arrived, instead of packet by packet.
+GATHER_BYTES, GATHER_SECONDS_MAX = 48 * 1024, 0.25
 
 
 class NextStep(enum.Enum):
@@ -55,8 +60,13 @@ class ListenerState:
 
     admission: Admission | None = None
     ready: "queue.SimpleQueue[Any]"
+    transfers: Transfers
     is_closing = False
     answered_count = 0
+
+    def leave_pool(self) -> None:
+        """Let another thread take the place of this one, until it has served its connection."""
+        raise NotImplementedError
 
 
 class Connection:
@@ -65,9 +75,11 @@ class Connection:
     Attributes:
         waits_since: When it began to wait for a request, its headers or a slot (monotonic seconds).
         outcome: The admission decision that was made while its request was queued.
+        client: Whose share its request counts towards.
     """
 
     outcome: Outcome | None = None
+    client = ""
     _is_new = True
     _is_inside_record = False
 
@@ -76,7 +88,7 @@ class Connection:
     ) -> None:
         self._channel = channel
         self.send, self.close, self.discard_input = channel.send, channel.close, channel.discard
-        self.has_input = channel.has_input
+        self.has_input, self.before_piece = channel.has_input, channel.before_piece
         self.peer = peer
         self.limits = limits
         self.waits_since = clock.monotonic()
@@ -183,21 +195,47 @@ class Connection:
             app, keeps_alive = admission.config.shed_app, keeps_alive and request.is_complete
         environ = self._channel.environ
         base = {**self._base, **environ} if environ else self._base
+        slots = admission if outcome is Outcome.RUN else None
+        leave = partial(self._step_aside, listener, slots)
+        transfer = self._channel.transfer = Transfer(listener.transfers, self.client, leave)
         try:
-            exchange = Exchange(self, request, keeps_alive=keeps_alive)
+            exchange = Exchange(self, request, transfer, keeps_alive=keeps_alive)
             keeps_alive = exchange.run(app, base, listener)
             if not keeps_alive or not (request.is_complete or self._drain(request)):
                 is_fully_read = request.is_complete and self._parser.failure is None
                 return NextStep.CLOSE if is_fully_read else NextStep.LINGERING_CLOSE
         finally:
-            if outcome is Outcome.RUN and admission and (waiter := admission.release()):
+            self._channel.transfer = None
+            if transfer.is_aside:
+                if slots:
+                    slots.end_transfer(self.client)
+                transfer.end()
+            elif slots and (waiter := slots.release(self.client)):
                 listener.ready.put(waiter)
         if exchange.connection_handler is not None:
             exchange.connection_handler(self._channel)
             return NextStep.TAKEN
         self._parser.requests.popleft()
         self.waits_since = clock.monotonic()
-        return None
+        return self._end_turn() if transfer.is_aside else None
+
+    def _step_aside(self, listener: ListenerState, slots: Admission | None) -> None:
+        if slots and (waiter := slots.release(self.client, steps_aside=True)):
+            listener.ready.put(waiter)
+        listener.leave_pool()
+
+    def _receive_piece(self, request: Request, timeout_seconds: float) -> memoryview:
+        """Return the next bytes of a body. Raises as `Channel.receive` does."""
+        channel, transfer = self._channel, self._channel.transfer
+        assert transfer is not None
+        transfer.let_others_go()
+        try:
+            return channel.receive(0, crowd.piece_bytes(RECEIVE_BYTES_MAX), nonblocking=True)
+        except BlockingIOError as error:
+            if isinstance(error, IncompleteRecordError):
+                raise
+        transfer.wait(channel.socket, select.POLLIN, timeout_seconds, _gather_seconds(request))
+        return channel.receive(0, crowd.piece_bytes(RECEIVE_BYTES_MAX), nonblocking=True)
 
     def _drain(self, request: Request) -> bool:
         """Discard the unread rest of a small body; return False for a large or slow one."""
@@ -212,7 +250,7 @@ class Connection:
             if self._parser.failure is not None:
                 return False
             try:
-                data = self._channel.receive(left_seconds, RECEIVE_BYTES_MAX)
+                data = self._receive_piece(request, left_seconds)
             except IncompleteRecordError:
                 continue
             except BlockingIOError:
@@ -229,9 +267,11 @@ class Connection:
         pause_seconds = self.limits.progress_timeout_seconds
         if request.waited_seconds > pause_seconds and self._is_too_slow(request):
             raise BodyCutOffError("the body arrives too slowly")
-        started = clock.monotonic()
+        transfer = self._channel.transfer
+        assert transfer is not None
+        started = clock.monotonic() - transfer.queued_seconds
         try:
-            data = self._channel.receive(pause_seconds, RECEIVE_BYTES_MAX)
+            data = self._receive_piece(request, pause_seconds)
         except IncompleteRecordError:
             return
         except BlockingIOError:
@@ -239,11 +279,13 @@ class Connection:
         except OSError as error:
             raise BodyCutOffError("the client disconnected before its body was complete") from error
         finally:
-            request.waited_seconds += clock.monotonic() - started
+            request.waited_seconds += clock.monotonic() - transfer.queued_seconds - started
         if data:
             self._parser.feed(data)
         elif not request.is_complete:
             raise BodyCutOffError("the client closed before its body was complete")
+        if request.is_complete:
+            transfer.finish_body()
 
     def _is_too_slow(self, request: Request) -> bool:
         """Return whether a body arrives below the minimum rate, as in a Slowloris attack."""
@@ -286,3 +328,13 @@ class Connection:
     def begin_close(self) -> bool:
         self.waits_since = clock.monotonic()
         return self._channel.begin_close()
+
+
+def _gather_seconds(request: Request) -> float:
+    """Return how long the next piece of a slow body takes to arrive; 0 to read it at once."""
+    if request.waited_seconds < GATHER_SECONDS_MAX or not crowd.is_present():
+        return 0.0
+    wanted_bytes = GATHER_BYTES
+    if request.content_length is not None:
+        wanted_bytes = min(wanted_bytes, request.content_length - request.body_bytes)
+    return min(GATHER_SECONDS_MAX, request.waited_seconds * wanted_bytes / (request.body_bytes + 1))

@@ -16,7 +16,7 @@ from functools import cache, partial
 
 from django.conf import settings
 
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.http_limits import ClientGoneError
 from rs3gw.server.socket_io import SENDFILE_BYTES, Channel
@@ -45,10 +45,12 @@ def send(channel: Channel, part: FileSlice, length: int) -> None:
         position = _send_by_kernel(channel, file, position, end)
     else:
         for chunk in _read_until_error(file, position, end):
+            channel.before_piece()
             channel.send(chunk)
             position += len(chunk)
     if position < end:
         for chunk in part.read_other_copy(position, end - position):
+            channel.before_piece()
             channel.send(chunk)
 
 
@@ -60,7 +62,7 @@ def _read_until_error(file: BodyFile, position: int, end: int) -> Iterator[bytes
 
 
 def _read(file: BodyFile, position: int, end: int) -> bytes:
-    chunk = os.pread(file.fileno(), min(READ_BYTES, end - position), position)
+    chunk = os.pread(file.fileno(), min(crowd.piece_bytes(READ_BYTES), end - position), position)
     if position + len(chunk) == end:
         # This saves a call to the disk's threads.
         file.close_now()
@@ -69,11 +71,12 @@ def _read(file: BodyFile, position: int, end: int) -> bytes:
 
 def _send_by_kernel(channel: Channel, file: BodyFile, start: int, end: int) -> int:
     """Send a range with `sendfile` until it ends or the disk fails; return the position reached."""
-    transfer = _Transfer(channel.socket, file, start, end)
+    transfer = _LentSocket(channel.socket, file, start, end)
     try:
         while transfer.position < end:
             before = transfer.position
-            is_ready = transfer.wait_for_client(channel.send_timeout_seconds)
+            channel.before_piece()
+            is_ready = channel.wait_until_writable()
             try:
                 file.run(transfer.send_step, transfer.step_bytes)
             except OSError as error:
@@ -88,7 +91,7 @@ def _send_by_kernel(channel: Channel, file: BodyFile, start: int, end: int) -> i
     return transfer.position
 
 
-class _Transfer:
+class _LentSocket:
     """Lends a client's socket to the threads of a disk, and makes it non-blocking until `stop`."""
 
     def __init__(self, client: socket.socket, file: BodyFile, start: int, end: int) -> None:
@@ -101,7 +104,7 @@ class _Transfer:
         self._end = end
         self._sending = threading.Lock()
         self.position = start
-        self.step_bytes = FIRST_STEP_BYTES
+        self.step_bytes = max(COPY_BYTES_MAX, crowd.piece_bytes(FIRST_STEP_BYTES))
         os.set_blocking(self._target, False)
 
     def send_step(self) -> None:
@@ -114,7 +117,8 @@ class _Transfer:
             raise OSError(errno.EIO, "it is shorter than it was")
         if not self._sending.acquire(blocking=False):
             return
-        start, may_wait = self.position, _waiting_threads.acquire(blocking=False)
+        start = self.position
+        may_wait = not crowd.is_present() and _waiting_threads.acquire(blocking=False)
         try:
             self._send_until(start + size_bytes, STEP_SECONDS if may_wait else 0.0)
         finally:

@@ -9,6 +9,8 @@ import stat
 from collections.abc import Callable, Iterator
 from typing import IO, Any
 
+from rs3gw.common import crowd
+
 READ_BYTES = 256 * 1024
 
 
@@ -37,7 +39,8 @@ class FileSlice:
     def __iter__(self) -> Iterator[bytes]:
         position, end = self.offset, self.offset + self.length
         while position < end:
-            data = os.pread(self.file.fileno(), min(READ_BYTES, end - position), position)
+            size_bytes = min(crowd.piece_bytes(READ_BYTES), end - position)
+            data = os.pread(self.file.fileno(), size_bytes, position)
             if not data:
                 raise EOFError("the file is shorter than its announced length")
             position += len(data)

@@ -5,10 +5,12 @@ write on one node waits for the cluster port of another. A thread stays with a c
 requests follow each other quickly; a connection that is idle, slow with its head, or closing
 waits in a selector and costs no thread. At the limit of connections, idle ones make way for new.
 
-Threads start when they are needed, and end when they are not.
+Threads start when they are needed, and end when they are not. One whose request takes long to send
+or receive leaves the pool for that time: see `transfers`.
 """
 
 import logging
+import math
 import queue
 import selectors
 import socket
@@ -18,14 +20,15 @@ from dataclasses import dataclass
 
 from rs3gw.common import clock, shared_state
 from rs3gw.server.connection import Connection, ListenerState, NextStep
-from rs3gw.server.http_limits import ServerLimits, WsgiApp
+from rs3gw.server.http_limits import ClientGoneError, ServerLimits, WsgiApp
 from rs3gw.server.request_admission import Admission
-from rs3gw.server.socket_io import Channel
+from rs3gw.server.socket_io import Channel, buffers
 from rs3gw.server.tls import Encryption
+from rs3gw.server.transfers import Transfers
 from rs3gw.server.wsgi_exchange import base_environ
 
 logger = logging.getLogger(__name__)
-BACKLOG = 1024
+BACKLOG = 4096
 SWEEP_SECONDS_MAX = 5.0
 CLOSING_CONNECTIONS_MAX = 256
 ACCEPT_RETRY_SECONDS = 0.05
@@ -33,9 +36,12 @@ ACCEPT_RETRY_SECONDS = 0.05
 YIELD_SECONDS = 0.005
 POLL_SECONDS = 0.01
 JOIN_SECONDS = 1.0
+WARNING_SECONDS = 60.0
 # Threads that were not needed for this long end, except for the last ones.
 SPARE_THREAD_SECONDS = 15.0
 THREADS_KEPT = 2
+# With this part of the connections in use, a client that has half of them gets no more.
+NEARLY_FULL = 7 / 8
 BUSY = (
     b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\n"
     b"Connection: close\r\n\r\n"
@@ -55,6 +61,7 @@ class ListenerConfig:
         admission: None if only the number of threads limits requests.
         processes: How many processes may share the port; each has `threads`.
         on_thread_end: Called in each thread before it exits, to release its resources.
+        on_wait: Called in a thread before it waits for a slow client, for the same purpose.
     """
 
     host: str
@@ -67,6 +74,7 @@ class ListenerConfig:
     admission: Admission | None = None
     processes: int = 1
     on_thread_end: Callable[[], None] = _noop
+    on_wait: Callable[[], None] = _noop
 
 
 class Listener(ListenerState):
@@ -88,7 +96,7 @@ class Listener(ListenerState):
         # How many it accepts if the others have taken none meanwhile.
         self._takeover_count = 1
         self._worker_count = self._busy_peak = 0
-        self._peak_since = 0.0
+        self._peak_since = self._warns_at = 0.0
         self.ready = queue.SimpleQueue()
         self._served: queue.SimpleQueue[tuple[Connection, NextStep]] = queue.SimpleQueue()
         # In the order in which they were parked.
@@ -97,7 +105,10 @@ class Listener(ListenerState):
         self._closing: set[Connection] = set()
         self._lock = threading.Lock()
         self._stopping = threading.Event()
-        self._threads: list[threading.Thread] = []
+        self._threads: set[threading.Thread] = set()
+        # The threads that have left the pool. Their connections are still in `_busy`.
+        self._aside: set[int] = set()
+        self.transfers = Transfers(config.threads, self._release_for_wait)
         scheme = "https" if config.certificate else "http"
         self._base = base_environ(scheme, config.host, self.port, is_forked=config.processes > 1)
         self._new_channel = config.certificate.channel if config.certificate else Channel
@@ -107,6 +118,7 @@ class Listener(ListenerState):
         self._slow_sweep_seconds = min(SWEEP_SECONDS_MAX, max(POLL_SECONDS, shortest / 4))
         shortest = min(shortest, limits.closing_seconds * 4)
         if config.admission is not None:
+            config.admission.connections_share = self._connections_share
             shortest = min(shortest, config.admission.config.wait_seconds)
         self._sweep_seconds = min(SWEEP_SECONDS_MAX, max(POLL_SECONDS, shortest / 4))
 
@@ -117,12 +129,14 @@ class Listener(ListenerState):
         self._wake_in, self._wake_out = socket.socketpair()
         self._wake_in.setblocking(False)
         self._wake_out.setblocking(False)
-        self._start_thread(self._select)
+        self._selector_thread = self._start_thread(self._select)
 
-    def _start_thread(self, target: Callable[[], None]) -> None:
+    def _start_thread(self, target: Callable[[], None]) -> threading.Thread:
         name = f"{self._config.name}-{len(self._threads)}"
-        self._threads.append(threading.Thread(target=target, name=name, daemon=True))
-        self._threads[-1].start()
+        thread = threading.Thread(target=target, name=name, daemon=True)
+        thread.start()
+        self._threads.add(thread)
+        return thread
 
     def retire(self) -> None:
         """Keep serving, but close each connection after its next response."""
@@ -138,7 +152,7 @@ class Listener(ListenerState):
             self.is_closing = True
         deadline = clock.monotonic() + drain_seconds
         self._wake()
-        self._threads[0].join(drain_seconds + JOIN_SECONDS)
+        self._selector_thread.join(drain_seconds + JOIN_SECONDS)
         while self._busy and clock.monotonic() < deadline and not abort.is_set():
             clock.sleep(POLL_SECONDS)
         with self._lock:
@@ -146,8 +160,9 @@ class Listener(ListenerState):
                 connection.abort()
         for _ in range(self._config.threads):
             self.ready.put(None)
-        for thread in self._threads:
-            thread.join(JOIN_SECONDS)
+        deadline = clock.monotonic() + JOIN_SECONDS * self._config.threads
+        for thread in self._threads.copy():
+            thread.join(min(JOIN_SECONDS, deadline - clock.monotonic()))
         while not self._served.empty():
             self._served.get()[0].close()
         self._close_unserved()
@@ -160,7 +175,7 @@ class Listener(ListenerState):
 
     def _close_unserved(self) -> None:
         """Close the connections that still waited for a thread when the last one ended."""
-        if any(thread.is_alive() for thread in self._threads):
+        if any(thread.is_alive() for thread in self._threads.copy()):
             return
         with self._lock:
             unserved = list(self._busy)
@@ -174,6 +189,12 @@ class Listener(ListenerState):
             count = len(self._parked) + len(self._busy) + self._served.qsize()
             self._open_counts[self._process] = count
         return count
+
+    def _connections_share(self) -> float:
+        count_max = self._config.limits.connections_max
+        if sum(self._open_counts) - sum(self._idle_counts) < NEARLY_FULL * count_max:
+            return math.inf
+        return count_max / self._config.processes / 2
 
     def _wake(self) -> None:
         try:
@@ -234,17 +255,28 @@ class Listener(ListenerState):
     def _dispatch(self, connection: Connection) -> None:
         with self._lock:
             self._busy.add(connection)
-            busy_count = len(self._busy)
-        self._busy_peak = max(self._busy_peak, busy_count)
-        # Each thread has buffers and a database connection, so it starts only when it is needed.
-        if self._worker_count < min(busy_count, self._config.threads):
-            try:
-                self._start_thread(self._work)
-                self._worker_count += 1
-            except RuntimeError:
-                self._threads.pop()
-                logger.exception("the system cannot start another thread")
         self.ready.put(connection)
+        self._add_worker()
+
+    def _add_worker(self) -> bool:
+        """Start a thread if the pool needs one; return False if the system refuses."""
+        with self._lock:
+            busy_count = max(1, len(self._busy) - len(self._aside))
+            self._busy_peak = max(self._busy_peak, busy_count)
+            # Each thread has buffers and a database connection, so none starts in advance.
+            if self._worker_count >= min(busy_count, self._config.threads):
+                return True
+            self._worker_count += 1
+        try:
+            self._start_thread(self._work)
+        except RuntimeError:
+            with self._lock:
+                self._worker_count -= 1
+            if clock.monotonic() >= self._warns_at:
+                self._warns_at = clock.monotonic() + WARNING_SECONDS
+                logger.warning("cannot start a thread: raise TasksMax, pids_limit or ulimit -u")
+            return False
+        return True
 
     def _drop_connection(self, selector: selectors.BaseSelector, connection: Connection) -> None:
         selector.unregister(connection)
@@ -367,27 +399,54 @@ class Listener(ListenerState):
     def _end_spare_threads(self) -> None:
         if clock.monotonic() - self._peak_since < SPARE_THREAD_SECONDS:
             return
-        while self._worker_count > max(THREADS_KEPT, self._busy_peak):
-            self._worker_count -= 1
-            self.ready.put(None)
-        self._threads = [thread for thread in self._threads if thread.is_alive()]
-        self._busy_peak, self._peak_since = len(self._busy), clock.monotonic()
+        with self._lock:
+            while self._worker_count > max(THREADS_KEPT, self._busy_peak):
+                self._worker_count -= 1
+                self.ready.put(None)
+            self._busy_peak = len(self._busy) - len(self._aside)
+        self._threads -= {thread for thread in self._threads.copy() if not thread.is_alive()}
+        self._peak_since = clock.monotonic()
 
     # --- the worker threads ------------------------------------------------------------------
 
     def _work(self) -> None:
         try:
             while (connection := self.ready.get()) is not None:
-                self._serve(connection)
+                step = self._serve(connection)
+                stays = threading.get_ident() not in self._aside or self._return_to_pool()
+                self._pass_on(connection, step)
+                if not stays:
+                    return
         finally:
             self._config.on_thread_end()
 
-    def _serve(self, connection: Connection) -> None:
+    def leave_pool(self) -> None:
+        with self._lock:
+            self._aside.add(threading.get_ident())
+            self._worker_count -= 1
+        if not self._add_worker() and not self._worker_count:
+            raise ClientGoneError("the last thread is needed for other requests")
+
+    def _return_to_pool(self) -> bool:
+        """Return False if the pool does not need this thread."""
+        with self._lock:
+            self._aside.remove(threading.get_ident())
+            has_room = self._worker_count < self._config.threads
+            self._worker_count += has_room
+        return has_room
+
+    def _release_for_wait(self) -> None:
+        buffers.release()
+        self._config.on_wait()
+
+    def _serve(self, connection: Connection) -> NextStep:
         try:
-            step = connection.serve(self._config.app, self)
+            return connection.serve(self._config.app, self)
         except Exception:
             logger.exception("a connection failed")
-            step = NextStep.CLOSE
+            return NextStep.CLOSE
+
+    def _pass_on(self, connection: Connection, step: NextStep) -> None:
         if step is NextStep.QUEUE and self.admission and self.admission.queue(connection):
             return
         if step in (NextStep.AGAIN, NextStep.QUEUE):

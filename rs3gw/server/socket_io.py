@@ -1,21 +1,27 @@
 """Socket I/O of one client connection.
 
-The socket blocks, with kernel timeouts (SO_RCVTIMEO, SO_SNDTIMEO). A read then takes one system
-call instead of two, and the timeouts limit pauses, not whole transfers.
+The socket blocks, with kernel timeouts, so waiting for the next request takes one system call
+instead of two. Within a request, all waits go through its `Transfer`.
 """
 
 import logging
+import mmap
 import os
+import select
 import socket
 import struct
 import threading
+from collections import deque
 from collections.abc import Mapping
-from functools import cache
+from contextlib import suppress
+from functools import cache, cached_property
 from types import MappingProxyType
-from typing import Any
+from typing import Any, ClassVar
 
+from rs3gw.common import crowd
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.http_limits import ClientGoneError
+from rs3gw.server.transfers import Transfer, is_ready
 
 logger = logging.getLogger(__name__)
 RECEIVE_BYTES_MAX = 256 * 1024
@@ -23,6 +29,12 @@ RECEIVE_BYTES_MAX = 256 * 1024
 TLS_OVERHANG_BYTES = 32 * 1024
 DISCARD_BYTES = 64 * 1024
 SENDFILE_BYTES = 16 * 1024 * 1024
+# A request tries to send a file up to this size before it steps aside, and blocks this long.
+QUICK_FILE_BYTES, QUICK_FILE_SECONDS = 4 * 2**20, 0.002
+# In a crowd, the kernel buffers only this much beyond what is on its way. Its default is megabytes.
+UNSENT_BYTES = 128 * 1024
+SPARE_BUFFERS_MAX = 8
+_SEND, _SEND_MORE = int(socket.MSG_DONTWAIT), int(socket.MSG_DONTWAIT | socket.MSG_MORE)
 
 
 class HandshakeError(ConnectionError):
@@ -30,10 +42,23 @@ class HandshakeError(ConnectionError):
 
 
 class Buffers(threading.local):
-    """A receive buffer for each thread."""
+    """A receive buffer for each thread that is at work."""
 
-    def __init__(self) -> None:
-        self.view = memoryview(bytearray(RECEIVE_BYTES_MAX + TLS_OVERHANG_BYTES))
+    _spare: ClassVar[deque[memoryview]] = deque(maxlen=SPARE_BUFFERS_MAX)
+
+    @cached_property
+    def view(self) -> memoryview:
+        try:
+            return self._spare.pop()
+        except IndexError:
+            # Only the pages that are written take memory.
+            size_bytes = RECEIVE_BYTES_MAX + TLS_OVERHANG_BYTES
+            return memoryview(mmap.mmap(-1, size_bytes, flags=mmap.MAP_PRIVATE))
+
+    def release(self) -> None:
+        """Leave this thread's buffer to others; what it has received is no longer valid."""
+        if (view := self.__dict__.pop("view", None)) is not None:
+            self._spare.append(view)
 
 
 buffers = Buffers()
@@ -52,10 +77,13 @@ class Channel:
         is_ready: The TLS handshake, if any, is complete.
         is_ended: The client has closed its side of TLS.
         environ: Additional WSGI variables for the requests of this connection.
+        transfer: That of the current request, if there is one.
     """
 
     is_ready = True
     is_ended = False
+    transfer: Transfer | None = None
+    _is_unsent_limited = False
     environ: Mapping[str, Any] = MappingProxyType({})
 
     def __init__(self, sock: socket.socket, send_timeout_seconds: float) -> None:
@@ -63,7 +91,10 @@ class Channel:
         self.send_timeout_seconds = send_timeout_seconds
         self._receive_timeout_seconds = -1.0
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _timeval(send_timeout_seconds))
+        self._set_sendfile_timeout(QUICK_FILE_SECONDS)
+
+    def _set_sendfile_timeout(self, seconds: float) -> None:
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _timeval(seconds))
 
     def receive(
         self, timeout_seconds: float, size_bytes: int, *, nonblocking: bool = False
@@ -73,7 +104,7 @@ class Channel:
         Raises:
             BlockingIOError: Nothing came in time.
         """
-        if timeout_seconds != self._receive_timeout_seconds:
+        if not nonblocking and timeout_seconds != self._receive_timeout_seconds:
             self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _timeval(timeout_seconds))
             self._receive_timeout_seconds = timeout_seconds
         view = buffers.view
@@ -90,10 +121,39 @@ class Channel:
 
     def send(self, data: bytes, *, more: bool = False) -> None:
         """Send all of `data`, or raise `ClientGoneError`; `more` says that more data follows."""
+        flags = _SEND_MORE if more else _SEND
+        rest: bytes | memoryview = data
+        was_ready = True
         try:
-            self.socket.sendall(data, socket.MSG_MORE if more else 0)
+            while True:
+                try:
+                    sent = self.socket.send(rest, flags)
+                except BlockingIOError:
+                    # A socket is ready only when much of its buffer is free, so a slow client may
+                    # have read something in spite of the timeout. This one has not.
+                    if not was_ready:
+                        raise
+                    sent = 0
+                if sent == len(rest):
+                    return
+                rest = memoryview(rest)[sent:]
+                was_ready = self.wait_until_writable()
         except OSError as error:
             raise ClientGoneError("the client stopped reading the response") from error
+
+    def wait_until_writable(self) -> bool:
+        """Return False after the timeout."""
+        wait = is_ready if self.transfer is None else self.transfer.wait
+        return wait(self.socket, select.POLLOUT, self.send_timeout_seconds)
+
+    def before_piece(self) -> None:
+        """Call it before each piece of a long response."""
+        if self._is_unsent_limited != crowd.is_present():
+            self._is_unsent_limited = not self._is_unsent_limited
+            limit_bytes = UNSENT_BYTES if self._is_unsent_limited else 0
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, limit_bytes)
+        if self.transfer is not None:
+            self.transfer.let_others_go()
 
     def send_now(self, data: bytes) -> None:
         """Send as much as the socket takes without blocking."""
@@ -101,13 +161,28 @@ class Channel:
 
     def send_file(self, part: FileSlice, length: int) -> None:
         """Send the first `length` bytes of a slice; raise `EOFError` if the file is shorter."""
-        source, position, end = part.file.fileno(), part.offset, part.offset + length
+        position, end = part.offset, part.offset + length
+        if length > UNSENT_BYTES:
+            self.before_piece()
+        if length <= QUICK_FILE_BYTES:
+            with suppress(BlockingIOError):
+                position += self._send_from(part, position, end)
+        if position == end:
+            return
+        # The kernel does the rest alone, so it needs no turns.
+        assert self.transfer is not None
+        self.transfer.pause()
+        self._set_sendfile_timeout(self.send_timeout_seconds)
         while position < end:
-            count = min(SENDFILE_BYTES, end - position)
-            sent = os.sendfile(self.socket.fileno(), source, position, count)
-            if not sent:
-                raise EOFError("the file is shorter than its announced length")
-            position += sent
+            position += self._send_from(part, position, end)
+        self._set_sendfile_timeout(QUICK_FILE_SECONDS)
+
+    def _send_from(self, part: FileSlice, position: int, end: int) -> int:
+        count = min(SENDFILE_BYTES, end - position)
+        sent = os.sendfile(self.socket.fileno(), part.file.fileno(), position, count)
+        if not sent:
+            raise EOFError("the file is shorter than its announced length")
+        return sent
 
     def begin_close(self) -> bool:
         """Shut down the sending side; return False if the client is gone."""

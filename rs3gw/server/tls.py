@@ -208,6 +208,7 @@ class TlsChannel(Channel):
             super().send_file(part, length)
             return
         for piece in FileSlice(part.file, part.offset, length):
+            self.before_piece()
             self.send(piece)
 
     def _encrypt(self, data: memoryview) -> None:

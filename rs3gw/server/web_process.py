@@ -14,7 +14,7 @@ from cluster import certificates
 from cluster.certificates import TlsMode
 from cluster.services import joining
 from replication.repair import catch_up
-from rs3gw.common import clock, live_columns, stopping
+from rs3gw.common import clock, database, live_columns, stopping
 from rs3gw.common.background_tasks import clock_jumps, declarations, status_socket
 from rs3gw.common.environment.cpu_cores import Affinity
 from rs3gw.common.errors import Rs3gwError
@@ -28,6 +28,8 @@ from rs3gw.usage import request_rates
 
 logger = logging.getLogger(__name__)
 FINISH_SECONDS_MAX = 10.0
+# For access keys that have no request running while others have all slots.
+RESERVED_SLOTS = 2
 # A signal to all processes of a node may reach this one before it reaches the supervisor.
 SIGNAL_SECONDS_MAX = 0.5
 
@@ -57,9 +59,10 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
     clock_jumps.start_watching()
     process_metrics.create_wakeup_fds(settings.RS3GW_WEB_PROCESSES)
     # Two ports, and the files and outgoing connections of their requests.
-    _raise_open_file_limit(2 * settings.RS3GW_CONNECTIONS_MAX + 4096)
+    _raise_open_file_limit(6 * settings.RS3GW_CONNECTIONS_MAX + 4096)
     limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
+    spare_threads = settings.RS3GW_HTTP_THREADS - settings.RS3GW_PROCESS_REQUESTS_MAX
     s3 = ListenerConfig(
         host=host.strip("[]"),
         port=int(port),
@@ -72,8 +75,10 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
         admission=app.s3_admission(
             running_max=settings.RS3GW_PROCESS_REQUESTS_MAX,
             waiting_max=settings.RS3GW_PROCESS_QUEUE_MAX,
+            reserve=min(RESERVED_SLOTS, spare_threads // 2),
         ),
         on_thread_end=connections.close_all,
+        on_wait=database.release_while_waiting,
     )
     if not settings.RS3GW_CLUSTER_ENABLED:
         return HttpServer([s3])
@@ -88,7 +93,9 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
         # Peers are authenticated, and a bandwidth limit may make them very slow.
         limits=replace(limits, body_rate_min=0),
         certificate=None if certificates.tls_mode() is TlsMode.OFF else NodeEncryption(),
-        admission=None,
+        admission=app.cluster_admission(
+            threads=settings.RS3GW_PEER_THREADS, waiting_max=settings.RS3GW_CONNECTIONS_MAX
+        ),
     )
     return HttpServer([s3, cluster])
 

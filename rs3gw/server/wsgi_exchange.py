@@ -18,6 +18,7 @@ from rs3gw.common import clock
 from rs3gw.common.web.taken_connections import TAKE_CONNECTION, ConnectionHandler
 from rs3gw.server.file_slice import FileSlice, file_wrapper
 from rs3gw.server.http_limits import ClientGoneError, Request, ServerLimits, WsgiApp
+from rs3gw.server.transfers import Transfer
 
 logger = logging.getLogger(__name__)
 COALESCE_BYTES_MAX = 64 * 1024
@@ -48,6 +49,9 @@ class Client(Protocol):
     def receive_body(self, request: Request) -> None:
         """Wait for more of a request's body."""
 
+    def before_piece(self) -> None:
+        """Let other transfers have their turn."""
+
     def send(self, data: bytes, *, more: bool = False) -> None:
         """Send all of `data`."""
 
@@ -62,9 +66,14 @@ class Exchange:
     _status = ""
     _headers: Iterable[tuple[str, str]] = ()
     _left_bytes: int | None = None
+    # How much of the body the application keeps in memory, if it says so.
+    kept_bytes = 0
     connection_handler: ConnectionHandler | None = None
 
-    def __init__(self, client: Client, request: Request, *, keeps_alive: bool) -> None:
+    def __init__(
+        self, client: Client, request: Request, transfer: Transfer, *, keeps_alive: bool
+    ) -> None:
+        self._transfer = transfer
         self._client = client
         self._request = request
         self._keeps_alive = keeps_alive
@@ -77,10 +86,10 @@ class Exchange:
         Raises:
             BodyCutOffError: The body ended before it was complete.
         """
-        wanted = sys.maxsize if size is None or size < 0 else size
+        wanted = limit = sys.maxsize if size is None or size < 0 else size
         request = self._request
         pieces: list[bytes] = []
-        while wanted > 0 and (request.body or (not request.is_complete and self._receive())):
+        while wanted > 0 and (request.body or self._receive(limit - wanted)):
             self._awaits_continue = False
             piece = request.body.popleft()
             if len(piece) > wanted:
@@ -89,6 +98,10 @@ class Exchange:
             pieces.append(piece)
             wanted -= len(piece)
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+
+    def read1(self, size: int) -> bytes:
+        """Return up to `size` bytes, and wait only if none have arrived."""
+        return self.read(min(size, sum(map(len, self._request.body)))) if self._receive() else b""
 
     def readline(self, size: int | None = -1) -> bytes:
         """Return one line with its end, `size` bytes of it at most."""
@@ -117,13 +130,14 @@ class Exchange:
     def __iter__(self) -> Iterator[bytes]:
         return iter(self.readline, b"")
 
-    def _receive(self) -> bool:
+    def _receive(self, collected_bytes: int = 0) -> bool:
         """Wait until a piece of the body arrives; return False at its end."""
         request = self._request
         while not request.body and not request.is_complete:
             if self._awaits_continue:
                 self._awaits_continue = False
                 self._client.send(CONTINUE)
+            self._transfer.held_bytes = self.kept_bytes + collected_bytes
             self._client.receive_body(request)
         return bool(request.body)
 
@@ -200,6 +214,8 @@ class Exchange:
         if isinstance(response, list | tuple) and len(response) <= 1:
             only_length = len(response[0]) if response else 0
         for chunk in response:
+            if only_length is None:
+                self._client.before_piece()
             if chunk:
                 self._write(chunk, only_length)
         if not self._is_head_sent:
@@ -234,6 +250,7 @@ class Exchange:
             self._left_bytes -= len(chunk)
         elif self._is_chunked:
             chunk = b"%x\r\n%b\r\n" % (len(chunk), chunk)
+        self._transfer.held_bytes = len(chunk)
         if head and len(chunk) > COALESCE_BYTES_MAX:
             self._client.send(head, more=True)
             head = b""

@@ -182,6 +182,8 @@ def _stage(
         digests.update(chunk)
         head += chunk
         if len(head) > settings.RS3GW_INLINE_BODY_MAX_BYTES:
+            # The rest may take long to arrive.
+            del chunk
             return _stage_file(new_file(), head, iterator, digests, size_max_bytes)
     if not disk_reserve.has_database_space(int(clock.monotonic() * 10)):
         raise StorageFull.because("The body cannot be written", disk_reserve.disk_full_error())
@@ -196,7 +198,8 @@ def _stage_file(
     size_max_bytes: int,
 ) -> StagedBody:
     try:
-        file.write(head)
+        file.write(bytes(head))
+        head.clear()
         with contextlib.closing(parallel_digests.hashed(rest, digests)) as hashed:
             for chunk in hashed:
                 file.write(chunk)

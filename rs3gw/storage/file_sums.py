@@ -8,12 +8,12 @@ import contextlib
 import errno
 import hashlib
 import os
-import threading
+from collections import deque
 from collections.abc import Iterator
 from functools import partial
 from typing import IO, NamedTuple, TypeVar
 
-from rs3gw.common import clock, process_state
+from rs3gw.common import clock, crowd, process_state
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums, crc, unpack
 from rs3gw.storage.disks.body_folders import BodyFile
 
@@ -26,12 +26,7 @@ CACHE_ENTRIES_MAX = 4096
 T = TypeVar("T")
 
 
-class _Buffer(threading.local):
-    def __init__(self) -> None:
-        self.view = memoryview(bytearray(READ_BYTES))
-
-
-_buffer = _Buffer()
+_spare_buffers: deque[memoryview] = process_state.resettable(deque(maxlen=16))
 _checked_at: dict[tuple[object, ...], float] = process_state.resettable({})
 # For file systems without extended attributes.
 _sums_in_memory: dict[tuple[object, ...], BlockSums] = process_state.resettable({})
@@ -86,7 +81,8 @@ def read_range(file: BodyFile, sha256: str, start: int, length: int) -> Iterator
             verify_range(file, sha256, start, step)
             length -= step
             while step > 0:
-                chunk = file.run(partial(_read_at, file, min(READ_BYTES, step), start))
+                size_bytes = min(crowd.piece_bytes(READ_BYTES), step)
+                chunk = file.run(partial(_read_at, file, size_bytes, start))
                 if not chunk:
                     raise OSError(errno.EIO, "it is shorter than it was")
                 start, step = start + len(chunk), step - len(chunk)
@@ -122,13 +118,14 @@ def _load_block_sums(file: IO[bytes], state: _FileState) -> BlockSums | None:
 
 def _iter_chunks(file: IO[bytes], start: int, end: int) -> Iterator[memoryview]:
     """Yield a range of a file; each piece is valid until the next one is read."""
-    while start < end:
-        view = _buffer.view[: end - start]
-        size_bytes = os.preadv(file.fileno(), [view], start)
-        if not size_bytes:
-            return
+    try:
+        buffer = _spare_buffers.pop()
+    except IndexError:
+        buffer = memoryview(bytearray(READ_BYTES))
+    while start < end and (size_bytes := os.preadv(file.fileno(), [buffer[: end - start]], start)):
         start += size_bytes
-        yield view[:size_bytes]
+        yield buffer[:size_bytes]
+    _spare_buffers.append(buffer)
 
 
 def _blocks_match(file: IO[bytes], sums: BlockSums, blocks: range) -> bool:

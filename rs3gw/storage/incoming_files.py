@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
+from rs3gw.common import crowd
 from rs3gw.storage import disk_reserve, file_sums, writeback
 from rs3gw.storage.core.block_sums import BlockHasher, BlockSums
 from rs3gw.storage.core.disk_choice import order_for_writing
@@ -77,7 +78,7 @@ class IncomingFile:
         self._buffer.append(chunk)
         self._buffered_bytes += len(chunk)
         self.size_bytes += len(chunk)
-        if self._buffered_bytes > self._buffer_bytes_max:
+        if self._buffered_bytes > self._buffer_bytes_max or crowd.is_present():
             self._report_write(self._flush(None))
 
     def finish(self) -> tuple[Folder, Path]:

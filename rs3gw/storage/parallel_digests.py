@@ -5,6 +5,7 @@ import queue
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator
 
+from rs3gw.common import crowd
 from rs3gw.storage.core.checksums import Digests
 
 # Starting threads does not pay for less.
@@ -22,7 +23,7 @@ def hashed(chunks: Iterable[bytes], digests: Digests) -> Generator[bytes, None, 
     for chunk in iterator:
         digests.update(chunk)
         yield chunk
-        if digests.size_bytes >= THREADS_AFTER_BYTES:
+        if digests.size_bytes >= THREADS_AFTER_BYTES and not crowd.is_present():
             yield from _hashed_in_threads(iterator, digests)
             return
 

@@ -20,7 +20,7 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
 from django.db import OperationalError
 
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
@@ -278,7 +278,7 @@ class S3Endpoint:
             while length > 0:
                 try:
                     with self._translated_errors():
-                        chunk = stream.read(min(READ_BYTES, length))
+                        chunk = stream.read(min(crowd.piece_bytes(READ_BYTES), length))
                     if not chunk:
                         raise self._failure("a body ended early")
                 except BodyStoreDown:

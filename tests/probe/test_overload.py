@@ -14,7 +14,7 @@ from tests.bench.backlog_bench import Watch
 from tests.probe.cluster import DevCluster, wait_until
 from tests.probe.objects import body_of, list_all, put_many, wait_for_bodies
 
-# The default is to run 28 requests and let 128 wait; four times that come.
+# A process runs 28 requests and lets up to 128 wait; four times that come.
 CLIENTS = 624
 LOAD_SECONDS = 6.0
 BACKLOG_EVENTS = 10_000
@@ -27,7 +27,8 @@ OBJECT_BYTES = 4 * 1024
 @pytest.fixture(scope="module")
 def pair():
     """Two nodes of one region that answer before they copy."""
-    with DevCluster(topology="us-east-1:2", mode="async") as running:
+    settings = {"RS3GW_REQUESTS_QUEUE_MAX": "128"}
+    with DevCluster(topology="us-east-1:2", mode="async", settings=settings) as running:
         running.wait_healthy()
         yield running
 

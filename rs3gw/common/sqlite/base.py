@@ -12,6 +12,7 @@ import os
 import re
 import shutil
 import sqlite3
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from functools import cache, cached_property, partial
 from itertools import islice
@@ -22,7 +23,7 @@ from django.db import Error, OperationalError
 from django.db.backends.sqlite3 import base
 from django.db.transaction import TransactionManagementError
 
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.wal_sync import BEGUN, HAS_FAILED, SYNCED, WRITTEN, WalSync
 
@@ -40,6 +41,11 @@ PRAGMAS = (
 )
 _READS = re.compile(r"^\s*(SELECT|PRAGMA|EXPLAIN|SAVEPOINT|RELEASE|ROLLBACK)\b", re.IGNORECASE)
 _wal_sync_of = cache(WalSync)
+SPARE_CONNECTIONS_MAX = 32
+# Open connections that no thread uses, by file and pragmas. A new one would read the whole schema.
+_spare: defaultdict[tuple[str, str], deque[sqlite3.Connection]] = process_state.resettable(
+    defaultdict(lambda: deque(maxlen=SPARE_CONNECTIONS_MAX))
+)
 
 
 @cache
@@ -239,6 +245,26 @@ class DatabaseWrapper(base.DatabaseWrapper):
                 wal.sync(numbers[BEGUN], may_repair=True)
         elif numbers[SYNCED] < numbers[BEGUN]:
             wal.sync(numbers[BEGUN])
+
+    def share_connection(self) -> None:
+        """Leave the connection to other threads, unless it is in use; the next query takes one."""
+        raw = self.connection
+        if raw is None or raw.in_transaction or self.in_atomic_block or self.open_iterators:
+            return
+        if self._syncs_later or self.is_in_memory_db():
+            return
+        if self._writer_lock is not None:
+            self._writer_lock.close()
+        self.connection = None
+        self._spare_connections().append(raw)
+
+    def _spare_connections(self) -> deque[sqlite3.Connection]:
+        return _spare[self.settings_dict["NAME"], self.settings_dict["OPTIONS"]["init_command"]]
+
+    def get_new_connection(self, conn_params: dict[str, Any]) -> Any:
+        with contextlib.suppress(IndexError):
+            return self._spare_connections().pop()
+        return super().get_new_connection(conn_params)
 
     def init_connection_state(self) -> None:
         super().init_connection_state()

@@ -20,7 +20,7 @@ from replication.log.errors import WritesHeld
 from replication.log.visibility import latest_changes
 from replication.models import CopyJob
 from replication.regions.copying.api import CopyJobSerializer
-from rs3gw.common import typed_values
+from rs3gw.common import crowd, typed_values
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
 from rs3gw.common.units import parse_count
@@ -226,7 +226,7 @@ class ContentView(APIView):
 
 def _read_chunks(request: Request, length: int) -> Iterator[bytes]:
     received = 0
-    while chunk := request.read(READ_BYTES):
+    while chunk := request.read(crowd.piece_bytes(READ_BYTES)):
         received += len(chunk)
         yield chunk
     if received != length:

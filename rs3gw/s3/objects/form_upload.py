@@ -1,18 +1,14 @@
 """PostObject: uploads by a browser form."""
 
 import re
-import threading
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from functools import lru_cache
 from urllib.parse import urlencode, urlsplit
 
-from django.conf import settings
 from django.http import HttpResponse
 from django.utils.encoding import iri_to_uri
 
 from replication.log.writes import bucket_consistency, object_writes
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.s3 import authentication, authorization, encryption, ignored_headers, quota_checks
 from rs3gw.s3.core import known_headers, name_checks, xml
 from rs3gw.s3.core.errors import S3Error
@@ -29,8 +25,6 @@ from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage.core.objects import Entry
 
 _HEADER_NAME = re.compile(r"[!#$%&'*+.^_`|~0-9a-z-]{1,200}")
-# At most this fraction of concurrent requests may be forms that are being read.
-FORMS_SHARE = 4
 _REDIRECTS = ("success_action_redirect", "redirect")
 # Form fields that become headers of a PutObject.
 _HEADER_FIELDS = frozenset(
@@ -62,8 +56,7 @@ def post_object(request: S3Request) -> HttpResponse:
     """Store the file of a form. The form is signed, not the request."""
     bucket = request.bucket
     boundary = boundary_of(request.headers.get("content-type", ""))
-    with limit_concurrent_forms():
-        form = read_form(request.environ["wsgi.input"].read, boundary)
+    form = read_form(crowd.piece_reader(request.environ["wsgi.input"]), boundary)
     fields = with_filename(form.fields, form.filename)
     if not fields.get("key"):
         raise S3Error(
@@ -104,26 +97,6 @@ def post_object(request: S3Request) -> HttpResponse:
     add_checksum_headers(response, entry)
     encryption.add_encryption_headers(response, entry.headers.encryption)
     return response
-
-
-@lru_cache(maxsize=1)
-def _form_slots() -> threading.BoundedSemaphore:
-    return threading.BoundedSemaphore(max(1, settings.RS3GW_PROCESS_REQUESTS_MAX // FORMS_SHARE))
-
-
-@contextmanager
-def limit_concurrent_forms() -> Iterator[None]:
-    """Limit how many forms are read at once.
-
-    Other requests are authenticated before their body is read. The signature of a form is inside
-    its body, so anonymous clients could occupy all threads by sending forms slowly.
-    """
-    if not _form_slots().acquire(blocking=False):
-        raise S3Error("SlowDown", "Too many forms are being read. Please reduce your request rate.")
-    try:
-        yield
-    finally:
-        _form_slots().release()
 
 
 def _form_to_put_request(request: S3Request, fields: Mapping[str, str]) -> S3Request:

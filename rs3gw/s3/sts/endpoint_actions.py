@@ -15,7 +15,6 @@ from rs3gw.s3.accounts.sessions import Session
 from rs3gw.s3.core import known_headers, signature_v4, xml
 from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.models import S3Group, S3Policy
-from rs3gw.s3.objects.form_upload import limit_concurrent_forms
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response
@@ -51,8 +50,7 @@ def handle_request(request: S3Request) -> tuple[str, S3Response]:
     action = request.operation = "Unknown"
     headers = {**_HEADERS, "x-amzn-RequestId": request.request_id}
     try:
-        with limit_concurrent_forms():
-            body = read_document(request, bytes_max=BODY_BYTES_MAX)
+        body = read_document(request, bytes_max=BODY_BYTES_MAX)
         request.declared_sha256 = hashlib.sha256(body).hexdigest()
         form_pairs = signature_v4.parse_query(body.decode(errors="replace"))
         parameters = dict(request.query_pairs + form_pairs)

@@ -14,7 +14,7 @@ from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.errors import is_unsupported, translate_errors
 from replication.repair.healing.body_requests import Paced
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.common.s3_client.listing_times import dated_objects
 from rs3gw.common.s3_client.multipart_upload import (
@@ -190,7 +190,7 @@ class EndpointStore:
             with closing(response["Body"]) as body:
                 try:
                     yield from blocks.decode(
-                        body.iter_chunks(READ_BYTES), copy.sha256, start, length
+                        body.iter_chunks(crowd.piece_bytes(READ_BYTES)), copy.sha256, start, length
                     )
                 finally:
                     # Reads go on when the disk is full.

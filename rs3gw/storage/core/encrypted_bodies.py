@@ -41,6 +41,27 @@ class FrameSpan:
     skip_bytes: int
 
 
+class _Frame:
+    """Collects the bytes of one frame and no more, because thousands of streams may be open."""
+
+    def __init__(self, size_bytes: int) -> None:
+        self._size_bytes = size_bytes
+        self._data = b""
+
+    def __len__(self) -> int:
+        return len(self._data)
+
+    def fill(self, data: memoryview) -> memoryview:
+        """Add what fits, and return the rest."""
+        room = self._size_bytes - len(self._data)
+        self._data += data[:room]
+        return data[room:]
+
+    def take(self) -> bytes:
+        data, self._data = self._data, b""
+        return data
+
+
 def frame_count(size_bytes: int) -> int:
     """Return the number of frames; an empty body has one."""
     return max(1, -(-size_bytes // FRAME_BYTES))
@@ -73,17 +94,14 @@ def encrypt_stream(chunks: Iterable[bytes], key: bytes, salt: bytes) -> Iterator
     assert len(key) == KEY_BYTES and len(salt) == SALT_BYTES
     cipher = AESGCM(key)
     yield MAGIC + salt
-    buffer = bytearray()
-    number = 0
+    frame, number, more = _Frame(FRAME_BYTES), 0, _associated_data(is_last=False)
     for chunk in chunks:
-        buffer += chunk
+        rest = memoryview(chunk)
         # A full frame is held back until more follows: it may be the last one.
-        while len(buffer) > FRAME_BYTES:
-            frame = bytes(buffer[:FRAME_BYTES])
-            del buffer[:FRAME_BYTES]
-            yield cipher.encrypt(_nonce(salt, number), frame, _associated_data(is_last=False))
+        while rest := frame.fill(rest):
+            yield cipher.encrypt(_nonce(salt, number), frame.take(), more)
             number += 1
-    yield cipher.encrypt(_nonce(salt, number), bytes(buffer), _associated_data(is_last=True))
+    yield cipher.encrypt(_nonce(salt, number), frame.take(), _associated_data(is_last=True))
 
 
 def salt_of(head: bytes) -> bytes:
@@ -108,16 +126,18 @@ def decrypt_frames(
     cipher = AESGCM(key)
     last = frame_count(size_bytes) - 1
     number = first_frame
-    buffer = bytearray()
+    frame = _Frame(_STORED_FRAME_BYTES)
     for chunk in stored:
-        buffer += chunk
-        while number < last and len(buffer) >= _STORED_FRAME_BYTES:
-            yield _decrypt(cipher, salt, number, bytes(buffer[:_STORED_FRAME_BYTES]), is_last=False)
-            del buffer[:_STORED_FRAME_BYTES]
+        rest = frame.fill(memoryview(chunk))
+        while number < last and len(frame) == _STORED_FRAME_BYTES:
+            yield _decrypt(cipher, salt, number, frame.take(), is_last=False)
             number += 1
-    if number == last and buffer:
-        yield _decrypt(cipher, salt, number, bytes(buffer), is_last=True)
-    elif buffer:
+            rest = frame.fill(rest)
+        if rest:
+            raise DecryptionFailed("the body goes on after its last frame")
+    if number == last and frame:
+        yield _decrypt(cipher, salt, number, frame.take(), is_last=True)
+    elif frame:
         raise DecryptionFailed("the body ends in the middle of a frame")
 
 

@@ -19,7 +19,7 @@ from tests.integration.s3.node_process import ACCESS_KEY, SECRET_KEY
 
 # A quarter of the requests that a node runs at once, by its defaults.
 # Seven in each of the two web processes; how connections spread over them is open.
-FORMS_AT_ONCE = 14
+SLOW_FORMS = 70
 BODY = b"posted \x00\xff\r\n--bytes"
 
 
@@ -260,10 +260,8 @@ def test_slow_anonymous_forms_do_not_block_other_requests(node, s3, bucket):
     ).encode()
     with ExitStack() as stack:
         slow = []
-        for _ in range(FORMS_AT_ONCE + 1):
+        for _ in range(SLOW_FORMS):
             slow.append(socket.create_connection(("127.0.0.1", node.port), timeout=20))
             stack.enter_context(slow[-1]).sendall(head)
-        refused, _, _ = select.select(slow, [], [], 20)
-        assert {one.recv(4096)[:13] for one in refused} == {b"HTTP/1.1 503 "}
-        assert len(slow) - len(refused) >= FORMS_AT_ONCE // 2
         s3.put_object(Bucket=bucket, Key="k", Body=b"x")
+        assert not select.select(slow, [], [], 0)[0]

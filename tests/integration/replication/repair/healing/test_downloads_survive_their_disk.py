@@ -133,7 +133,7 @@ def test_client_that_reads_too_slowly_to_make_its_socket_ready_is_served(
             return []
 
     polling = SimpleNamespace(poll=NeverReady, POLLOUT=select.POLLOUT)
-    monkeypatch.setattr("rs3gw.server.disk_downloads.select", polling)
+    monkeypatch.setattr("rs3gw.server.transfers.select", polling)
     reads.folder = None
     with connect()() as client:
         assert client.ask(get("large")).body == DATA

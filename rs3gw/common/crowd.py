@@ -1,0 +1,39 @@
+"""Sizes buffers by the number of long transfers in this process.
+
+Large pieces make a single transfer fast. But a transfer keeps its latest piece while it waits for
+its client, so thousands of them need small ones.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+# More transfers than this are a crowd.
+FEW = 16
+PIECE_BYTES_MIN = 64 * 1024
+# The HTTP server adds and removes them.
+transfers: set[object] = set()
+
+
+def is_present() -> bool:
+    return len(transfers) > FEW
+
+
+def piece_bytes(usual_bytes: int) -> int:
+    """Return how much of a body to read at once."""
+    count = len(transfers)
+    if count <= FEW:
+        return usual_bytes
+    # With few different sizes, freed memory can be used again.
+    return max(min(PIECE_BYTES_MIN, usual_bytes), usual_bytes >> (count // FEW).bit_length())
+
+
+def piece_reader(stream: Any) -> Callable[[int], bytes]:
+    """Return a `read` for `wsgi.input`. In a crowd it returns what has arrived, even if less."""
+    read_some = getattr(stream, "read1", stream.read)
+    return lambda size_bytes: (read_some if is_present() else stream.read)(size_bytes)
+
+
+def report_kept(stream: Any, size_bytes: int) -> None:
+    """Tell the server how much of `wsgi.input` the caller keeps in memory; it limits the sum."""
+    if hasattr(stream, "kept_bytes"):
+        stream.kept_bytes = size_bytes
