@@ -1,6 +1,7 @@
 """Reads an object's bytes from the database, the disk, an S3 endpoint or a member."""
 
 import logging
+from collections import deque
 from collections.abc import Iterable, Iterator
 from functools import partial
 
@@ -140,13 +141,14 @@ def open_body(
     """
     wanted = entry.size_bytes - start if length is None else length
     chunks = _open_bodies(entry, start, wanted, _data_key(entry, key))
-    first = next(chunks, b"")
-    return _prepend_chunk(first, chunks)
+    return _prepend_chunk(next(chunks, b""), chunks)
 
 
 def _prepend_chunk(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
     if first:
         yield first
+    # The rest may take long to send.
+    del first
     yield from rest
 
 
@@ -323,7 +325,9 @@ def _fetch_from_members(sha256: str, size_bytes: int, start: int, length: int) -
     """
     sent, searching_since = 0, clock.monotonic()
     without: set[str] = set()
-    for node in body_sources(sha256):
+    nodes = deque(body_sources(sha256))
+    while nodes:
+        node, sent_before = nodes.popleft(), sent
         left_seconds = FIND_SECONDS_MAX - (clock.monotonic() - searching_since)
         if left_seconds <= 0:
             break
@@ -336,6 +340,9 @@ def _fetch_from_members(sha256: str, size_bytes: int, start: int, length: int) -
             return
         if source.has_none:
             without.add(node.node_id)
+        elif sent > sent_before:
+            # It ends a response that is not read for a while, as happens with a very slow client.
+            nodes.append(node)
     if covers_all_members(without):
         raise BodyLost
     raise BodyMissing

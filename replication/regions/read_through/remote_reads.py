@@ -25,7 +25,7 @@ from replication.regions.region_endpoints import (
     PieceRequest,
 )
 from replication.regions.secrets_between_regions import unseal_from_region
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.storage import key_heads, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry
 from rs3gw.storage.models import Bucket
@@ -111,7 +111,7 @@ def open_body(
     region: str, bucket: Bucket, entry: Entry, span: tuple[int, int], data_key: bytes | None
 ) -> Iterator[bytes]:
     """Return a range of a version from `find_remote_version`; its first piece is prefetched."""
-    end = sum(span)
+    end, piece_bytes = sum(span), crowd.piece_bytes(PIECE_BYTES)
 
     def read(start: int) -> bytes:
         question: PieceRequest = {
@@ -121,7 +121,7 @@ def open_body(
             "dot": (entry.actor, entry.seq),
             "data_key": (data_key or b"").hex(),
             "start": start,
-            "length": min(PIECE_BYTES, end - start),
+            "length": min(piece_bytes, end - start),
         }
         try:
             with _read_slot(_pieces, READ_PIECE.timeout_seconds):
@@ -134,7 +134,7 @@ def open_body(
             raise ReadRefused(f"The object was changed in {region} while it was read. Retry.")
         return data
 
-    pieces = map(read, range(span[0], end, PIECE_BYTES))
+    pieces = map(read, range(span[0], end, piece_bytes))
     return chain([next(pieces)], pieces)
 
 
