@@ -112,7 +112,7 @@ def main():
     more = {OTHERS[name]: installed_version(PACKAGES[name]) for name in clusters if name in OTHERS}
     if options.before:
         more[BEFORE] = f"commit {options.before}"
-    facts = report.facts(rounds=options.rounds, **more)
+    facts = report.facts(rounds=f"{options.rounds} of {options.seconds:g} s", **more)
     is_whole = set(SERVERS) <= set(clusters) and options.rows == ROWS and not options.all_nodes
     publish(facts, *compare(clusters, options), is_written=options.write_docs and is_whole)
     if options.write_docs and not is_whole:

@@ -1,6 +1,7 @@
 """The loads that clusters are compared with, and their rate and processor time."""
 
 import os
+import random
 import time
 from dataclasses import dataclass
 
@@ -11,6 +12,7 @@ from tests.bench.requests import (
     BUCKET,
     CONNECTIONS,
     LARGE_BYTES,
+    PAGE_KEYS,
     PART_BYTES,
     SMALL_BYTES,
     request,
@@ -20,7 +22,15 @@ from tests.bench.requests import (
 LARGE_OBJECTS, PARTS = 4, 8
 # More than any cluster accepts, so that no key or body is written twice.
 PUTS_PER_SECOND_MAX = 3200
-WARM_UP_SECONDS = 1.0
+PUT_BYTES_PER_SECOND_MAX = 200 * 2**20
+WARM_UP_SECONDS = BURST_SECONDS = 1.0
+# Long enough for a server to end its spare threads, and shorter than any idle timeout.
+PAUSE_SECONDS = 20.0
+KIB_100, MIB = 100 * 2**10, 2**20
+MIX_PERCENT = {"GET": 44, "HEAD": 30, "PUT": 15, "DELETE": 10, "LIST": 1}
+MIXED_SIZES = [SMALL_BYTES] * 11 + [KIB_100] * 4 + [MIB]
+MIXED_KEYS = [f"mixed/{number:03d}" for number in range(256)]
+LISTING = [("list-type", "2"), ("max-keys", str(PAGE_KEYS)), ("prefix", "mixed/")]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +52,34 @@ def signed(port, method, key, body=b"", *, signs_payload=False):
     return request(port, method, BUCKET, key, body=body, keys=KEYS, signs_payload=signs_payload)
 
 
+def _mixed_request(port, method, number):
+    if method == "LIST":
+        return request(port, "GET", BUCKET, query=LISTING, keys=KEYS)
+    size_bytes = MIXED_SIZES[number % len(MIXED_SIZES)] if method == "PUT" else 0
+    return signed(port, method, MIXED_KEYS[number], os.urandom(size_bytes))
+
+
+def mixed_fill(ports):
+    """Return, for a connection to each port, the requests that write its share of `MIXED_KEYS`."""
+    numbers = range(len(MIXED_KEYS))
+    return [
+        [_mixed_request(port, "PUT", number) for number in numbers[first :: len(ports)]]
+        for first, port in enumerate(ports)
+    ]
+
+
+def mixed_requests(ports, count):
+    """Return `count` requests of `MIX_PERCENT` for a connection to each port."""
+    rng = random.Random(1)
+    return [
+        [
+            _mixed_request(port, method, rng.randrange(len(MIXED_KEYS)))
+            for method in rng.choices(list(MIX_PERCENT), MIX_PERCENT.values(), k=count)
+        ]
+        for port in ports
+    ]
+
+
 class Turn:
     """One round of loads on one cluster. Every body is new, since some servers deduplicate.
 
@@ -55,7 +93,7 @@ class Turn:
     def __init__(self, cluster, prefix, seconds, *, uses_all_nodes=False):
         self._cluster, self._prefix, self._seconds = cluster, prefix, seconds
         self._ports = cluster.ports if uses_all_nodes else cluster.ports[:1]
-        self._small_keys, self._large_keys = [], []
+        self._keys_by_size, self._large_keys = {}, []
 
     def run(self, rows):
         """Return the measurements of these rows; None for a row in which a request failed."""
@@ -63,8 +101,14 @@ class Turn:
             "put": self._put,
             "get": lambda: self._on_small_keys("GET"),
             "head": lambda: self._on_small_keys("HEAD"),
+            "burst": self._burst,
             "delete": lambda: self._on_small_keys("DELETE"),
             "put-one": lambda: self._put_small("one", 1, self._seconds)[0],
+            "put-100k": lambda: self._put(KIB_100),
+            "get-100k": lambda: self._on_small_keys("GET", KIB_100),
+            "put-1m": lambda: self._put(MIB),
+            "get-1m": lambda: self._on_small_keys("GET", MIB),
+            "mixed": self._mixed,
             "put-large": lambda: self._put_large(1),
             "put-signed": lambda: self._put_large(1, signs_payload=True),
             "put-large-4": lambda: self._put_large(4),
@@ -103,25 +147,41 @@ class Turn:
         )
         return None if result.failures else found, result.answers
 
-    def _put_small(self, name, connections, seconds):
-        count = max(1, int(PUTS_PER_SECOND_MAX * seconds / connections))
+    def _put_small(self, name, connections, seconds, size_bytes=SMALL_BYTES):
+        rate_max = min(PUTS_PER_SECOND_MAX, PUT_BYTES_PER_SECOND_MAX / size_bytes)
+        count = max(1, int(rate_max * seconds / connections))
         keys = [
             [f"{self._prefix}/{name}{connection:02d}/{number:05d}" for number in range(count)]
             for connection in range(connections)
         ]
-        puts = self._requests("PUT", keys, SMALL_BYTES)
+        puts = self._requests("PUT", keys, size_bytes)
         found, answers = self._send(puts, seconds=seconds, repeats=False)
         return found, [own[:written] for own, written in zip(keys, answers, strict=True)]
 
-    def _put(self):
-        found, self._small_keys = self._put_small("small", CONNECTIONS, self._seconds)
+    def _put(self, size_bytes=SMALL_BYTES):
+        found, keys = self._put_small(f"{size_bytes}-", CONNECTIONS, self._seconds, size_bytes)
+        self._keys_by_size[size_bytes] = keys
         return found
 
-    def _on_small_keys(self, method):
-        if not self._small_keys:
-            self._put()
-        requests = self._requests(method, self._small_keys)
+    def _written_keys(self, size_bytes):
+        if size_bytes not in self._keys_by_size:
+            self._put(size_bytes)
+        return self._keys_by_size[size_bytes]
+
+    def _on_small_keys(self, method, size_bytes=SMALL_BYTES):
+        requests = self._requests(method, self._written_keys(size_bytes))
         return self._send(requests, seconds=self._seconds, repeats=method != "DELETE")[0]
+
+    def _burst(self):
+        gets = self._requests("GET", self._written_keys(SMALL_BYTES))
+        return self._send(gets, seconds=BURST_SECONDS, pause_seconds=PAUSE_SECONDS)[0]
+
+    def _mixed(self):
+        ports = [self._port(connection) for connection in range(CONNECTIONS)]
+        self._send(mixed_fill(ports))
+        count = max(1, int(PUTS_PER_SECOND_MAX * self._seconds / CONNECTIONS))
+        requests = mixed_requests(ports, count)
+        return self._send(requests, seconds=self._seconds, repeats=False, allows_missing=True)[0]
 
     def _put_large(self, connections, *, signs_payload=False):
         keys = [

@@ -22,8 +22,14 @@ LOADS = {
     "put": Row("`PUT` of 4 KiB, 16 clients", "/s"),
     "get": Row("`GET` of 4 KiB, 16 clients", "/s"),
     "head": Row("`HEAD`, 16 clients", "/s"),
+    "burst": Row("`GET` of 4 KiB, 16 clients, after a pause", "/s", is_in_readme=False),
     "delete": Row("`DELETE`, 16 clients", "/s"),
     "put-one": Row("`PUT` of 4 KiB, one client", "/s"),
+    "put-100k": Row("`PUT` of 100 KiB, 16 clients", "/s"),
+    "get-100k": Row("`GET` of 100 KiB, 16 clients", "/s", is_in_readme=False),
+    "put-1m": Row("`PUT` of 1 MiB, 16 clients", "/s"),
+    "get-1m": Row("`GET` of 1 MiB, 16 clients", "/s", is_in_readme=False),
+    "mixed": Row("mixed load, 16 clients", "/s"),
     "put-large": Row("`PUT` of 64 MiB, one client", "MB/s"),
     "put-signed": Row("`PUT` of 64 MiB, one client, signed payload", "MB/s", is_in_readme=False),
     "put-large-4": Row("`PUT` of 64 MiB, 4 clients", "MB/s", is_in_readme=False),
@@ -91,7 +97,8 @@ def rates(figures):
 
 def processor_times(figures):
     """Return the table of the processor time that all nodes together spend on a request."""
-    rows = {key: Row(row.title, "ms") for key, row in LOADS.items()}
+    # That of a burst includes its pause.
+    rows = {key: Row(row.title, "ms") for key, row in LOADS.items() if key != "burst"}
     return _comparison("Processor time of a request", figures, rows, shows_rates=False)
 
 

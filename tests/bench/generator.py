@@ -28,12 +28,15 @@ class Load:
         seconds: How long they repeat; None to send each once.
         allows_missing: Whether 404 is a good answer, as it is where others delete the keys.
         repeats: Whether a connection that has time left starts its requests again.
+        pause_seconds: If set, each connection first sends one request that is not counted, and
+            then stays open and silent for this long.
     """
 
     requests: list[list[bytes]]
     seconds: float | None = None
     allows_missing: bool = False
     repeats: bool = True
+    pause_seconds: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +91,15 @@ class _Connection:
         self._left = None
         self.write()
         return True
+
+    def use_once(self, scratch):
+        """Send the first request, which must be small, and wait for its answer."""
+        self.begin()
+        self.sock.settimeout(SILENCE_SECONDS_MAX)
+        while not self.read(scratch):
+            pass
+        self.sock.setblocking(False)
+        self._next = self.answers = 0
 
     def write(self):
         """Send what the kernel takes; return whether all is sent."""
@@ -170,6 +182,11 @@ def _answers(ports, load, start):
     ]
     scratch = memoryview(bytearray(READ_BYTES))
     start.wait()
+    if load.pause_seconds:
+        resume_at = time.monotonic() + load.pause_seconds
+        for connection in connections:
+            connection.use_once(scratch)
+        time.sleep(max(0.0, resume_at - time.monotonic()))
     began = time.monotonic()
     deadline = began + (load.seconds or 600)
     selector = selectors.EpollSelector()

@@ -14,7 +14,7 @@ import sys
 import time
 
 from tests.bench import generator, report
-from tests.bench.cluster_loads import signed
+from tests.bench.cluster_loads import KIB_100, MIB, mixed_fill, mixed_requests, signed
 from tests.bench.clusters import Rs3gw
 from tests.bench.requests import SMALL_BYTES
 from tests.servers import wait_until
@@ -27,7 +27,8 @@ ARRIVE_SECONDS, IDLE_SECONDS = 120, 5
 SETTINGS = {"RS3GW_REPLICATION_MODE": "async", "RS3GW_WEB_PROCESSES": "1"}
 # The first scrub, which is weekly afterwards, would read all objects during the measurement.
 SETTINGS["RS3GW_HEAL_INTERVAL"] = "3600"
-TITLES = {"GET": "`GET` of 4 KiB", "PUT": "`PUT` of 4 KiB, `async`"}
+# Each size in bytes, and its number of writes as a share of `--writes`.
+SIZES = {"4 KiB": (SMALL_BYTES, 1.0), "100 KiB": (KIB_100, 0.25), "1 MiB": (MIB, 0.05)}
 
 
 def rate_with_a_core_each(requests, node_seconds, *, elapsed_seconds, idle_share):
@@ -37,10 +38,6 @@ def rate_with_a_core_each(requests, node_seconds, *, elapsed_seconds, idle_share
     That work, `idle_share` of a core, is counted by the second instead.
     """
     return requests * (1 - idle_share) / (max(node_seconds) - idle_share * elapsed_seconds)
-
-
-def _all_succeed(ports, requests):
-    return not generator.run_on(ports, generator.Load(requests)).failures
 
 
 def _have_arrived(cluster, keys):
@@ -56,12 +53,16 @@ def _idle_share(cluster):
     return (sum(cluster.processor_seconds()) - before) / IDLE_SECONDS / len(cluster.ports)
 
 
-def _rate(cluster, idle_share, requests, written_keys=()):
+def _rate(cluster, idle_share, requests, written_keys=(), **options):
     before, started = cluster.processor_seconds(), time.monotonic()
-    assert _all_succeed(cluster.ports * CONNECTIONS_PER_NODE, requests), "requests failed"
+    load = generator.Load(requests, **options)
+    assert not generator.run_on(cluster.ports * CONNECTIONS_PER_NODE, load).failures, (
+        "requests failed"
+    )
+    cluster.wait_until_quiet(ARRIVE_SECONDS)
     if written_keys:
         wait_until(
-            lambda: cluster.wait_until_quiet() and _have_arrived(cluster, written_keys),
+            lambda: _have_arrived(cluster, written_keys) and cluster.wait_until_quiet(),
             seconds=ARRIVE_SECONDS,
             what="every node has every write",
         )
@@ -79,9 +80,9 @@ def _keys(cluster, prefix, writes_per_node):
     return [[f"{prefix}/{own:02d}/{number:05d}" for number in range(count)] for own in connections]
 
 
-def _write(cluster, idle_share, keys):
+def _write(cluster, idle_share, keys, size_bytes=SMALL_BYTES):
     puts = [
-        [signed(port, "PUT", key, os.urandom(SMALL_BYTES)) for key in own]
+        [signed(port, "PUT", key, os.urandom(size_bytes)) for key in own]
         for port, own in zip(itertools.cycle(cluster.ports), keys)
     ]
     return _rate(cluster, idle_share, puts, keys)
@@ -96,30 +97,42 @@ def _read(cluster, idle_share, keys):
     return _rate(cluster, idle_share, gets)
 
 
+def _mixed(cluster, idle_share, requests_per_node):
+    ports = cluster.ports * CONNECTIONS_PER_NODE
+    _rate(cluster, idle_share, mixed_fill(ports))
+    requests = mixed_requests(ports, max(1, requests_per_node // CONNECTIONS_PER_NODE))
+    return _rate(cluster, idle_share, requests, allows_missing=True)
+
+
 def measure(nodes, rounds, writes_per_node):
-    """Return the median rates of a region, by method."""
+    """Return the median rates of a region, by load."""
+    rates = {}
     with Rs3gw(nodes, settings=SETTINGS) as cluster:
         _write(cluster, 0.0, _keys(cluster, "warm", writes_per_node // 4))
         idle_share = _idle_share(cluster)
-        keys = [_keys(cluster, f"r{number}", writes_per_node) for number in range(rounds)]
-        writes = [_write(cluster, idle_share, own) for own in keys]
-        # Work that follows the writes must not count for the reads.
-        time.sleep(IDLE_SECONDS)
-        reads = [_read(cluster, idle_share, own) for own in keys]
+        for name, (size_bytes, share) in SIZES.items():
+            count = int(writes_per_node * share)
+            keys = [_keys(cluster, f"r{number}-{size_bytes}", count) for number in range(rounds)]
+            writes = [_write(cluster, idle_share, own, size_bytes) for own in keys]
+            # Work that follows the writes must not count for the reads.
+            time.sleep(IDLE_SECONDS)
+            rates[f"`GET` of {name}"] = [_read(cluster, idle_share, own) for own in keys]
+            rates[f"`PUT` of {name}, `async`"] = writes
+        rates["mixed load"] = [_mixed(cluster, idle_share, writes_per_node) for _ in range(rounds)]
     sys.stderr.write(f"{nodes} nodes: done\n")
-    return {"GET": statistics.median(reads), "PUT": statistics.median(writes)}
+    return {title: statistics.median(found) for title, found in rates.items()}
 
 
 def table(rates):
-    """Return rates by number of nodes and method, each with its ratio to the first column."""
+    """Return rates by number of nodes and load, each with its ratio to the first column."""
     first = next(iter(rates.values()))
     lines = [
         [title]
         + [
-            f"{report.number(found[method])} /s ({report.number(found[method] / first[method])})"
+            f"{report.number(found[title])} /s ({report.number(found[title] / first[title])})"
             for found in rates.values()
         ]
-        for method, title in TITLES.items()
+        for title in first
     ]
     columns = [f"{nodes} node{'s' * (nodes > 1)}" for nodes in rates]
     return report.table(["With one core for each node", *columns], lines)
@@ -141,7 +154,7 @@ def parse_options(words):
 def main():
     """Measure and publish."""
     options = parse_options(sys.argv[1:])
-    facts = report.facts(rounds=options.rounds)
+    facts = report.facts(rounds=f"{options.rounds} of {options.writes} small writes")
     rates = {nodes: measure(nodes, options.rounds, options.writes) for nodes in options.nodes}
     is_written = options.write_docs and options.nodes == NODE_COUNTS
     report.publish("node-counts", f"{facts}\n\n{table(rates)}", is_written)

@@ -77,3 +77,8 @@ def test_response_to_head_ends_without_its_body(serve):
 def test_closed_connection_raises_load_error(serve):
     with pytest.raises(generator.LoadError, match="closed in the middle"):
         generator.run(serve(b"HTTP"), generator.Load([[REQUEST]]))
+
+
+def test_request_before_a_pause_is_not_counted(serve):
+    load = generator.Load([[REQUEST] * 3, [REQUEST]], pause_seconds=0.01)
+    assert generator.run(serve(PLAIN), load).answers == [3, 1]
