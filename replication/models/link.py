@@ -60,6 +60,7 @@ class LinkCanary(models.Model):
     destination = models.CharField(max_length=63)
     sent_at = models.DateTimeField()
     took_seconds = models.FloatField(default=0.0)
+    round_trip_ms = models.FloatField(null=True, blank=True)
     error = models.TextField(blank=True, default="")
 
     class Meta:

@@ -325,8 +325,8 @@ CHAPTERS = {
         Page(
             "Links",
             "admin:replication_peerlink_changelist",
-            "Whether this node sends to a destination, and why not. Force it on or off.",
-            keywords="circuit breakers",
+            "Round trip and time left of each link, or why nothing is sent. Force it on or off.",
+            keywords="circuit breakers latency backlog",
         ),
         Page(
             "Event log",

@@ -9,11 +9,12 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
+from replication.log.admin.estimate_columns import AdminWithEstimates
 from replication.log.core.circuit_breaker import BreakerState, Outcome
 from replication.log.sending import link_breakers, operator_actions
 from replication.models import LinkState, PeerLink
 from rs3gw.common import clock
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, truncated_cell
+from rs3gw.common.web.admin import badge, state_badge, truncated_cell
 
 MINUTES_MAX = operator_actions.FORCE_SECONDS_MAX // 60
 MINUTES_DIGITS = 5
@@ -36,9 +37,20 @@ class ForceForm(ActionForm):
 
 
 @admin.register(PeerLink)
-class PeerLinkAdmin(ReadOnlyModelAdmin):
+class PeerLinkAdmin(AdminWithEstimates):
     list_title = "links"
-    list_display = ["destination", "status", "traffic", "why", "since", "next_probe", "forced"]
+    list_display = [
+        "destination",
+        "status",
+        "traffic",
+        "round_trip",
+        "backlog_left",
+        "first_copy",
+        "why",
+        "since",
+        "next_probe",
+        "forced",
+    ]
     list_filter = ["kind", "traffic", "state"]
     search_fields = ["destination"]
     search_help_text = "Search by node or region"
@@ -49,6 +61,9 @@ class PeerLinkAdmin(ReadOnlyModelAdmin):
         "kind",
         "traffic",
         "status",
+        "round_trip",
+        "backlog_left",
+        "first_copy",
         "why",
         "reason",
         "since",

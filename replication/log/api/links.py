@@ -1,5 +1,9 @@
 """`/api/cluster/links`: links to other nodes and regions, and how to force one open or closed."""
 
+from functools import cached_property
+from typing import Any
+
+from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 from rest_framework.exceptions import NotFound
 from rest_framework.request import Request
@@ -9,10 +13,22 @@ from replication.log.core.circuit_breaker import BreakerState
 from replication.log.sending import operator_actions
 from replication.log.sending.link_breakers import breaker_from_row
 from replication.log.sending.operator_actions import FORCE_SECONDS_DEFAULT, FORCE_SECONDS_MAX
+from replication.log.status import link_estimates
 from replication.models import LinkTraffic, PeerLink
 from rs3gw.common import clock
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
+
+
+class LinkEstimateSerializer(Serializer):
+    """A time left is 0 if there is nothing to do, and null if there is but nothing moves."""
+
+    round_trip_ms = serializers.FloatField(allow_null=True, help_text="null if it is not known.")
+    backlog_changes = serializers.IntegerField()
+    backlog_bytes = serializers.IntegerField()
+    backlog_seconds_left = serializers.FloatField(allow_null=True)
+    first_copy_objects_left = serializers.IntegerField()
+    first_copy_seconds_left = serializers.FloatField(allow_null=True)
 
 
 class LinkSerializer(ModelSerializer):
@@ -26,6 +42,7 @@ class LinkSerializer(ModelSerializer):
     effective_state = serializers.SerializerMethodField(
         help_text="The state in effect, including one that an operator has forced."
     )
+    estimate = serializers.SerializerMethodField(help_text="Of the destination as a whole.")
 
     class Meta:
         model = PeerLink
@@ -44,7 +61,16 @@ class LinkSerializer(ModelSerializer):
             "force",
             "force_until",
             "force_by",
+            "estimate",
         ]
+
+    @cached_property
+    def _estimates(self) -> dict[link_estimates.Link, link_estimates.LinkEstimate]:
+        return link_estimates.by_link()
+
+    @extend_schema_field(LinkEstimateSerializer)
+    def get_estimate(self, link: PeerLink) -> Any:
+        return LinkEstimateSerializer(self._estimates[link.kind, link.destination]).data
 
     def get_effective_state(self, link: PeerLink) -> str:
         return breaker_from_row(link).effective_state(clock.now()).value

@@ -15,10 +15,12 @@ from cluster.core.node import NodeState
 from cluster.services import worker_signs
 from replication.core.failure_causes import Cause
 from replication.core.rules import Rule
+from replication.log.errors import EventRefused
 from replication.log.member_endpoints import CANARY_PROBE_BYTES
-from replication.log.senders import Route
+from replication.log.senders import Route, Sender
 from replication.log.sending import lane_routes
 from replication.log.status import failures, selectors
+from replication.log.status.link_estimates import LIVE_CANARIES
 from replication.models import (
     CopyJob,
     CopyKind,
@@ -44,7 +46,6 @@ from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.common import check_hours, clock
 from rs3gw.common.background_tasks.task_states import TaskStatus
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.live_columns import LiveColumns
 
 # A check is overdue after two missed canaries or three missed comparisons.
 CANARY_INTERVALS = 2.5
@@ -59,7 +60,6 @@ LINK_STOPPED = "The link is paused, or waits for a decision."
 MEMBER, REGION = DestinationKind.MEMBER.value, DestinationKind.REGION.value
 Link = tuple[str, str]
 Incomplete = Sequence[tuple[Rule, Coverage]]
-_LIVE = LiveColumns(LinkCanary, "sent_at", "took_seconds", subject=["kind", "destination"])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,14 +125,26 @@ def _send_canary(lane: Lane, route: Route | None, *, is_written: bool) -> bool:
     started, error = clock.monotonic(), ""
     size_bytes = settings.RS3GW_INLINE_BODY_MAX_BYTES + 64 if is_written else CANARY_PROBE_BYTES
     try:
-        route.connect().canary(secrets.token_bytes(size_bytes))
+        sender = route.connect()
+        sender.canary(secrets.token_bytes(size_bytes))
     except cluster_transport.PeerError as failure:
         error = failure.message
-    _LIVE.save(
+    result = {"sent_at": clock.utcnow(), "took_seconds": clock.monotonic() - started}
+    LIVE_CANARIES.save(
         {"kind": lane.destination_kind, "destination": lane.destination},
-        {"sent_at": clock.utcnow(), "took_seconds": clock.monotonic() - started, "error": error},
+        {**result, "error": error, "round_trip_ms": None if error else _round_trip_ms(sender)},
     )
     return not error
+
+
+def _round_trip_ms(sender: Sender) -> float | None:
+    """Time the smallest request, on the connection that the canary has left open."""
+    started = clock.monotonic()
+    try:
+        sender.ping()
+    except (cluster_transport.PeerError, EventRefused):
+        return None
+    return round((clock.monotonic() - started) * 1000, 1)
 
 
 def link_statuses_after_grace() -> list[LinkSyncStatus]:
@@ -169,7 +181,8 @@ def link_statuses(
     """
     now, watch = clock.utcnow(), region_watch.contact_report(tasks)
     canaries = {
-        (row.kind, row.destination): row for row in _LIVE.all_current(LinkCanary.objects.all())
+        (row.kind, row.destination): row
+        for row in LIVE_CANARIES.all_current(LinkCanary.objects.all())
     }
     incomplete = coverage.incomplete_rules()
     compared, obstacles = _last_comparisons(incomplete), _out_of_sync_reasons(watch, incomplete)
