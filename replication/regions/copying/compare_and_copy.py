@@ -6,7 +6,9 @@ and context, as a lane would send them.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
+from functools import partial
 
 from django.conf import settings
 from django.db.models import Count, Sum
@@ -37,6 +39,7 @@ from replication.regions.copying import (
 )
 from replication.regions.copying.job_sender import send_events
 from replication.regions.copying.local_versions import Selection
+from replication.regions.copying.pages_ahead import PageQuestion, PagesAhead
 from replication.regions.core.copy_comparison import (
     MISPLACED,
     UNKNOWN_WRITE,
@@ -104,15 +107,22 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
             job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
         if not job.cursor_key and not job.is_dry_run:
             send_events(turn, sender, local_versions.bucket_setup_events(selection))
-        while turn.should_continue():
-            job.cursor_key = _compare_next_page(turn, sender, selection)
-            if not job.cursor_key:
-                # `should_continue` saves often enough; a commit for each small bucket is slow.
-                break
-            turn.save()
-        else:
+        if not _compare_bucket(turn, sender, selection):
             return
     turn.finish()
+
+
+def _compare_bucket(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> bool:
+    """Return whether the end of the bucket was reached within the turn."""
+    job = turn.job
+    with closing(PagesAhead(sender, partial(_read_question, job, selection))) as pages:
+        while turn.should_continue():
+            job.cursor_key = _compare_next_page(turn, sender, selection, pages)
+            if not job.cursor_key:
+                # `should_continue` saves often enough; a commit for each small bucket is slow.
+                return True
+            turn.save()
+    return False
 
 
 def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
@@ -144,7 +154,9 @@ def _count_totals(job: CopyJob, selections: Sequence[Selection]) -> None:
     job.total_objects, job.total_bytes = totals["objects"], int(totals["size"] or 0)
 
 
-def _compare_next_page(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> str:
+def _compare_next_page(
+    turn: Turn[CopyJob], sender: Sender, selection: Selection, pages: PagesAhead
+) -> str:
     """Compare and repair the next keys; return the last one, "" at the end of the bucket."""
     job = turn.job
     if reason := resending.bucket_refusal_reason(selection.ranked[0]):
@@ -153,11 +165,11 @@ def _compare_next_page(turn: Turn[CopyJob], sender: Sender, selection: Selection
         job.left += 1
         turn.set_error(f"{selection.bucket.name} was passed over. {reason}")
         return ""
-    result = _compare_page(job, sender, selection)
+    result = _compare_page(job, selection, pages)
     if result.differences and job.kind == CopyKind.VERIFY:
         # A difference that a second comparison does not find was only a change in transit.
         clock.sleep(RECHECK_DELAY_SECONDS)
-        again = _compare_page(job, sender, selection)
+        again = _compare_page(job, selection, pages)
         lasting = [one for one in again.differences if one in result.differences]
         result = replace(again, differences=lasting)
     repaired, failed = (0, {}) if job.is_dry_run else _repair(turn, sender, selection, result)
@@ -193,16 +205,16 @@ def _is_kept_by_lock(difference: Difference, failed: Mapping[str, str]) -> bool:
     return cause is failure_causes.Cause.LOCKED and not lacks_bytes
 
 
-def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageComparison:
+def _read_question(job: CopyJob, selection: Selection, after: str) -> PageQuestion:
     # Read this before the page: what was applied by then and is not in the page was deleted.
     written = {a: seq for a, seq in frontiers().items() if a not in selection.remote}
-    page = local_versions.read_page(selection.bucket.pk, job.cursor_key, PAGE_ROWS)
+    page = local_versions.read_page(selection.bucket.pk, after, PAGE_ROWS)
     through = NEWEST
     if job.kind == CopyKind.VERIFY:
         through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
     expected = local_versions.selected_source_events(selection, page, through)
     span = KeyRange(
-        after=job.cursor_key,
+        after=after,
         until=page.until,
         through_hlc=through,
         has_same_keys=selection.has_same_keys,
@@ -215,7 +227,14 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
         incarnation=passage.incarnation(str(selection.bucket.incarnation)),
         account=selection.bucket.owner,
     )
-    answer = remote_index.compare(sender, destination, span, expected)
+    return PageQuestion(
+        written=written, page=page, expected=expected, span=span, destination=destination
+    )
+
+
+def _compare_page(job: CopyJob, selection: Selection, pages: PagesAhead) -> _PageComparison:
+    question, answer = pages.take(job.cursor_key)
+    written, page, expected = question.written, question.page, question.expected
     # Two buckets may be copied to one: leave out the versions of the other one.
     stored = local_versions.stored_locations([(item.actor, item.seq) for item in answer.others])
     others = tuple(item for item in answer.others if (item.actor, item.seq) not in stored)
@@ -234,6 +253,8 @@ def _compare_page(job: CopyJob, sender: Sender, selection: Selection) -> _PageCo
     ]
     if job.kind == CopyKind.VERIFY and answer.others and not _targets_s3_endpoint(job):
         differences += unknown_writes(items, answer, is_known=_known_change_predicate(written))
+    if differences:
+        pages.forget()
     return _PageComparison(page, expected, answer, differences)
 
 

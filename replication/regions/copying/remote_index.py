@@ -42,6 +42,10 @@ class Destination:
     account: str
 
 
+def is_rs3gw(sender: Sender) -> bool:
+    return isinstance(sender.inner if isinstance(sender, GuardedSender) else sender, PeerSender)
+
+
 def compare(
     sender: Sender, destination: Destination, span: KeyRange, expected: Sequence[Original]
 ) -> ComparisonResponse:

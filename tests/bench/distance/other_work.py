@@ -31,7 +31,7 @@ ROWS = {
     "import-large": "the same, one object of 256 MiB",
 }
 MANY, ONE = (600, 100 * KIB), (1, 256 * MIB)
-COMPARED = (6000, 1)
+COMPARED = (10_000, 1)
 ENDPOINT = "archive"
 
 
