@@ -14,6 +14,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from replication.core.local_only_changes import local_only_reason
+from replication.log.admin.estimate_columns import AdminWithEstimates
 from replication.log.sending import operator_actions
 from replication.log.status import selectors
 from replication.models import (
@@ -53,7 +54,7 @@ def _attach_backlogs(lanes: Iterable[Any]) -> None:
 
 
 @admin.register(Lane)
-class LaneAdmin(ReadOnlyModelAdmin):
+class LaneAdmin(AdminWithEstimates):
     list_display = [
         "destination",
         "status",
@@ -79,6 +80,9 @@ class LaneAdmin(ReadOnlyModelAdmin):
         "lag",
         "waiting",
         "undelivered",
+        "round_trip",
+        "backlog_left",
+        "first_copy",
         "cursor",
         "rate",
         "peak",

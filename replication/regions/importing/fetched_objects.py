@@ -1,6 +1,7 @@
 """Stores the objects that an import fetches, as if the bucket's owner had written them here."""
 
 import hashlib
+import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -19,6 +20,7 @@ from replication.regions.importing.core.import_plan import (
     is_md5,
     part_count_of,
 )
+from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
@@ -69,6 +71,7 @@ class Transfer(RateLimiter):
 
     def __init__(self, bytes_per_second: int = 0) -> None:
         super().__init__(lambda: bytes_per_second)
+        self.limit = bytes_per_second or math.inf
         self.halted = threading.Event()
 
     def read(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -193,12 +196,15 @@ def _import_in_parts(
     key = _data_key(upload_headers(upload))
     sizes = dict(UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes"))
     starts = range(0, listed.size_bytes, part_bytes) or range(1)
-    for number, start in enumerate(starts, start=1):
-        length = min(part_bytes, listed.size_bytes - start)
-        if sizes.get(number) == length:
-            continue
-        body = blobs.stage(transfer.read(source.read(listed, start, length)), key=key)
-        multipart_parts.put_part(upload=upload, number=number, body=body)
+    lengths = {n: min(part_bytes, listed.size_bytes - at) for n, at in enumerate(starts, start=1)}
+
+    def fetch(number: int) -> None:
+        chunks = transfer.read(source.read(listed, starts[number - 1], lengths[number]))
+        multipart_parts.put_part(upload=upload, number=number, body=blobs.stage(chunks, key=key))
+
+    missing = [number for number, length in lengths.items() if sizes.get(number) != length]
+    downloads = ParallelTransfers(source.window, transfer.limit)
+    downloads.run(fetch, missing, lambda number: lengths[number], are_parts=True)
     parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
     if source_object.has_md5 and not _parts_are_intact(source, listed, parts, transfer):
         multipart_uploads.abort_upload(upload=upload)

@@ -1,7 +1,6 @@
 """Imports a bucket with a job that walks the source's listing and fetches missing objects."""
 
-from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -52,8 +51,8 @@ from replication.regions.importing.fetched_objects import (
     local_key_state,
 )
 from replication.regions.s3_endpoints.core import SIDECAR_KEY
+from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
 from replication.repair import read_repair
-from rs3gw.common.database import release_connections
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage import selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
@@ -62,9 +61,8 @@ from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 if TYPE_CHECKING:
     from replication.regions.importing.source_bucket import Source
 
-# The position is saved after so many keys.
+# The position is saved after so many keys, or after more if they take only seconds.
 KEYS_PER_CHECKPOINT = 50
-POLL_SECONDS = 1.0
 OBJECTS_MAX = 2_000_000_000
 NOT_READ = "cannot be read there"
 NOT_STORED = "cannot be stored here"
@@ -196,6 +194,9 @@ class _ImportRun:
         self._bucket = bucket
         self._options = Options.from_json(turn.job.options)
         self._transfer = Transfer(self._options.bytes_per_second)
+        self._downloads = ParallelTransfers(
+            source.window, self._transfer.limit, self._abort_if_halted
+        )
 
     def run(self) -> None:
         if self._job.phase in ("", Phase.READY):
@@ -254,10 +255,9 @@ class _ImportRun:
 
     def _copy(self, keys: Sequence[Sequence[ListedVersion]], *, is_last: bool) -> bool:
         """Bring some keys up to date; return False when the turn ended before the last of them."""
-        for start in range(0, len(keys), KEYS_PER_CHECKPOINT):
-            if start and not self._turn.should_continue():
+        for chunk in self._chunks(keys):
+            if chunk[0] is not keys[0] and not self._turn.should_continue():
                 return False
-            chunk = keys[start : start + KEYS_PER_CHECKPOINT]
             before = self._job.cursor_key
             bucket_consistency.preflight(self._bucket)
             if not self._import_all(self._plan(chunk)):
@@ -265,7 +265,7 @@ class _ImportRun:
             if self._job.phase == Phase.LAST:
                 if not self._import_hidden(chunk):
                     return False
-                is_end = is_last and start + KEYS_PER_CHECKPOINT >= len(keys)
+                is_end = is_last and chunk[-1] is keys[-1]
                 self._check_deleted(before, "" if is_end else chunk[-1][-1].key, chunk)
                 if self._turn.is_halted():
                     return False
@@ -276,6 +276,18 @@ class _ImportRun:
         if not keys and is_last and self._job.phase == Phase.LAST:
             self._check_deleted(self._job.cursor_key, "", [])
         return not self._turn.is_halted()
+
+    def _chunks(
+        self, keys: Sequence[Sequence[ListedVersion]]
+    ) -> Iterator[Sequence[Sequence[ListedVersion]]]:
+        """Split keys at the points where the position is saved."""
+        count_max = KEYS_PER_CHECKPOINT * settings.RS3GW_S3_REGION_CONNECTIONS
+        while keys:
+            sizes_bytes = map(_size_of, keys[:count_max])
+            count = self._source.window.count_for_batch(sizes_bytes, self._transfer.limit)
+            count = max(KEYS_PER_CHECKPOINT, count)
+            yield keys[:count]
+            keys = keys[count:]
 
     def _plan(self, keys: Sequence[Sequence[ListedVersion]]) -> list[_KeyPlan]:
         """Plan the action for each key."""
@@ -309,7 +321,8 @@ class _ImportRun:
             if key.step in (Step.WRITTEN_HERE, Step.DELETED_HERE):
                 self._note_difference(key.step.value, key.newest.key)
         wanted = [key for key in keys if key.wanted]
-        for key, (size_bytes, cause) in zip(wanted, self._in_parallel(wanted), strict=True):
+        results = self._downloads.run(self._import_key, wanted, lambda key: _size_of(key.wanted))
+        for key, (size_bytes, cause) in zip(wanted, results, strict=True):
             if cause == TransferInterrupted.__name__:
                 return False
             if cause == Step.SAME:
@@ -331,24 +344,9 @@ class _ImportRun:
         self._job.left += cause in (NOT_READ, NOT_STORED, NOT_SEARCHED)
         self._job.note_difference(cause, self._bucket.name, key)
 
-    def _in_parallel(self, keys: Sequence[_KeyPlan]) -> list[tuple[int, str]]:
-        """Import keys in threads, and abort their transfers if the job is halted."""
-        threads = min(len(keys), settings.RS3GW_S3_REGION_CONNECTIONS)
-        if threads <= 1:
-            return [self._import_key(key) for key in keys]
-
-        def in_thread(key: _KeyPlan) -> tuple[int, str]:
-            try:
-                return self._import_key(key)
-            finally:
-                release_connections()
-
-        with ThreadPoolExecutor(threads, thread_name_prefix="import") as pool:
-            futures = [pool.submit(in_thread, key) for key in keys]
-            while wait(futures, timeout=POLL_SECONDS).not_done:
-                if self._turn.is_halted():
-                    self._transfer.halted.set()
-        return [future.result() for future in futures]
+    def _abort_if_halted(self) -> None:
+        if self._turn.is_halted():
+            self._transfer.halted.set()
 
     def _import_key(self, key: _KeyPlan) -> tuple[int, str]:
         """Fetch the versions of a key; return their bytes, and the cause of a failure or "".
@@ -359,6 +357,8 @@ class _ImportRun:
         """
         if problem := key_problem(key.newest.key):
             return 0, problem
+        if self._transfer.halted.is_set():
+            return 0, TransferInterrupted.__name__
         try:
             return self._fetch(key)
         except TransferInterrupted:
@@ -400,8 +400,7 @@ class _ExactImportRun(_ImportRun):
 
     def _import_hidden(self, keys: Sequence[Sequence[ListedVersion]]) -> bool:
         hidden = self._hidden_keys([versions[-1].key for versions in keys])
-        for start in range(0, len(hidden), KEYS_PER_CHECKPOINT):
-            chunk = hidden[start : start + KEYS_PER_CHECKPOINT]
+        for chunk in self._chunks(hidden):
             if self._turn.is_halted() or not self._import_all(self._plan(chunk)):
                 return False
         self._job.done_objects += len(hidden)
@@ -416,18 +415,12 @@ class _ExactImportRun(_ImportRun):
                 self._note_difference(NOT_SEARCHED, listed[0])
             return []
         hidden: list[list[ListedVersion]] = []
-        with ThreadPoolExecutor(settings.RS3GW_S3_REGION_CONNECTIONS, "import") as pool:
-            for key, below in zip(listed, pool.map(self._keys_below, listed), strict=True):
-                if below is None:
-                    self._note_difference(NOT_SEARCHED, key)
-                hidden += below or []
+        found = self._downloads.run(self._source.keys_below, listed)
+        for key, below in zip(listed, found, strict=True):
+            if below is None:
+                self._note_difference(NOT_SEARCHED, key)
+            hidden += below or []
         return hidden
-
-    def _keys_below(self, key: str) -> list[list[ListedVersion]] | None:
-        try:
-            return self._source.keys_below(key)
-        finally:
-            release_connections()
 
     def _fetch(self, key: _KeyPlan) -> tuple[int, str]:
         history = KeyHistory(self._source, self._bucket, key.newest.key, self._transfer)
@@ -466,6 +459,10 @@ class _ExactImportRun(_ImportRun):
                 if deleted_at_source([], read_key_entries(self._bucket, key)):
                     self._note_difference(DELETED_AT_SOURCE, key)
             after = chunk[-1]
+
+
+def _size_of(versions: Sequence[ListedVersion]) -> int:
+    return sum(one.size_bytes for one in versions)
 
 
 def _object_failure_cause(error: Rs3gwError) -> str | None:

@@ -29,6 +29,7 @@ from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.core import CONTENT_NAME, IDENTITY_NAME
 from replication.regions.s3_endpoints.endpoint_connection import Connection
 from replication.regions.s3_endpoints.errors import is_bucket_missing, translate_errors
+from replication.regions.s3_endpoints.parallel_transfers import release_database, window_of
 from rs3gw.common import clock
 from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders
@@ -59,6 +60,7 @@ class Source:
     def __init__(self, connection: Connection, bucket: str) -> None:
         self._connection = connection
         self._bucket = bucket
+        self.window = window_of(connection.region, is_upload=False)
 
     def list_page(self, after: str) -> tuple[list[ListedVersion], bool]:
         """Return the newest versions that follow a key, and whether those are the last ones."""
@@ -198,6 +200,7 @@ class Source:
         address, waited_seconds, left = self._connection.address, 0.0, size_bytes
         try:
             while left:
+                release_database()
                 began = clock.monotonic()
                 with translate_errors(address):
                     chunk = body.read(min(READ_BYTES, left))

@@ -1,8 +1,8 @@
 """Opens clients for S3 regions, which send within the bandwidth limits."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache, partial
+from functools import lru_cache
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -14,6 +14,7 @@ from replication.log.errors import DestinationRefused
 from replication.log.sending import throttling
 from replication.regions import address_checks
 from replication.regions.s3_endpoints.errors import ignoring, translate_errors
+from replication.regions.s3_endpoints.parallel_transfers import release_database
 from rs3gw.common.database import wait_for_sync
 from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
 from rs3gw.common.s3_client.error_responses import is_absent
@@ -22,6 +23,8 @@ CONNECT_SECONDS = 5.0
 # Attempts of boto3 itself; lanes and circuit breakers repeat requests too.
 ATTEMPTS = 2
 CLIENTS_MAX = 32
+# Asking whether the server will take a body costs a round trip, so smaller ones just go.
+EXPECT_BYTES_MIN = 4 * 2**20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,14 +74,29 @@ def _client(access: EndpointConfig) -> Any:
         send_timeout_seconds=timeout_seconds,
         read_timeout_seconds=access.timeout_seconds or timeout_seconds,
         attempts=access.attempts,
-        connections=settings.RS3GW_S3_REGION_CONNECTIONS,
+        # A lane and a job may work at the same time.
+        connections=2 * settings.RS3GW_S3_REGION_CONNECTIONS,
         make_error=_error_for,
-        # Small pieces under a low limit keep the server from timing out.
-        throttle=partial(throttling.throttle_chunks, is_whole=True),
+        throttle=_throttled,
     )
     client = make_client(options)
-    client.meta.events.register("before-call.s3", lambda **_: wait_for_sync())
+    client.meta.events.register_last("before-call.s3", _before_request)
     return client
+
+
+def _before_request(params: dict[str, Any], **_: object) -> None:
+    if int(params["headers"].get("Content-Length", 0)) < EXPECT_BYTES_MIN:
+        params["headers"].pop("Expect", None)
+    wait_for_sync()
+    release_database()
+
+
+def _throttled(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    # Small pieces under a low limit keep the server from timing out.
+    for piece in throttling.throttle_chunks(chunks, is_whole=True):
+        release_database()
+        yield piece
+    release_database()
 
 
 def _error_for(refusal: Refusal, message: str) -> PeerError:

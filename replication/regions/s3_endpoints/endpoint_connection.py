@@ -2,6 +2,8 @@
 
 import contextlib
 import re
+import threading
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeVar
@@ -18,6 +20,8 @@ from replication.regions.core.shares import Share
 from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, first_reachable
 from replication.regions.s3_endpoints.errors import headers_of, ignoring, is_bucket_missing
 from replication.regions.s3_endpoints.feature_detection import KnownCapabilities
+from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers, window_of
+from rs3gw.common import process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.storage.models import Bucket
@@ -29,6 +33,9 @@ LOCATION_CODES = frozenset({"IllegalLocationConstraintException", "InvalidLocati
 BUCKETS_SAMPLED = 3
 # As in s3.eu-central-2.wasabisys.com or s3-eu-west-1.amazonaws.com.
 _REGION_IN_HOST = re.compile(r"\bs3[.-]([a-z]{2}-[a-z]+-\d{1,3})\.")
+_creation_locks: defaultdict[str, threading.Lock] = process_state.resettable(
+    defaultdict(threading.Lock)
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,6 +52,9 @@ class Connection:
     @property
     def address(self) -> str:
         return self.access.endpoint
+
+    def uploads(self) -> ParallelTransfers:
+        return ParallelTransfers(window_of(self.region, is_upload=True))
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +134,16 @@ def run_with_bucket_creation(remote: RemoteKey, source: Bucket, attempt: Callabl
             "rs3gw to create buckets in that region, then retry.",
             Cause.NO_BUCKET,
         )
-    create_bucket(remote.connection, remote.bucket, source)
+    # Many threads get here at once, and Amazon S3 refuses a creation while another is under way.
+    lock = _creation_locks[f"{remote.connection.region}/{remote.bucket}"]
+    if not lock.acquire(blocking=False):
+        with lock:
+            pass
+        return run_with_bucket_creation(remote, source, attempt)
+    try:
+        create_bucket(remote.connection, remote.bucket, source)
+    finally:
+        lock.release()
     return attempt()
 
 

@@ -4,11 +4,9 @@ Only the newest state of each key is compared, up to a thousand keys per listing
 is read only if the listing does not match the expected copy.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
-from typing import TypeVar
 
 from django.conf import settings
 
@@ -46,8 +44,6 @@ from rs3gw.storage.core.upload_check import Content
 from rs3gw.storage.models import Bucket
 
 LISTED_MAX = 1000
-Q = TypeVar("Q")
-T = TypeVar("T")
 # Placeholder for an object that this node may not read.
 UNREADABLE = RemoteObject(mark=CopyMark(), content=Content())
 
@@ -261,7 +257,7 @@ def _head(copy: Copy, key: str) -> RemoteObject | None:
 
 def _head_all(copy: Copy, keys: Sequence[str]) -> dict[str, RemoteObject]:
     """Return the remote objects of those keys that have one."""
-    heads = _in_parallel(lambda key: _head(copy, key), keys)
+    heads = copy.connection.uploads().run(lambda key: _head(copy, key), keys)
     return {key: head for key, head in zip(keys, heads, strict=True) if head is not None}
 
 
@@ -284,14 +280,5 @@ def _missing_tag_changes(copy: Copy, source: Bucket, intact: Sequence[_ExpectedK
         with translate_errors(copy.connection.address):
             return has_tags(copy.at(key), tags)
 
-    answers = _in_parallel(is_there, asked)
+    answers = copy.connection.uploads().run(is_there, asked)
     return {change for (_, change, _), is_same in zip(asked, answers, strict=True) if not is_same}
-
-
-def _in_parallel(ask: Callable[[Q], T], questions: Sequence[Q]) -> list[T]:
-    """Call `ask` for each question in threads, which must not use the database."""
-    if not questions:
-        return []
-    threads = min(len(questions), settings.RS3GW_S3_REGION_CONNECTIONS)
-    with ThreadPoolExecutor(threads, thread_name_prefix="s3-index") as pool:
-        return list(pool.map(ask, questions))

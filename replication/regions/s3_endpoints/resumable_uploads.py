@@ -202,20 +202,19 @@ def upload_parts(
     resumed = _resume_upload(remote, prepared)
     upload, listed = resumed or (_begin_upload(remote, prepared, rule), {})
     parts = {part.number: part for part in upload.parts.all()}
-    sent_bytes, is_first = 0, True
-    for piece in prepared.pieces:
-        number, tag = piece.number, listed.get(piece.number, "")
-        if tag and number in parts and parts[number].etag.strip('"') == tag:
-            continue
-        if not is_first and is_over():
+    arrived = {n for n, part in parts.items() if part.etag.strip('"') == (listed.get(n) or None)}
+    missing = [piece for piece in prepared.pieces if piece.number not in arrived]
+
+    def send(piece: Piece) -> int:
+        if piece is not missing[0] and is_over():
             raise UploadUnfinished(f"{len(parts)} of {len(prepared.pieces)} parts are uploaded")
-        is_first = False
-        part = None if upload.has_sha256 else _recover_part(prepared, upload, piece, tag)
-        if part is None:
-            part = _upload_part(remote, prepared, upload, piece)
-            sent_bytes += piece.size_bytes
-        parts[number] = part
-    return sent_bytes, lambda: _complete_upload(remote, prepared, upload, parts)
+        tag = "" if upload.has_sha256 else listed.get(piece.number, "")
+        recovered = _recover_part(prepared, upload, piece, tag) if tag else None
+        parts[piece.number] = recovered or _upload_part(remote, prepared, upload, piece)
+        return 0 if recovered else piece.size_bytes
+
+    sent = remote.connection.uploads().run(send, missing, lambda p: p.size_bytes, are_parts=True)
+    return sum(sent), lambda: _complete_upload(remote, prepared, upload, parts)
 
 
 def _recover_part(

@@ -2,22 +2,15 @@
 
 import secrets
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextvars import copy_context
 
-from django.conf import settings
-from django.db import connections
-
-from cluster.errors import PeerError, PeerUnreachable
+from cluster.errors import PeerUnreachable
 from replication.core.events import EventKind, ReplicationEvent
-from replication.core.failure_causes import Cause, reason_text
 from replication.core.rules import Rule, predates_selection_change
 from replication.log.bucket_owners import owner_of_incarnation
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.senders import Original, OutgoingEvent
-from replication.log.sending.throttling import TransferInterrupted
 from replication.models import ReplicationRegion
 from replication.regions.core.copy_comparison import ComparisonResponse, KeyRange
 from replication.regions.delete_guard.delete_counts import DELETE_KINDS
@@ -73,10 +66,16 @@ class S3Sender:
         def is_over() -> bool:
             return stopping.is_stopping() or clock.monotonic() > deadline
 
-        results = _in_parallel(
-            list(groups.values()), lambda group: self._send_group(group, is_over)
+        uploads = self._connection.uploads()
+        results = uploads.run(
+            lambda group: self._send_group(group, is_over),
+            list(groups.values()),
+            lambda group: max(parcel.event.body_size_bytes for parcel in group),
         )
         failures = [result.failure for result in results if result.failure is not None]
+        if len(failures) > 1:
+            # Some endpoints answer 500 or 503 when they have too many requests.
+            uploads.window.record_failure()
         if len(failures) == len(results) > 1:
             # If every key fails, the endpoint is at fault.
             raise failures[0]
@@ -166,33 +165,3 @@ def _key_update_for(group: Sequence[OutgoingEvent], source: Bucket, rule: Rule) 
         has_new_tags=any(event.kind == EventKind.PUT_OBJECT_TAGGING for event in events),
         was_deleted=any(event.kind in DELETE_KINDS for event in events),
     )
-
-
-def _in_parallel(
-    groups: Sequence[Sequence[OutgoingEvent]],
-    send_group: Callable[[Sequence[OutgoingEvent]], KeyResult],
-) -> list[KeyResult]:
-    """Send several keys at once; raise the first error after all threads have ended."""
-    threads = min(len(groups), settings.RS3GW_S3_REGION_CONNECTIONS)
-    if threads <= 1:
-        return [send_group(group) for group in groups]
-    errors: list[PeerError | TransferInterrupted] = []
-
-    def in_thread(group: Sequence[OutgoingEvent]) -> KeyResult:
-        if errors:
-            return KeyResult("retry", reason_text(Cause.NO_ANSWER))
-        try:
-            return send_group(group)
-        except (PeerError, TransferInterrupted) as error:
-            errors.append(error)
-            return KeyResult("retry", reason_text(Cause.NO_ANSWER))
-        finally:
-            connections.close_all()
-
-    with ThreadPoolExecutor(threads, thread_name_prefix="s3-region") as pool:
-        # Each thread sends within this thread's limits.
-        futures = [pool.submit(copy_context().run, in_thread, group) for group in groups]
-        results = [each.result() for each in futures]
-    if errors:
-        raise errors[0]
-    return results

@@ -1,0 +1,54 @@
+"""Decides how many objects or parts are on their way to or from an S3 endpoint at once.
+
+Each costs round trips of its own, so a distant endpoint needs many. On a narrow line, many would
+only slow each other down until they time out. So the window grows while transfers end quickly, and
+shrinks when they are slow or fail.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from itertools import accumulate, takewhile
+
+MIB = 2**20
+START_BYTES = 8 * MIB
+BYTES_MAX = 256 * MIB
+# So many transfers may always run, whatever their size.
+TRANSFERS_MIN = 4
+# A smaller transfer counts as this size.
+TRANSFER_BYTES_MIN = 128 * 1024
+QUICK_SECONDS = 2.0
+SLOW_SECONDS = 4.0
+# The line runs empty at the end of a batch, so a batch fills the window several times.
+WINDOWS_PER_BATCH = 6
+BATCH_BYTES_MIN = 12 * MIB
+
+
+def counted_bytes(size_bytes: int) -> int:
+    return max(TRANSFER_BYTES_MIN, size_bytes)
+
+
+@dataclass(slots=True)
+class EndpointWindow:
+    """What was learned about one direction of an endpoint. Each `limit` is in bytes a second."""
+
+    size_bytes: int = START_BYTES
+
+    def allows(self, transfers: int, total_bytes: int, limit: float) -> bool:
+        """Return whether so many transfers, of this size together, may run at once."""
+        return transfers <= TRANSFERS_MIN or total_bytes <= min(self.size_bytes, limit)
+
+    def record_success(self, size_bytes: int, seconds: float, bytes_in_flight: int) -> None:
+        if seconds > SLOW_SECONDS:
+            self.size_bytes = max(0, min(self.size_bytes, 2 * bytes_in_flight) - size_bytes // 2)
+        elif seconds < QUICK_SECONDS and 2 * bytes_in_flight >= self.size_bytes:
+            self.size_bytes = min(BYTES_MAX, max(self.size_bytes, bytes_in_flight) + size_bytes)
+
+    def record_failure(self) -> None:
+        self.size_bytes //= 2
+
+    def count_for_batch(self, sizes_bytes: Iterable[int], limit: float) -> int:
+        """Return how many of the next objects make a batch of some seconds; at least one."""
+        wanted_bytes = WINDOWS_PER_BATCH * min(self.size_bytes, limit)
+        bytes_max = min(BYTES_MAX, max(BATCH_BYTES_MIN, wanted_bytes))
+        totals = accumulate(map(counted_bytes, sizes_bytes))
+        return max(1, len(list(takewhile(lambda total: total <= bytes_max, totals))))
