@@ -264,7 +264,7 @@ RS3GW_LOCAL_TARGETS = envlist(
     pattern=r"loopback|link-local",
     allowed="each must be loopback or link-local",
 )
-RS3GW_S3_REGION_CONNECTIONS = envint("RS3GW_S3_REGION_CONNECTIONS", 4, minimum=1, maximum=64)
+RS3GW_S3_REGION_CONNECTIONS = envint("RS3GW_S3_REGION_CONNECTIONS", 64, minimum=1, maximum=256)
 RS3GW_S3_REGION_TIMEOUT_SECONDS = envduration("RS3GW_S3_REGION_TIMEOUT", 30, minimum=1, maximum=600)
 
 # --- bodies: their store, placement, rebuilding, scrub --------------------------------------

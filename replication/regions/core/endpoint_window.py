@@ -5,6 +5,7 @@ only slow each other down until they time out. So the window grows while transfe
 shrinks when they are slow or fail.
 """
 
+import math
 from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import accumulate, takewhile
@@ -16,6 +17,8 @@ BYTES_MAX = 256 * MIB
 TRANSFERS_MIN = 4
 # A smaller transfer counts as this size.
 TRANSFER_BYTES_MIN = 128 * 1024
+# A failure ends a whole batch, so the number that an endpoint has refused is approached slowly.
+SUCCESSES_PER_STEP = 100
 QUICK_SECONDS = 2.0
 SLOW_SECONDS = 4.0
 # The line runs empty at the end of a batch, so a batch fills the window several times.
@@ -32,19 +35,25 @@ class EndpointWindow:
     """What was learned about one direction of an endpoint. Each `limit` is in bytes a second."""
 
     size_bytes: int = START_BYTES
+    transfers_max: float = math.inf
 
     def allows(self, transfers: int, total_bytes: int, limit: float) -> bool:
         """Return whether so many transfers, of this size together, may run at once."""
-        return transfers <= TRANSFERS_MIN or total_bytes <= min(self.size_bytes, limit)
+        fits = transfers <= self.transfers_max and total_bytes <= min(self.size_bytes, limit)
+        return fits or transfers <= TRANSFERS_MIN
 
     def record_success(self, size_bytes: int, seconds: float, bytes_in_flight: int) -> None:
+        self.transfers_max += 1 / SUCCESSES_PER_STEP
         if seconds > SLOW_SECONDS:
             self.size_bytes = max(0, min(self.size_bytes, 2 * bytes_in_flight) - size_bytes // 2)
         elif seconds < QUICK_SECONDS and 2 * bytes_in_flight >= self.size_bytes:
             self.size_bytes = min(BYTES_MAX, max(self.size_bytes, bytes_in_flight) + size_bytes)
 
-    def record_failure(self) -> None:
-        self.size_bytes //= 2
+    def record_failure(self, transfers: int) -> None:
+        """Record a failure while so many transfers ran; with few, their number is not the cause."""
+        if transfers > TRANSFERS_MIN:
+            self.size_bytes //= 2
+            self.transfers_max = max(TRANSFERS_MIN, min(self.transfers_max, transfers) / 2)
 
     def count_for_batch(self, sizes_bytes: Iterable[int], limit: float) -> int:
         """Return how many of the next objects make a batch of some seconds; at least one."""

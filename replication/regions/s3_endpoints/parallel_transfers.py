@@ -122,8 +122,8 @@ class _Run(Generic[Item, Result]):
             self.results[index] = self._transfer(self._items[index])
         except BaseException as error:  # noqa: BLE001  (the caller raises it)
             self.errors.append(error)
-            if isinstance(error, PeerError):
-                self._window.record_failure()
+            if isinstance(error, PeerError) and error is self.errors[0]:
+                self._window.record_failure(self._in_flight)
         with self._changed:
             if not self.errors:
                 seconds = clock.monotonic() - started

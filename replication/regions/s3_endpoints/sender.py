@@ -3,6 +3,8 @@
 import secrets
 from collections.abc import Callable, Sequence
 
+from django.conf import settings
+
 from cluster.errors import PeerUnreachable
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.rules import Rule, predates_selection_change
@@ -75,7 +77,7 @@ class S3Sender:
         failures = [result.failure for result in results if result.failure is not None]
         if len(failures) > 1:
             # Some endpoints answer 500 or 503 when they have too many requests.
-            uploads.window.record_failure()
+            uploads.window.record_failure(min(len(results), settings.RS3GW_S3_REGION_CONNECTIONS))
         if len(failures) == len(results) > 1:
             # If every key fails, the endpoint is at fault.
             raise failures[0]

@@ -30,12 +30,10 @@ def test_bandwidth_limit_allows_the_bytes_of_a_second():
     assert transfers_at_once(MIB, 200e6, limit=10 * MIB) == 10
 
 
-def test_window_closes_after_failures_and_opens_again():
+def test_failure_halves_the_transfers_and_they_return_slowly():
     window = EndpointWindow()
-    for _ in range(64):
-        window.record_failure()
-    assert not window.allows(5, MIB, math.inf)
-    assert transfers_at_once(MIB, 200e6, window=window) == 64
+    window.record_failure(40)
+    assert 20 < transfers_at_once(MIB, 200e6, window=window) <= 25
 
 
 def test_huge_object_is_a_batch_of_its_own():
