@@ -6,6 +6,7 @@ from typing import Any
 from django.contrib import admin
 from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
+from django.utils.html import format_html
 
 from replication.log.status import link_estimates
 from replication.models import Lane
@@ -51,7 +52,8 @@ def _attach_estimates(rows: Iterable[Any]) -> None:
 def _work_text(count: int, noun: str, seconds_left: float | None) -> str:
     if seconds_left == 0:
         return "–"
-    amount = f"{count:,} {noun}{pluralize(count)}" if count else "Waiting"
-    if seconds_left is None:
-        return f"{amount}, time unknown"
-    return f"{amount}, about {format_duration(max(1, seconds_left))} left"
+    amount = f"{count:,} {noun}{pluralize(count)}" if count else "not counted yet"
+    time_left = "time unknown"
+    if seconds_left is not None:
+        time_left = f"about {format_duration(max(1, seconds_left))} left"
+    return format_html('{}<br><span class="quiet">{}</span>', time_left, amount)

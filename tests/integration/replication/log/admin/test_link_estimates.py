@@ -5,7 +5,7 @@ from django.urls import reverse
 
 from replication.log.sending import link_breakers
 from replication.log.writes import bucket_writes, object_writes
-from replication.models import CopyJob, Lane, LinkCanary, PeerLink
+from replication.models import CopyJob, Lane, LinkCanary, LinkSample, PeerLink, Span
 from rs3gw.common import clock
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -54,6 +54,11 @@ def test_backlog_has_a_time_only_while_it_moves(console, node, monkeypatch):
     assert estimate(console)["backlog_seconds_left"] == pytest.approx(600, rel=0.01)
     assert all("about 10 min left" in page for page in pages(console))
 
+    Lane.objects.update(last_success_at=None)
+    sample = {"span": Span.MINUTE, "at": now, "waiting": 1, "rate_bytes_per_second": 2000}
+    LinkSample.objects.create(kind="member", destination="node-2", **sample)
+    assert estimate(console)["backlog_seconds_left"] == pytest.approx(300, rel=0.01)
+
     Lane.objects.update(state="paused")
     assert all("time unknown" in page for page in pages(console))
 
@@ -67,4 +72,4 @@ def test_first_copy_includes_buckets_whose_turn_has_not_come(console, node):
     CopyJob.objects.create(name="b", bucket="later", **job)
 
     assert estimate(console)["first_copy_seconds_left"] == 300
-    assert all("3,000 objects, about 5 min left" in page for page in pages(console))
+    assert all("3,000 objects" in page and "about 5 min left" in page for page in pages(console))
