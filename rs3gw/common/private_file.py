@@ -21,7 +21,7 @@ def write_durably(target: Path, text: str, *, mode: int = 0o600) -> None:
     sync_directory(target.parent)
 
 
-def sync_directory(directory: Path) -> None:
+def sync_directory(directory: Path | str) -> None:
     """Make the names in a directory durable: a rename is lost at power loss without it."""
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:

@@ -125,7 +125,7 @@ def stage(
     if key is None:
         return _stage(chunks, digests, settings.RS3GW_OBJECT_SIZE_MAX_BYTES, new_file)
     salt = secrets.token_bytes(encrypted_bodies.SALT_BYTES)
-    with contextlib.closing(parallel_digests.hashed(chunks, digests)) as hashed:
+    with contextlib.closing(parallel_digests.hashed(chunks, digests, expected_bytes)) as hashed:
         encrypted = encrypted_bodies.encrypt_stream(_limit_size(hashed, digests), key, salt)
         body = _stage_as_stored(encrypted, new_file)
     body.size_bytes, body.md5_hex, body.plain_sha256_hex, body.checksums = digests.finish()
@@ -176,31 +176,33 @@ def _stage(
     size_max_bytes: int,
     new_file: Callable[[], IncomingFile],
 ) -> StagedBody:
-    head = bytearray()
+    # In a list, so that `_stage_file` can free it. Adding to empty bytes copies nothing.
+    head = [b""]
     iterator = iter(chunks)
     for chunk in iterator:
         digests.update(chunk)
-        head += chunk
-        if len(head) > settings.RS3GW_INLINE_BODY_MAX_BYTES:
+        head[0] += chunk
+        if digests.size_bytes > settings.RS3GW_INLINE_BODY_MAX_BYTES:
             # The rest may take long to arrive.
             del chunk
             return _stage_file(new_file(), head, iterator, digests, size_max_bytes)
     if not disk_reserve.has_database_space(int(clock.monotonic() * 10)):
         raise StorageFull.because("The body cannot be written", disk_reserve.disk_full_error())
-    return StagedBody(*digests.finish(), inline=bytes(head))
+    return StagedBody(*digests.finish(), inline=head[0])
 
 
 def _stage_file(
     file: IncomingFile,
-    head: bytearray,
+    head: list[bytes],
     rest: Iterator[bytes],
     digests: Digests,
     size_max_bytes: int,
 ) -> StagedBody:
     try:
-        file.write(bytes(head))
-        head.clear()
-        with contextlib.closing(parallel_digests.hashed(rest, digests)) as hashed:
+        file.write(head.pop())
+        with contextlib.closing(
+            parallel_digests.hashed(rest, digests, file.expected_bytes)
+        ) as hashed:
             for chunk in hashed:
                 file.write(chunk)
                 if file.size_bytes > size_max_bytes:
@@ -299,13 +301,13 @@ def _write_errors_as_full() -> Iterator[None]:
 
 def move_into_place(folder: Folder, temporary: Path, sha256: str) -> int:
     """Rename a synced file durably, without recording its disk; return its size in bytes."""
-    target = folder.file_path(sha256)
+    target = folder.file_name(sha256)
+    directory = target.rpartition("/")[0]
 
     def move() -> int:
         size_bytes = temporary.stat().st_size
-        folder.make_directory(target.parent)
-        temporary.replace(target)
-        sync_directory(target.parent)
+        folder.create_in(directory, partial(os.replace, temporary, target))
+        sync_directory(directory)
         return size_bytes
 
     try:
@@ -389,7 +391,7 @@ def _open_checked(
 
 def _open_file(folder: Folder, sha256: str, wait: Wait) -> BodyFile | None:
     """A body in the trash is still whole, and the collector may be about to put it back."""
-    for path_of in (folder.file_name, folder.trash_path):
+    for path_of in (folder.file_name, folder.trash_name):
         try:
             return BodyFile(folder, path_of(sha256), wait=wait)
         except FileNotFoundError:
@@ -402,9 +404,9 @@ def file_status(sha256: str, *, or_in_trash: bool = False) -> os.stat_result | N
     folder, tried = body_locations.locate(sha256), ""
     while folder.id != tried and folder.is_working:
         try:
-            status = folder.stat(folder.file_path(sha256), Wait.IF_FEW)
+            status = folder.stat(folder.file_name(sha256), Wait.IF_FEW)
             if status is None and or_in_trash:
-                status = folder.stat(folder.trash_path(sha256), Wait.IF_FEW)
+                status = folder.stat(folder.trash_name(sha256), Wait.IF_FEW)
         except OSError:
             if folder.disk is None:
                 raise

@@ -4,7 +4,6 @@ import contextlib
 import errno
 import os
 import secrets
-import tempfile
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -22,6 +21,7 @@ from rs3gw.storage.disks.disk_threads import DiskTimeout, threads_of
 BUFFER_BYTES = 2**20
 # A disk with a call that is this late is tried last: it may have begun to hang.
 BUSY_SECONDS = 0.25
+_NEW_FILE = os.O_RDWR | os.O_CREAT | os.O_EXCL
 Chunk = bytes | bytearray
 # Called with a growing file and its size. It is open, and can be read, at least at the first call.
 OnWrite = Callable[[BodyFile, int], None]
@@ -65,7 +65,7 @@ class IncomingFile:
         self._stays_cached = stays_cached
         self._folders = folders
         self._on_write = on_write
-        self._expected_bytes = expected_bytes
+        self.expected_bytes = expected_bytes
         self._file: BodyFile | None = None
         self._buffer: list[Chunk] = []
         self._buffered_bytes = 0
@@ -78,6 +78,9 @@ class IncomingFile:
         self._buffer.append(chunk)
         self._buffered_bytes += len(chunk)
         self.size_bytes += len(chunk)
+        # `finish` writes a body that comes in one piece, so one call to its disk is enough.
+        if len(chunk) == self.size_bytes == self.expected_bytes and self._on_write is None:
+            return
         if self._buffered_bytes > self._buffer_bytes_max or crowd.is_present():
             self._report_write(self._flush(None))
 
@@ -113,7 +116,7 @@ class IncomingFile:
         failure = None
         for folder in self._folders:
             # The collector deletes the file of an attempt that ends after its timeout.
-            create = partial(_create, folder, self._expected_bytes, chunks, sums)
+            create = partial(_create, folder, self.expected_bytes, chunks, sums)
             wait = Wait.IF_FEW if folder is self._folders[-1] else Wait.BRIEFLY
             try:
                 return folder.run(create, wait=wait)
@@ -126,10 +129,11 @@ class IncomingFile:
 def _create(
     folder: Folder, expected_bytes: int, chunks: list[Chunk], sums: BlockSums | None
 ) -> BodyFile:
-    folder.make_directory(folder.incoming)
     if folder.disk is not None and sums is None:
         disk_reserve.require_space(folder.root, expected_bytes)
-    descriptor, name = tempfile.mkstemp(dir=folder.incoming)
+    directory = f"{folder.root}/incoming"
+    name = f"{directory}/new-{secrets.token_hex(8)}"
+    descriptor = folder.create_in(directory, partial(os.open, name, _NEW_FILE, 0o600))
     file = BodyFile(folder, descriptor, "wb")
     file.name = name
     try:

@@ -10,20 +10,25 @@ from rs3gw.storage.core.checksums import Digests
 
 # Starting threads does not pay for less.
 THREADS_AFTER_BYTES = 2**20
+THREADS_FROM_SIZE_BYTES = 4 * 2**20
 QUEUED_CHUNKS_MAX = 4
 Update = Callable[[bytes], None]
 
 
-def hashed(chunks: Iterable[bytes], digests: Digests) -> Generator[bytes, None, None]:
+def hashed(
+    chunks: Iterable[bytes], digests: Digests, expected_bytes: int = 0
+) -> Generator[bytes, None, None]:
     """Yield chunks, and add them to the digests, which are complete when the iteration has ended.
 
     Close the generator if it is not read to its end.
     """
     iterator = iter(chunks)
+    is_modest = 0 < expected_bytes < THREADS_FROM_SIZE_BYTES
+    threads_after_bytes = THREADS_FROM_SIZE_BYTES if is_modest else THREADS_AFTER_BYTES
     for chunk in iterator:
         digests.update(chunk)
         yield chunk
-        if digests.size_bytes >= THREADS_AFTER_BYTES and not crowd.is_present():
+        if digests.size_bytes >= threads_after_bytes and not crowd.is_present():
             yield from _hashed_in_threads(iterator, digests)
             return
 

@@ -103,7 +103,10 @@ class Folder:
 
     def trash_path(self, sha256: str) -> Path:
         """Return the path of a body in the trash, before its final deletion."""
-        return Path(f"{self.root}/trash/{sha256}")
+        return Path(self.trash_name(sha256))
+
+    def trash_name(self, sha256: str) -> str:
+        return f"{self.root}/trash/{sha256}"
 
     def run(self, work: Callable[[], T], *, size_bytes: int = 0, wait: Wait = Wait.FULLY) -> T:
         """Do work on this folder's files, and return its result. It must not use the database.
@@ -169,6 +172,14 @@ class Folder:
         directory.mkdir(exist_ok=True)
         sync_directory(directory.parent)
 
+    def create_in(self, directory: str, create: Callable[[], T]) -> T:
+        """Create a file in a directory below the root, which is made if that fails without it."""
+        try:
+            return create()
+        except FileNotFoundError:
+            self.make_directory(Path(directory))
+            return create()
+
     def list_names(self, directory: str) -> list[str]:
         """Return the sorted names in a directory below the root, such as `trash` or `blobs/0a`."""
 
@@ -187,12 +198,12 @@ class Folder:
             if prefix >= after[:2]:
                 yield from (name for name in self.list_names(f"blobs/{prefix}") if name > after)
 
-    def stat(self, path: Path, wait: Wait = Wait.FULLY) -> os.stat_result | None:
+    def stat(self, path: Path | str, wait: Wait = Wait.FULLY) -> os.stat_result | None:
         """Return the status of a file; None if the disk is there, but the file is not."""
 
         def stat_file() -> os.stat_result | None:
             try:
-                return path.stat()
+                return os.stat(path)  # noqa: PTH116  (a `Path` costs too much here)
             except FileNotFoundError:
                 self.require_mounted()
                 return None

@@ -45,6 +45,13 @@ def test_large_body_is_a_file_named_by_its_hash():
     assert b"".join(found) == LARGE[10:30]
 
 
+@pytest.mark.parametrize("piece_bytes", [len(LARGE), 100_000, 5000])
+def test_body_is_whole_and_private_whatever_size_was_expected(piece_bytes):
+    blobs.stage(chunks(LARGE, piece_bytes), expected_bytes=piece_bytes).install()
+    assert blobs.file_path(LARGE_SHA256).read_bytes() == LARGE
+    assert blobs.file_status(LARGE_SHA256).st_mode & 0o077 == 0
+
+
 def test_discarded_body_leaves_no_temporary_file():
     body = blobs.stage(chunks(LARGE))
     body.discard()
