@@ -18,7 +18,10 @@ _numbers = itertools.count()
 
 @pytest.fixture(scope="module", params=["sqlite", "postgres"])
 def region(request, clusters):
-    running = clusters.get(topology="us-east-1:3", mode="async", database=request.param)
+    settings = {"RS3GW_WEB_PROCESSES": "2"}
+    running = clusters.get(
+        topology="us-east-1:3", mode="async", database=request.param, settings=settings
+    )
     running.wait_healthy()
     steer_lanes(running, "pause")
     yield running

@@ -96,6 +96,7 @@ class KnownWriter(Structure):
 
     Attributes:
         unnoted: Changes up to this number came without notes, so they may concern any key.
+        noted: The number of the newest noted change of any slot.
         applied: A number up to which all changes are stored here.
         settings_in_effect: A number up to which requests see all settings, also in their caches.
         slots: The number of the newest noted change of each slot.
@@ -104,15 +105,22 @@ class KnownWriter(Structure):
     _fields_ = (
         ("actor", c_int64),
         ("unnoted", c_int64),
+        ("noted", c_int64),
         ("applied", c_int64),
         ("settings_in_effect", c_int64),
         ("slots", c_int64 * SLOTS),
     )
     actor: int
     unnoted: int
+    noted: int
     applied: int
     settings_in_effect: int
     slots: list[int]
+
+    def is_all_here(self) -> bool:
+        """Return whether nothing is missing in any slot."""
+        has_objects = max(self.noted, self.unnoted) <= self.applied
+        return has_objects and not self.missing_through(SETTINGS_SLOT)
 
     def missing_through(self, slot: int) -> int:
         """Return the number up to which changes of a slot may be missing here; 0 if none are."""
@@ -179,8 +187,9 @@ class HeldPromise(Structure):
         if writer.actor != actor:
             # The member has a new disk or was restored, and counts from 1 again.
             self.term, self.until = 0, 0.0
-            writer.unnoted = writer.applied = writer.settings_in_effect = 0
+            writer.unnoted = writer.noted = writer.applied = writer.settings_in_effect = 0
             writer.actor, writer.slots[:] = actor, [0] * SLOTS
+        writer.noted = max(writer.noted, seq)
         writer.slots[slot % SLOTS] = max(writer.slots[slot % SLOTS], seq)
 
     def record_request_from_member(self, now: float) -> None:

@@ -88,7 +88,8 @@ def fetch_settings(*, is_read: bool, renews: bool = True) -> None:
     if members := _members():
         if renews:
             promise_requests.renewer.record_client(clock.monotonic())
-        _fetch(members, _SETTINGS, SETTINGS_SLOT, is_read=is_read)
+        if not promise_table.has_all_changes(members):
+            _fetch(members, _SETTINGS, SETTINGS_SLOT, is_read=is_read)
 
 
 def fetch_key(bucket_name: str, key: str, *, is_read: bool = True) -> Sequence[str]:
@@ -97,7 +98,7 @@ def fetch_key(bucket_name: str, key: str, *, is_read: bool = True) -> Sequence[s
     Raises:
         ReadRefused: It is a read, and they are too many.
     """
-    if members := _members():
+    if (members := _members()) and not promise_table.has_all_changes(members):
         return _fetch(members, _Scope(bucket_name, key), slot_of(bucket_name, key), is_read=is_read)
     return ()
 

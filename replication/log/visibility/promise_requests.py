@@ -64,15 +64,14 @@ def wait_for_promises(members: Sequence[Member], began_at: float, wait_seconds: 
 
 
 def _ask(members: Sequence[Member]) -> PendingCalls[Promise]:
-    held = {member.node.node_id: member.held for member in members}
+    by_id = {member.node.node_id: member for member in members}
     with lock:
         asked_at = clock.monotonic()
         for member in members:
             member.held.record_request(asked_at)
 
     def on_answer(node_id: str, promise: Promise) -> None:
-        with lock:
-            held[node_id].record_promise(promise, asked_at, clock.monotonic())
+        by_id[node_id].record_promise(promise, asked_at)
 
     return start_calls(PROMISE, [(member.client, None) for member in members], on_answer=on_answer)
 

@@ -2,6 +2,7 @@
 
 import ctypes
 import hashlib
+import math
 import mmap
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
@@ -16,8 +17,9 @@ from replication.log.core.promises import (
     KnownWriter,
     Note,
     OwnNumbers,
+    Promise,
 )
-from rs3gw.common import process_state, shared_state
+from rs3gw.common import clock, process_state, shared_state
 
 FEATURE = "promises"
 # Only the rows in use take memory.
@@ -25,10 +27,14 @@ MEMBERS_MAX = 1024
 
 
 class _Table(ctypes.Structure):
-    """`names` has a hash of the node id of each row; `own` is complete for `loaded_actor`."""
+    """`names` has a hash of the node id of each row; `own` is complete for `loaded_actor`.
+
+    `held_version` grows after each change of the numbers in `held` that a member has reported.
+    """
 
     _fields_ = (
         ("loaded_actor", ctypes.c_int64),
+        ("held_version", ctypes.c_int64),
         ("own", OwnNumbers * SHARDS_MAX),
         ("names", ctypes.c_int64 * MEMBERS_MAX),
         ("given", GivenPromise * MEMBERS_MAX),
@@ -54,6 +60,12 @@ class Member:
         with lock:
             for note in notes:
                 self.held.record_note(note)
+            table.held_version += 1
+
+    def record_promise(self, promise: Promise, asked_at: float) -> None:
+        with lock:
+            self.held.record_promise(promise, asked_at, clock.monotonic())
+            table.held_version += 1
 
     def is_up(self, now: float, wait_seconds: float) -> bool:
         return self.held.is_up(now, is_alive=self.is_alive, wait_seconds=wait_seconds)
@@ -63,12 +75,14 @@ _memory = mmap.mmap(-1, ctypes.sizeof(_Table))
 table = _Table.from_buffer(_memory)
 lock = shared_state.ProcessLock()
 _known: tuple[object, Sequence[Member]] = (None, ())
+# The members and the `held_version` that were last checked, and until when nothing is missing.
+_checked: tuple[object, int, float] = (None, 0, 0.0)
 
 
 @process_state.on_reset
 def _reset() -> None:
-    global _known
-    _known = (None, ())
+    global _known, _checked
+    _known, _checked = (None, ()), (None, 0, 0.0)
     _memory.madvise(mmap.MADV_REMOVE)
 
 
@@ -85,6 +99,28 @@ def members() -> Sequence[Member]:
         }
         known = _known = nodes, [_member(node, _row_of(n, peers)) for n, node in peers.items()]
     return known[1]
+
+
+def has_all_changes(of: Sequence[Member]) -> bool:
+    """Return True only if this node has every change that these members have acknowledged.
+
+    While nobody writes, it takes the same time for any number of members.
+    """
+    global _checked
+    checked, version = _checked, table.held_version
+    if checked[0] is not of or checked[1] != version:
+        checked = _checked = of, version, _complete_until(of)
+    return clock.monotonic() <= checked[2]
+
+
+def _complete_until(of: Sequence[Member]) -> float:
+    until = math.inf
+    for member in of:
+        # The time is read first, because it is set after the numbers that it vouches for.
+        until = min(until, member.held.until)
+        if not all(map(KnownWriter.is_all_here, member.writers)):
+            return 0.0
+    return until
 
 
 def find_member(node_id: str) -> Member | None:

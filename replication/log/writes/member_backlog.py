@@ -17,9 +17,25 @@ from replication.models import (
 )
 from rs3gw.common import clock
 from rs3gw.common.cache import Expiring
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ClockShard
 
 REFRESH_SECONDS = 1.0
+_positions = prepared(ClockShard.objects.values_list("shard", "position"))
+_cursors = prepared(
+    Lane.objects.filter(destination_kind=DestinationKind.MEMBER).values_list(
+        "destination", "shard", "cursor"
+    )
+)
+_waiting_beside_lanes = prepared(
+    Delivery.objects.filter(
+        state=DeliveryState.RETRY,
+        lane__in=Lane.objects.filter(destination_kind=DestinationKind.MEMBER),
+    )
+    .exclude(stream="")
+    .values_list("lane__destination")
+    .annotate(Count("pk"), Min("event__created_at"))
+)
 
 
 def default_limits() -> BackpressureLimits:
@@ -34,22 +50,16 @@ def default_limits() -> BackpressureLimits:
 
 def read_backlog() -> Backlog:
     """Return the backlog of the member that is furthest behind."""
-    positions = dict(ClockShard.objects.values_list("shard", "position"))
+    positions = dict(_positions())
     lacking: dict[str, int] = {}
     oldest_cursors: dict[int, int] = {}
-    members = Lane.objects.filter(destination_kind=DestinationKind.MEMBER)
-    for name, shard, cursor in members.values_list("destination", "shard", "cursor"):
+    for name, shard, cursor in _cursors():
         count = positions.get(shard, 0) - cursor
         if count > 0:
             lacking[name] = lacking.get(name, 0) + count
             oldest_cursors[shard] = min(cursor, oldest_cursors.get(shard, cursor))
     ages = [_age_seconds(shard, cursor) for shard, cursor in oldest_cursors.items()]
-    beside = Delivery.objects.filter(state=DeliveryState.RETRY, lane__in=members)
-    for name, count, oldest in (
-        beside.exclude(stream="")
-        .values_list("lane__destination")
-        .annotate(Count("pk"), Min("event__created_at"))
-    ):
+    for name, count, oldest in _waiting_beside_lanes():
         lacking[name] = lacking.get(name, 0) + count
         ages.append(max(0.0, (clock.utcnow() - oldest).total_seconds()))
     return Backlog(age_seconds=max(ages, default=0.0), events=max(lacking.values(), default=0))

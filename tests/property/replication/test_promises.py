@@ -2,6 +2,7 @@
 
 import itertools
 
+from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
@@ -120,3 +121,15 @@ def test_member_with_a_new_disk_counts_from_1_again():
     held.record_promise({"term": 1, "writers": [(2 * ACTOR, 2, 1)]}, 11, 11)
 
     assert [held.writers[0].missing_through(slot) for slot in (SETTINGS_SLOT, 7)] == [1, 2]
+
+
+@given(st.lists(st.tuples(PLACES, PLACES), max_size=4), PLACES, PLACES, PLACES)
+def test_all_is_here_only_if_no_slot_misses_anything(notes, unnoted, applied, in_effect):
+    held = HeldPromise()
+    held.record_promise({"term": 1, "writers": [(ACTOR, unnoted, 0)]}, 10, 10)
+    for slot, seq in notes:
+        held.record_note((ACTOR, slot, seq))
+    writer = held.writers[0]
+    writer.applied, writer.settings_in_effect = applied, in_effect
+    assert not writer.is_all_here() or not any(map(writer.missing_through, range(4)))
+    assert writer.is_all_here() or min(applied, in_effect) < 3
