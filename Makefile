@@ -174,6 +174,10 @@ bench-idle: setup ## what an idle region of three reads, writes and computes in 
 bench-disks: setup ## what a request costs without disks, with one and with twelve; writes into docs/benchmarks.md
 	$(BIN)/python -m tests.bench.disks_bench --write-docs
 
+bench-crowd: setup ## 2,000 slow clients beside MinIO; WORDS=--help lists options; writes into docs/benchmarks.md
+	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
+	$(BIN)/python -m tests.bench.crowd_bench --write-docs $(WORDS)
+
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/reliability.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 

@@ -9,7 +9,7 @@ from typing import Any
 
 # More transfers than this are a crowd.
 FEW = 16
-PIECE_BYTES_MIN = 64 * 1024
+PIECE_BYTES_MIN = 32 * 1024
 # The HTTP server adds and removes them.
 transfers: set[object] = set()
 
@@ -18,13 +18,13 @@ def is_present() -> bool:
     return len(transfers) > FEW
 
 
-def piece_bytes(usual_bytes: int) -> int:
+def piece_bytes(usual_bytes: int, *, at_least: int = PIECE_BYTES_MIN) -> int:
     """Return how much of a body to read at once."""
     count = len(transfers)
     if count <= FEW:
         return usual_bytes
     # With few different sizes, freed memory can be used again.
-    return max(min(PIECE_BYTES_MIN, usual_bytes), usual_bytes >> (count // FEW).bit_length())
+    return max(min(at_least, usual_bytes), usual_bytes >> (count // FEW).bit_length())
 
 
 def piece_reader(stream: Any) -> Callable[[int], bytes]:

@@ -44,7 +44,8 @@ _MINIO_HEALTH = r"/minio/health/(live|ready|cluster|cluster/read)\Z"
 _is_control = re.compile(rf"({'|'.join(CONTROL_PREFIXES)})(/|\Z)|{_MINIO_HEALTH}").match
 _is_monitoring = re.compile(r"/(healthz|metrics|minio|static)").match
 _is_health_check = re.compile(rf"/healthz/(live|ready)/?\Z|{_MINIO_HEALTH}").match
-_find_key = re.compile(r"(?:Credential=|AWSAccessKeyId=|^AWS )([^/%&:]{1,128})").search
+_key_in_header = re.compile(r"Credential=([^/]{1,128})").search
+_key_in_query = re.compile(r"(?:^|&)(?:X-Amz-Credential|AWSAccessKeyId)=([^/%&]{1,128})").search
 HEALTH_URLS = "rs3gw.monitoring.health_urls"
 PEER_PREFIX = "/_cluster/"
 WAIT_SECONDS_MAX = 5.0
@@ -209,7 +210,7 @@ def is_s3_request(request: Request) -> bool:
 
 def access_key_of(request: Request) -> str:
     """Return the access key that a request names, unchecked; "" for an anonymous one."""
-    found = _find_key(request.headers.get("authorization", "")) or _find_key(
+    found = _key_in_header(request.headers.get("authorization", "")) or _key_in_query(
         request.target.partition(b"?")[2].decode("latin-1")
     )
     return found[1] if found else ""

@@ -29,6 +29,7 @@ from rs3gw.server.wsgi_exchange import Exchange
 
 logger = logging.getLogger(__name__)
 HEAD_RECEIVE_BYTES = 32 * 1024
+RECEIVE_BYTES_MIN = 64 * 1024
 # In a crowd, a slow body is read when about this much has arrived, instead of packet by packet.
 GATHER_BYTES, GATHER_SECONDS_MAX = 48 * 1024, 0.25
 
@@ -230,12 +231,12 @@ class Connection:
         assert transfer is not None
         transfer.let_others_go()
         try:
-            return channel.receive(0, crowd.piece_bytes(RECEIVE_BYTES_MAX), nonblocking=True)
+            return channel.receive(0, _piece_bytes(), nonblocking=True)
         except BlockingIOError as error:
             if isinstance(error, IncompleteRecordError):
                 raise
         transfer.wait(channel.socket, select.POLLIN, timeout_seconds, _gather_seconds(request))
-        return channel.receive(0, crowd.piece_bytes(RECEIVE_BYTES_MAX), nonblocking=True)
+        return channel.receive(0, _piece_bytes(), nonblocking=True)
 
     def _drain(self, request: Request) -> bool:
         """Discard the unread rest of a small body; return False for a large or slow one."""
@@ -328,6 +329,10 @@ class Connection:
     def begin_close(self) -> bool:
         self.waits_since = clock.monotonic()
         return self._channel.begin_close()
+
+
+def _piece_bytes() -> int:
+    return crowd.piece_bytes(RECEIVE_BYTES_MAX, at_least=RECEIVE_BYTES_MIN)
 
 
 def _gather_seconds(request: Request) -> float:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol
 
+from rs3gw.common import crowd
 from rs3gw.common.errors import SettingError
 from rs3gw.common.web.taken_connections import IncompleteRecordError
 from rs3gw.server.file_slice import FileSlice
@@ -25,6 +26,7 @@ PROTOCOL = "http/1.1"
 CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20"
 # OpenSSL keeps memory of this size, both ways, for as long as a connection is open.
 SEND_BYTES = RECEIVE_BYTES = 32 * 1024
+RECORD_BYTES = 16 * 1024
 # The WSGI variable with the client's certificate; {} if it sent none.
 PEER_CERTIFICATE = "rs3gw.peer_certificate"
 _HANDSHAKE_RECORD = 0x16
@@ -188,9 +190,9 @@ class TlsChannel(Channel):
         if self._is_plaintext:
             super().send(data, more=more)
             return
-        view = memoryview(data)
-        for start in range(0, len(view), SEND_BYTES):
-            self._encrypt(view[start : start + SEND_BYTES])
+        view, step = memoryview(data), crowd.piece_bytes(SEND_BYTES, at_least=RECORD_BYTES)
+        for start in range(0, len(view), step):
+            self._encrypt(view[start : start + step])
             # If more data follows, keep the bytes and send them together.
             if not more:
                 self._flush()

@@ -205,6 +205,7 @@ def _stage_file(
         ) as hashed:
             for chunk in hashed:
                 file.write(chunk)
+                del chunk
                 if file.size_bytes > size_max_bytes:
                     raise EntityTooLarge
         folder, temporary = file.finish()

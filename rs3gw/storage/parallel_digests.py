@@ -28,6 +28,8 @@ def hashed(
     for chunk in iterator:
         digests.update(chunk)
         yield chunk
+        # The next one may take long to arrive.
+        del chunk
         if digests.size_bytes >= threads_after_bytes and not crowd.is_present():
             yield from _hashed_in_threads(iterator, digests)
             return

@@ -30,7 +30,7 @@ from replication.regions.s3_endpoints.core import CONTENT_NAME, IDENTITY_NAME
 from replication.regions.s3_endpoints.endpoint_connection import Connection
 from replication.regions.s3_endpoints.errors import is_bucket_missing, translate_errors
 from replication.regions.s3_endpoints.parallel_transfers import release_database, window_of
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders
 
@@ -203,7 +203,7 @@ class Source:
                 release_database()
                 began = clock.monotonic()
                 with translate_errors(address):
-                    chunk = body.read(min(READ_BYTES, left))
+                    chunk = body.read(min(crowd.piece_bytes(READ_BYTES), left))
                 waited_seconds += clock.monotonic() - began
                 if not chunk:
                     raise PeerUnreachable(

@@ -111,7 +111,8 @@ def open_body(
     region: str, bucket: Bucket, entry: Entry, span: tuple[int, int], data_key: bytes | None
 ) -> Iterator[bytes]:
     """Return a range of a version from `find_remote_version`; its first piece is prefetched."""
-    end, piece_bytes = sum(span), crowd.piece_bytes(PIECE_BYTES)
+    # Each piece costs a round trip.
+    end, piece_bytes = sum(span), crowd.piece_bytes(PIECE_BYTES, at_least=PIECE_BYTES // 16)
 
     def read(start: int) -> bytes:
         question: PieceRequest = {

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 from django.db import connections
 
+from cluster.transport import PeerClient
 from replication.log import bodies
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server.app import s3_port_app
@@ -95,6 +96,18 @@ def test_download_goes_on_from_another_node_if_disk_hangs(peer, connect, short_t
 
 def test_download_goes_on_from_another_node_after_read_error(peer, connect, reads):
     reads.error = OSError(errno.EIO, os.strerror(errno.EIO))
+    with connect()() as client:
+        assert client.ask(get("large")).body == DATA
+
+
+def test_download_resumes_at_the_member_that_ended_its_response(peer, connect, reads, monkeypatch):
+    reads.error = OSError(errno.EIO, os.strerror(errno.EIO))
+    open_stream = PeerClient.open_stream
+
+    def ends_early(client, path, *, length, **options):
+        return open_stream(client, path, length=min(length, MIB // 4), **options)
+
+    monkeypatch.setattr(PeerClient, "open_stream", ends_early)
     with connect()() as client:
         assert client.ask(get("large")).body == DATA
 

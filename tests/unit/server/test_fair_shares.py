@@ -1,0 +1,84 @@
+"""How clients share slots, the queue and the turns of transfers."""
+
+import math
+from types import SimpleNamespace
+
+import pytest
+
+from rs3gw.server.app import access_key_of
+from rs3gw.server.http_limits import Request
+from rs3gw.server.request_admission import Admission, AdmissionConfig, Outcome
+from rs3gw.server.transfer_turns import Turns
+
+
+def ask(admission, client):
+    waiter = SimpleNamespace(outcome=None)
+    outcome = admission.admit(waiter, Request(target=f"/?AWSAccessKeyId={client}".encode()))
+    assert outcome is not Outcome.WAIT or admission.queue(waiter)
+    return outcome
+
+
+def flooded(reserve=0):
+    """Return two slots and a queue of four, all taken by the client `flood`."""
+    admission = Admission(
+        AdmissionConfig(
+            running_max=2,
+            waiting_max=4,
+            wait_seconds=600,
+            is_limited=lambda _: True,
+            shed_app=None,
+            on_shed=lambda _: None,
+            client_of=access_key_of,
+            reserve=reserve,
+        )
+    )
+    assert [ask(admission, "flood") for _ in range(7)][-2:] == [Outcome.WAIT, Outcome.SHED]
+    return admission
+
+
+def test_other_client_joins_full_queue_and_gets_the_next_slot():
+    admission = flooded()
+    assert ask(admission, "other") is Outcome.WAIT
+    assert admission.release("flood").client == "other"
+    assert admission.release("other").client == "flood"
+
+
+def test_reserved_slot_is_only_for_a_client_without_one():
+    admission = flooded(reserve=1)
+    assert [ask(admission, "other") for _ in range(2)] == [Outcome.RUN, Outcome.WAIT]
+    assert admission.release("other").client == "other"
+    assert admission.release("other") is None
+
+
+def test_many_clients_cannot_grow_the_queue_without_end():
+    admission = flooded()
+    for number in range(100):
+        ask(admission, number)
+    assert admission.waiting_count == 8
+
+
+@pytest.mark.parametrize(
+    ("target", "authorization", "key"),
+    [
+        (b"/b/k", "AWS4-HMAC-SHA256 Credential=KEY/20260101/r/s3/aws4_request", "KEY"),
+        (b"/b/k?X-Amz-Credential=KEY%2F20260101", "", "KEY"),
+        (b"/b/k?Expires=1&AWSAccessKeyId=KEY&Signature=s", "", "KEY"),
+        (b"/b/Credential=KEY", "", ""),
+        (b"/b/k?MyCredential=KEY", "", ""),
+    ],
+)
+def test_requests_are_grouped_by_access_key(target, authorization, key):
+    assert access_key_of(Request(target=target, headers={"authorization": authorization})) == key
+
+
+def test_wait_for_a_turn_ends_at_its_timeout():
+    turns = Turns({math.inf: 1})
+    assert turns.take("first", "", 0)
+    assert not turns.take("second", "", 0.01)
+    turns.give_back("first")
+    assert turns.take("third", "", 0)
+
+
+def test_turn_that_hangs_does_not_stop_the_others():
+    turns = Turns({0.02: 1})
+    assert all(turns.take(holder, "", 600) for holder in range(3))
