@@ -70,8 +70,9 @@ def test_member_destroys_nothing_that_the_other_has_changed(clusters):
         wait_until(lambda s3=s3: read(s3, "drafts", "untouched") is None, 90, "a draft expires")
         kept = [read(s3, "drafts", key) for key in ("rewritten", "untagged", "parts")]
         assert kept == [b"final", b"draft", b"part"]
+    wait_until(lambda: "Uploads" not in one.list_multipart_uploads(**B), 90, "the uploads end")
+    for s3 in (one, two):
         s3.complete_multipart_upload(**upload)
-    assert "Uploads" not in one.list_multipart_uploads(**B)
 
     def waiting(node):
         return cluster.api(node, "GET", "/api/conflicts/?state=open")["results"]

@@ -501,13 +501,26 @@ def _replicate_object(ended: EndedUpload) -> None:
         ReplicationEngine(config).replicate(event)
 
 
-def abort_upload(*, upload: MultipartUpload) -> None:
+def _outcome_at(nodes: Sequence[NodeInfo], upload_id: str) -> UploadOutcomeReport | None:
+    replies = call_many(nodes, READ_UPLOAD.at(upload_id), _NO_PARTS)
+    if silent := replies.errors.keys() - replies.refused_with(HTTPStatus.NOT_FOUND):
+        raise NodesUnreachable(f"{', '.join(sorted(silent))} may have completed an upload. Retry.")
+    return next((one["ended"] for one in replies.answers.values() if "ended" in one), None)
+
+
+def abort_upload(*, upload: MultipartUpload, must_answer: Sequence[NodeInfo] = ()) -> None:
     """Abort an upload on every node; its bodies are collected later.
+
+    Args:
+        must_answer: Members to ask how it stands, even if they still count as down.
 
     Raises:
         NoSuchUpload: It was completed or aborted in the meantime.
+        NodesUnreachable: One of those members does not answer.
     """
-    ended = gather_parts(upload.upload_id, limit=0).ended
+    ended = (
+        _outcome_at(must_answer, upload.upload_id) or gather_parts(upload.upload_id, limit=0).ended
+    )
     if ended is not None:
         if ended.get("is_confirmed", True):
             record_ended(upload.upload_id, ended["outcome"], ended["result"])

@@ -12,7 +12,12 @@ from pathlib import Path
 
 from django.conf import settings
 
-from replication.regions.expiry.unseen_changes import ANSWER_LASTS_SECONDS, ArrivalCheck
+from cluster.core.node import NodeInfo
+from replication.regions.expiry.unseen_changes import (
+    ANSWER_LASTS_SECONDS,
+    ArrivalCheck,
+    awaited_members,
+)
 from rs3gw.common import clock, unchanged_files
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket
@@ -69,10 +74,13 @@ class ExpiryWaits:
         self._wait_for(bucket, self._check.missing_regions(bucket) + self._check.missing_members())
         self._valid_until[bucket.name] = clock.monotonic() + ANSWER_LASTS_SECONDS
 
-    def catch_up_with_members(self, bucket: Bucket) -> None:
-        """Like `catch_up`, for uploads, which stay in their region."""
-        if not self._is_off:
-            self._wait_for(bucket, self._check.missing_members())
+    def catch_up_with_members(self, bucket: Bucket) -> list[NodeInfo]:
+        """Like `catch_up`, for uploads, which stay in their region; return who has answered."""
+        if self._is_off:
+            return []
+        missing = self._check.missing_members()
+        self._wait_for(bucket, missing)
+        return [node for node in awaited_members() if node.node_id not in missing]
 
     def _wait_for(self, bucket: Bucket, peers: Sequence[str]) -> None:
         if not peers:

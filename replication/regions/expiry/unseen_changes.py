@@ -108,9 +108,13 @@ def _poll(is_done: Callable[[], bool]) -> bool:
     return True
 
 
-def _wait_for_members() -> list[str]:
+def awaited_members() -> list[NodeInfo]:
     evicted = member_progress.evicted_ids()
-    peers = [node for node in cluster.registered_peers() if node.node_id not in evicted]
+    return [node for node in cluster.registered_peers() if node.node_id not in evicted]
+
+
+def _wait_for_members() -> list[str]:
+    peers = awaited_members()
     answers = call_many(peers, FRONTIER, FrontierQuery(), timeout_seconds=TIMEOUT_SECONDS).answers
     if silent := [node.node_id for node in peers if node.node_id not in answers]:
         return silent

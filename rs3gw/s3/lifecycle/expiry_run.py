@@ -52,7 +52,7 @@ from rs3gw.s3.lifecycle.version_groups import (
 from rs3gw.storage import rows, selectors, version_attributes
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.errors import NoSuchUpload
+from rs3gw.storage.errors import NodesUnreachable, NoSuchUpload
 from rs3gw.storage.models import Bucket, MultipartUpload
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -230,7 +230,7 @@ class LifecycleScan:
                 may_delete = is_acting and not bucket.writes_held_for
                 if may_delete and not self._walk_bucket(bucket, rules):
                     return
-            except (ChangesUnseen, _SettingsChanged) as reason:
+            except (ChangesUnseen, NodesUnreachable, _SettingsChanged) as reason:
                 logger.info("%s is left for the next run: %s", bucket.name, reason)
                 self.should_retry = True
             except WriteRefused as refusal:
@@ -363,11 +363,11 @@ class LifecycleScan:
                     now=self._now,
                     day_seconds=self._day_seconds,
                 ):
-                    self._waits.catch_up_with_members(bucket)
+                    members = self._waits.catch_up_with_members(bucket)
                     self._require_same_settings(bucket)
                     # It may have been completed or aborted concurrently.
                     with contextlib.suppress(NoSuchUpload):
-                        multipart_uploads.abort_upload(upload=upload)
+                        multipart_uploads.abort_upload(upload=upload, must_answer=members)
                         self._result.aborted_uploads += 1
                     if self._is_late():
                         return False

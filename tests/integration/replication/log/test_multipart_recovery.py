@@ -7,6 +7,7 @@ import pytest
 from django.db import connection
 
 from cluster import selectors as cluster_selectors
+from cluster.transport import PeerClient
 from replication.core.events import ReplicationEvent
 from replication.log import event_log
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
@@ -16,9 +17,10 @@ from replication.log.writes.multipart_uploads import Completion, previous_comple
 from rs3gw.common import clock
 from rs3gw.storage import blobs, bucket_rows, clock_shards, multipart_parts, rows
 from rs3gw.storage.core.objects import ObjectHeaders
-from rs3gw.storage.errors import NoSuchUpload
+from rs3gw.storage.errors import NodesUnreachable, NoSuchUpload
 from rs3gw.storage.models import EndedUpload
 from rs3gw.storage.multipart_parts import NewUpload
+from tests.answers import members_answer
 
 
 @pytest.fixture
@@ -167,3 +169,16 @@ def test_upload_that_ends_while_it_is_described_does_not_seem_to_lack_parts(uplo
     with connection.execute_wrapper(complete_before_parts_are_read), pytest.raises(NoSuchUpload):
         complete(upload, named)
     assert repeat_completion(upload, named)["etag"].endswith("-1")
+
+
+def test_lifecycle_abort_asks_a_member_that_still_counts_as_down(upload, monkeypatch):
+    just_back = [PeerClient("127.0.0.1:9", node_id="node-2", scope="cluster")]
+    members_answer(monkeypatch, lambda *_: None)
+    with pytest.raises(NodesUnreachable):
+        multipart_uploads.abort_upload(upload=upload, must_answer=just_back)
+
+    members_answer(monkeypatch, lambda *_: b'{"ended": {"outcome": "completed", "result": {}}}')
+    with pytest.raises(NoSuchUpload):
+        multipart_uploads.abort_upload(upload=upload, must_answer=just_back)
+
+    assert EndedUpload.objects.get().outcome == "completed"
