@@ -224,5 +224,7 @@ def open_page(chromium, address):
 
 
 def _keep(complaints, message):
-    if message.type in {"error", "warning"}:
+    # htmx logs these two when a newer preview, or leaving the page, cancels a request.
+    is_cancelled = message.text.startswith(("htmx:afterRequest", "htmx:sendAbort"))
+    if message.type in {"error", "warning"} and not is_cancelled:
         complaints.append(message.text)
