@@ -7,6 +7,7 @@ called without it for a minute. Connections to other regions use TLS if their ad
 
 import http.client
 import logging
+import select
 import socket
 import ssl
 import threading
@@ -21,7 +22,7 @@ from rs3gw.common import clock, process_state
 from rs3gw.common.allowed_addresses import LOOPBACK, refusal_reason
 
 logger = logging.getLogger(__name__)
-IDLE_CONNECTIONS_MAX = 8
+IDLE_CONNECTIONS_MAX = 48
 IDLE_SECONDS_MAX = 20.0
 PLAIN_SECONDS = 60.0
 SESSIONS_MAX = 1000
@@ -33,13 +34,13 @@ class _Pool:
         self._lock = threading.Lock()
 
     def take(self, address: str) -> http.client.HTTPConnection | None:
-        """Return the idle connection that was used last, unless it is too old."""
+        """Return the idle connection that was used last, unless it is too old or was closed."""
         oldest = clock.monotonic() - IDLE_SECONDS_MAX
         with self._lock:
             idle = self._idle.get(address, [])
             while idle:
                 since, connection = idle.pop()
-                if since >= oldest:
+                if since >= oldest and not _was_closed(connection):
                     return connection
                 connection.close()
         return None
@@ -48,13 +49,19 @@ class _Pool:
         """Return a connection to the pool after its response was fully read."""
         if isinstance(connection, TlsConnection):
             connection.keep_session()
+        now = clock.monotonic()
         with self._lock:
             idle = self._idle.setdefault(address, [])
-            idle.append((clock.monotonic(), connection))
-            surplus = idle[:-IDLE_CONNECTIONS_MAX]
-            del idle[:-IDLE_CONNECTIONS_MAX]
-        for _, old in surplus:
-            old.close()
+            while idle and (
+                len(idle) >= IDLE_CONNECTIONS_MAX or now - idle[0][0] > IDLE_SECONDS_MAX
+            ):
+                idle.pop(0)[1].close()
+            idle.append((now, connection))
+
+    def close_idle(self, address: str) -> None:
+        with self._lock:
+            for _, connection in self._idle.pop(address, []):
+                connection.close()
 
     def clear(self) -> None:
         with self._lock:
@@ -64,6 +71,13 @@ class _Pool:
                 connection.close()
         _sessions.clear()
         _plain_until.clear()
+
+
+def _was_closed(connection: http.client.HTTPConnection) -> bool:
+    """Nothing else arrives on an idle connection."""
+    poller = select.poll()
+    poller.register(connection.sock, select.POLLIN)
+    return bool(poller.poll(0))
 
 
 pool = process_state.resettable(_Pool())

@@ -22,6 +22,10 @@ class PeerTimeout(PeerUnreachable):
     """Another node was silent for the whole timeout."""
 
 
+class ConnectionWasClosed(PeerUnreachable):
+    """The other end had closed a kept connection; the request may succeed over a new one."""
+
+
 class BrokenAnswer(PeerError):
     """The response of another node does not have the format that the endpoint declares."""
 

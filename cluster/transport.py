@@ -15,14 +15,22 @@ import socket
 import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from http import HTTPStatus
 from typing import TypeVar
 
-from cluster import conf, connections
+from cluster import conf, connections, node_affinity, round_trips
 from cluster.connections import pool
 from cluster.core import protocol_versions as protocol
 from cluster.core.node import NodeInfo
-from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
+from cluster.errors import (
+    BrokenAnswer,
+    ConnectionWasClosed,
+    PeerError,
+    PeerRefused,
+    PeerTimeout,
+    PeerUnreachable,
+)
 from cluster.http_messages import ResponseReader, ResponseTooLarge, request_head
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
 from rs3gw.common import clock, database, identity, node_confirmation, process_state
@@ -47,6 +55,8 @@ STREAM_TIMEOUT_SECONDS = 30.0
 RESPONSE_BYTES_MAX = 64 * 2**20
 ERROR_BODY_BYTES_MAX = 64 * 1024
 READ_BYTES = 256 * 1024
+# The timeout applies to each piece, so that a large request survives a slow line.
+SEND_BYTES = 256 * 1024
 NONCE_BYTES = 12
 SCOPE_JOIN = "join:"
 # An unconfirmed node needs these to serve objects that are still in another region.
@@ -103,7 +113,7 @@ class _Call:
     body_hash: str = UNSIGNED_BODY
     headers: Mapping[str, str]
     timeout_seconds: float
-    on_sent: Callable[[], None] | None = None
+    receiver: str | None = None
 
 
 def _as_chunked(chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -124,9 +134,10 @@ class PeerClient:
         node_id: The member that must respond there; "" for any.
         is_harmless: Its requests change nothing there, so an unconfirmed node may send them.
         waits_for_sync: False if its requests say nothing that a loss of power could undo here.
+        signature: The headers of another node, whose request is passed on.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913  (options)
         self,
         address: str,
         *,
@@ -135,7 +146,9 @@ class PeerClient:
         node_id: str = "",
         is_harmless: bool = False,
         waits_for_sync: bool = True,
+        signature: Mapping[str, str] | None = None,
     ) -> None:
+        self._given_signature = signature
         self._waits_for_sync = waits_for_sync
         self._is_harmless = is_harmless
         self.address = address
@@ -152,13 +165,11 @@ class PeerClient:
         body: bytes = b"",
         content_type: str = "application/json",
         timeout_seconds: float = REQUEST_TIMEOUT_SECONDS,
-        on_sent: Callable[[], None] | None = None,
     ) -> PeerResponse:
         """Send one request and return its whole response.
 
-        `timeout_seconds` is the longest silence of the peer. `on_sent` is called after the
-        request was sent, before waiting for the response; again if it is sent again. Raises
-        `PeerUnreachable`, or `PeerRefused` for a status of 400 or more.
+        `timeout_seconds` is the longest silence of the peer. Raises `PeerUnreachable`, or
+        `PeerRefused` for a status of 400 or more.
         """
         call = _Call(
             method=method,
@@ -167,14 +178,15 @@ class PeerClient:
             body_hash=body_sha256(body),
             headers={"Content-Type": content_type} if body else {},
             timeout_seconds=timeout_seconds,
-            on_sent=on_sent,
         )
+        started_at = clock.monotonic()
         try:
             connection, (response, keeps_alive) = self._exchange(call, _read_whole)
         except _CONNECTION_ERRORS as error:
             raise _peer_error(self.address, error) from None
         self._release(connection, is_reusable=keeps_alive)
-        return self._check_status(response)
+        round_trips.record(self.address, started_at)
+        return self._check_status(call, response)
 
     def send_stream(
         self,
@@ -188,27 +200,20 @@ class PeerClient:
     ) -> PeerResponse:
         """Send a body in pieces. They are not signed: the receiver must check their hash.
 
-        `size_bytes` is None if the size is unknown. Raises as `request` does.
+        `size_bytes` is None if the size is unknown. Raises as `request` does. The pieces can be
+        read only once, so after `ConnectionWasClosed` it is the caller who tries again.
         """
         length = {"Transfer-Encoding": "chunked"}
         if size_bytes is not None:
             length = {"Content-Length": str(size_bytes)}
         fields = {"Content-Type": content_type, **length}
         call = _Call(method=method, path=path, headers=fields, timeout_seconds=timeout_seconds)
-        self._require_confirmed(path)
-        # The pieces can be read only once, so nothing may be retried: take a fresh connection.
+        exchange = partial(_send_body, chunks if size_bytes is not None else _as_chunked(chunks))
         with _as_unreachable(self.address):
-            connection = self._connect(timeout_seconds)
-        try:
-            with _as_unreachable(self.address):
-                self._send_head(connection, call)
-                with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
-                    for chunk in chunks if size_bytes is not None else _as_chunked(chunks):
-                        connection.send(chunk)
-                response, _ = _read_whole(connection)
-        finally:
-            connection.close()
-        return self._check_status(response)
+            connection, (response, keeps_alive) = self._exchange(call, exchange, can_repeat=False)
+        # A refusal may come before the whole body was sent.
+        self._release(connection, is_reusable=keeps_alive and response.status < 400)
+        return self._check_status(call, response)
 
     @contextlib.contextmanager
     def open_stream(
@@ -248,7 +253,7 @@ class PeerClient:
             connection, (response, _) = self._exchange(call, _read_whole)
         if response.status >= 400:
             connection.close()
-        self._check_status(response)
+        self._check_status(call, response)
         sock: socket.socket = connection.sock
         return sock
 
@@ -259,7 +264,11 @@ class PeerClient:
             raise PeerUnreachable(node_confirmation.NOTHING_SENT)
 
     def _exchange(
-        self, call: _Call, read: Callable[[http.client.HTTPConnection], T]
+        self,
+        call: _Call,
+        read: Callable[[http.client.HTTPConnection], T],
+        *,
+        can_repeat: bool = True,
     ) -> tuple[http.client.HTTPConnection, T]:
         """Send a request over a pooled connection, or over a new one if that is stale."""
         self._require_confirmed(call.path)
@@ -271,6 +280,9 @@ class PeerClient:
                 idle.close()
             except _STALE:
                 idle.close()
+                if not can_repeat:
+                    pool.close_idle(self.address)
+                    raise ConnectionWasClosed(f"{self.address} closed the connection.") from None
             except BaseException:
                 idle.close()
                 raise
@@ -295,14 +307,16 @@ class PeerClient:
             if connection.sock is not None:
                 connection.sock.settimeout(call.timeout_seconds)
         self._send_head(connection, call)
-        if call.on_sent is not None:
-            call.on_sent()
         return read(connection)
 
     def _send_head(self, connection: http.client.HTTPConnection, call: _Call) -> None:
         if self._waits_for_sync:
             database.wait_for_sync()
-        headers = {**call.headers, **self._signature(call)}
+        headers = {**call.headers, **(self._given_signature or self._signature(call))}
+        if not self._is_in_region:
+            call.receiver = node_affinity.receiver_at(self.address, call.path)
+        if call.receiver:
+            headers[node_affinity.HEADER] = call.receiver
         if trace_parent := request_ids.trace_parent():
             headers[request_ids.HEADER] = trace_parent
         # Servers refuse Content-Length together with Transfer-Encoding (request smuggling).
@@ -310,7 +324,10 @@ class PeerClient:
         if call.body or (call.method != "GET" and not is_framed):
             headers["Content-Length"] = str(len(call.body))
         # In one piece, so that the peer wakes up once.
-        connection.send(request_head(connection, call.method, call.path, headers) + call.body)
+        head = request_head(connection, call.method, call.path, headers)
+        connection.send(head + call.body[:SEND_BYTES])
+        for start in range(SEND_BYTES, len(call.body), SEND_BYTES):
+            connection.send(memoryview(call.body)[start : start + SEND_BYTES])
 
     def _signature(self, call: _Call) -> dict[str, str]:
         # Other regions need neither writer id nor epoch.
@@ -357,7 +374,11 @@ class PeerClient:
         else:
             connection.close()
 
-    def _check_status(self, response: PeerResponse) -> PeerResponse:
+    def _check_status(self, call: _Call, response: PeerResponse) -> PeerResponse:
+        if call.receiver is not None:
+            node_affinity.record_response(
+                self.address, call.receiver, response.status, response.headers
+            )
         versions = response.headers.get(protocol.HEADER.lower(), "")
         # A refusal may come from a proxy, which does not send the peer's versions.
         if versions or response.status < 400:
@@ -386,6 +407,15 @@ def _read_whole(connection: http.client.HTTPConnection) -> tuple[PeerResponse, b
     reader = ResponseReader()
     body = reader.read(connection.sock, RESPONSE_BYTES_MAX)
     return PeerResponse(reader.status, reader.headers, body), reader.keeps_alive
+
+
+def _send_body(
+    chunks: Iterable[bytes], connection: http.client.HTTPConnection
+) -> tuple[PeerResponse, bool]:
+    with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
+        for chunk in chunks:
+            connection.send(chunk)
+    return _read_whole(connection)
 
 
 def _read_head(connection: http.client.HTTPConnection) -> http.client.HTTPResponse:

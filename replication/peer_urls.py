@@ -20,6 +20,7 @@ from replication.repair.anti_entropy import index_fingerprint
 urlpatterns = [
     path("events", log.events),
     path("blob/<str:sha256>", log.blob),
+    path("bodies", log.spans),
     path("blobs/forwarded", log.forwarded_blob),
     path("notes/stream", visibility.note_stream),
     *routes(log.blobs_wanted, log.read_upload, log.end_upload, log.list_uploads),

@@ -7,7 +7,7 @@ its versions as `oldest-newest`; one that reports none speaks version 1 only.
 import re
 
 OLDEST = 1
-NEWEST = 1
+NEWEST = 2
 VERSION_1_ONLY = "1-1"
 HEADER = "X-Rs3gw-Protocol"
 _RANGE = re.compile(r"([0-9]{1,4})-([0-9]{1,4})")

@@ -14,12 +14,13 @@ from typing import Literal, cast
 from django.conf import settings
 from django.http import HttpRequest, HttpResponseBase, JsonResponse
 
-from cluster import certificates, conf, request_signing, selectors
+from cluster import certificates, conf, node_affinity, request_signing, selectors
 from cluster.core import certificate_names, protocol_versions
 from cluster.core.node import Lifecycle
 from cluster.core.removed_nodes import Removal
+from cluster.peer import relaying
 from cluster.request_signing import NonceCache, PeerRequest, body_sha256
-from rs3gw.common import clock, node_confirmation, shared_state
+from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
 
@@ -133,7 +134,8 @@ def signed(
             verified = cast("SignedRequest", request)
             verified.peer, verified.peer_body = peer, content
             try:
-                response = view(verified, *args, **kwargs)
+                respond = functools.partial(view, verified, *args, **kwargs)
+                response = _respond_at_receiver(verified, respond)
             except Rs3gwError as error:
                 if not error.retryable:
                     raise
@@ -145,6 +147,28 @@ def signed(
         return wrapper
 
     return decorate
+
+
+def _respond_at_receiver(
+    request: SignedRequest, respond: Callable[[], HttpResponseBase]
+) -> HttpResponseBase:
+    """Respond here, unless another region has begun its transfers with another member."""
+    if request.peer.scope == conf.cluster_id() or not request.path.startswith(node_affinity.PATHS):
+        return respond()
+    node = relaying.other_receiver(request)
+    if node is None:
+        response = respond()
+    else:
+        is_stream = request.peer.body_sha256 == request_signing.UNSIGNED_BODY
+        content = None if is_stream else request.peer_body
+        response = relaying.relay(request, node, _signature_headers(request), content)
+    response.headers[node_affinity.HEADER] = (node or identity.load()).node_id
+    return response
+
+
+def _signature_headers(request: HttpRequest) -> dict[str, str]:
+    meta = request.META
+    return {name: meta[key] for name, key in _WSGI_KEYS.items() if key in meta}
 
 
 def error_response(status: int, error: Rs3gwError) -> JsonResponse:
@@ -233,7 +257,7 @@ def _verify_with_secret(request: HttpRequest, secret: str) -> PeerRequest:
     return request_signing.verify(
         method=request.method or "",
         target=meta.get("RAW_URI") or request.get_full_path(),
-        headers={name: meta[key] for name, key in _WSGI_KEYS.items() if key in meta},
+        headers=_signature_headers(request),
         secret=secret,
         now=clock.now(),
     )

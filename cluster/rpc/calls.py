@@ -86,12 +86,10 @@ def call_with_headers(
     client: transport.PeerClient,
     endpoint: Endpoint[Request, Answer],
     request: Request,
-    *,
-    on_sent: Callable[[], None] | None = None,
 ) -> tuple[Answer, Mapping[str, str]]:
-    """Like `call`, with the headers by lower-case name. `on_sent` runs while the peer works."""
+    """Like `call`, with the headers by lower-case name."""
     encoded, timeout = endpoint.encode(request), endpoint.timeout_seconds
-    response = _send(client, client.name, endpoint.method, encoded, timeout, on_sent)
+    response = _send(client, client.name, endpoint.method, encoded, timeout)
     return _decode(client.name, endpoint, response.body), response.headers
 
 
@@ -233,7 +231,6 @@ def _send(
     method: str,
     encoded: _Encoded,
     timeout: float,
-    on_sent: Callable[[], None] | None = None,
 ) -> transport.PeerResponse:
     target, body, content_type = encoded
     try:
@@ -243,7 +240,6 @@ def _send(
             body=body,
             content_type=content_type,
             timeout_seconds=timeout,
-            on_sent=on_sent,
         )
     except PeerUnreachable as error:
         is_timeout = isinstance(error, PeerTimeout)

@@ -8,15 +8,21 @@ import os
 import threading
 from collections import deque
 from collections.abc import Callable
+from concurrent.futures import Future
+from contextvars import ContextVar, copy_context
+from typing import TypeVar
 
 from django.db import connection
 
-from rs3gw.common.database import release_connections
+from cluster.errors import PeerUnreachable
+from rs3gw.common.database import release_connections, wait_for_sync
 
 THREADS_MAX = 16
 WAITING_MAX = 1000
 IDLE_SECONDS = 30.0
 Key = tuple[str, str, str]
+T = TypeVar("T")
+_is_background = ContextVar("is_background", default=False)
 
 
 class _Queue:
@@ -77,3 +83,34 @@ class PeerThreads:
 threads = PeerThreads()
 # A child process has none of its parent's threads.
 os.register_at_fork(after_in_child=threads.reset)
+
+
+def start(key: Key, work: Callable[[], T]) -> Future[T]:
+    """Begin work in a thread of this key, with the caller's context variables.
+
+    Within a transaction the caller does it at once, because other threads would not see its rows.
+    """
+    future: Future[T] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(work())
+        except Exception as error:  # noqa: BLE001  (the caller gets it)
+            future.set_exception(error)
+
+    if connection.in_atomic_block:
+        run()
+        return future
+    # Only this thread knows what it has read for the request.
+    wait_for_sync()
+    context = copy_context()
+    context.run(_is_background.set, True)
+    if not threads.submit(key, lambda: context.run(run)):
+        future.set_exception(PeerUnreachable(f"Too many requests wait for {key[0]}."))
+    return future
+
+
+def release_database() -> None:
+    """Call it before a wait in work that `start` may run: the pool has too few connections."""
+    if _is_background.get():
+        release_connections()

@@ -1,10 +1,12 @@
 """Limits the bandwidth of a job's transfers, and aborts them when it is paused or cancelled."""
 
+import math
 import threading
 from collections.abc import Callable, Iterable, Iterator
 
 from replication.log.core.token_bucket import TokenBucket
 from replication.log.sending.throttling import TransferInterrupted
+from replication.log.transfers.transfer_runs import Pacing
 from rs3gw.common import clock
 
 BURST_BYTES_MIN = 1024 * 1024
@@ -18,6 +20,17 @@ class RateLimiter:
         self._limit = limit
         self._lock = threading.Lock()
         self._bucket: TokenBucket | None = None
+
+    def bytes_per_second(self) -> float:
+        return self._limit() or math.inf
+
+    def pacing(self, must_end: Callable[[], bool]) -> Pacing:
+        return Pacing(
+            paced=self.paced,
+            bytes_per_second=self.bytes_per_second,
+            name="jobs",
+            must_end=must_end,
+        )
 
     def paced(self, chunks: Iterable[bytes], is_halted: Callable[[], bool]) -> Iterator[bytes]:
         """Throttle chunks; raise `TransferInterrupted` once `is_halted`, which must be quick."""

@@ -39,10 +39,23 @@ class OfferedBodies(TypedDict):
 
 
 class WantedBodies(TypedDict):
-    """`begun` has the bytes that arrived before a transfer was interrupted."""
+    """The bodies to send, and what is left of interrupted transfers.
+
+    Attributes:
+        missing: The ranges that are still needed of a body that comes in spans.
+        begun: The bytes that have arrived of one that comes whole.
+    """
 
     wanted: list[str]
+    missing: NotRequired[dict[str, list[tuple[int, int]]]]
     begun: NotRequired[dict[str, int]]
+
+
+class SpanResults(TypedDict):
+    """The bodies that are complete now, and what the sender did wrong with others."""
+
+    stored: list[str]
+    failed: dict[str, str]
 
 
 class HeldBodies(TypedDict):
@@ -59,7 +72,9 @@ EVENTS = Endpoint(
     scopes=MEMBERS_AND_REGIONS,
 )
 CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE))
-# Takes a stream, so it is no `Endpoint`.
+# These carry streams, so they are no `Endpoint`.
+SPANS_PATH = "/_cluster/bodies"
+SPAN_RESULTS = json_of(SpanResults)
 FORWARDED_BODY_PATH = "/_cluster/blobs/forwarded"
 WANTED_BODIES = Endpoint(
     "POST",

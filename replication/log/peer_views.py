@@ -8,7 +8,7 @@ their sender tries again later.
 import collections
 import re
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
 
 from django.conf import settings
@@ -21,15 +21,16 @@ from cluster.core.voting_sets import Electorate
 from cluster.peer.auth import SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import MEMBERS_AND_REGIONS
-from replication.log import bodies, region_hooks
-from replication.log.core import encrypted_streams
+from replication.log import bodies
+from replication.log.core import body_spans, encrypted_streams
+from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
 from replication.log.core.batch_encoding import (
     DECODED_BYTES_MAX,
     MalformedBatch,
     decode_batch,
     encode_results,
 )
-from replication.log.core.encrypted_streams import BrokenStream, LinkKey
+from replication.log.core.encrypted_streams import BrokenStream
 from replication.log.errors import WriteRefused
 from replication.log.member_endpoints import (
     END_UPLOAD,
@@ -49,11 +50,13 @@ from replication.log.receiving import applier, deferral
 from replication.log.sending import deliveries, event_transport, link_breakers
 from replication.log.sending.event_transport import DEFER_HEADER, MEMBERS_HEADER
 from replication.log.status import member_progress
+from replication.log.transfers import span_streams
+from replication.log.transfers.stream_encoding import body_stream_label, link_keys
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
-from rs3gw.storage import blobs, commit, partial_bodies, rows, selectors
+from rs3gw.storage import blobs, body_pieces, partial_bodies, selectors
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable
 from rs3gw.storage.models import UploadOutcome
 
@@ -173,17 +176,12 @@ def _decode_batch_frames(body: bytes, region: str) -> bytes:
     """
     decoded = bytearray()
     for chunk in encrypted_streams.decode(
-        [body], about=event_transport.ABOUT_EVENTS, keys=_link_keys(region)
+        [body], about=event_transport.ABOUT_EVENTS, keys=link_keys(region)
     ):
         decoded += chunk
         if len(decoded) > DECODED_BYTES_MAX:
             raise MalformedBatch(f"the batch exceeds {DECODED_BYTES_MAX} bytes")
     return bytes(decoded)
-
-
-def _link_keys(region: str) -> Iterator[LinkKey]:
-    """Yield the keys that a region may use; they are read only if its stream is encrypted."""
-    yield from map(LinkKey.of, region_hooks.accepted_secrets(region))
 
 
 @lru_cache(maxsize=2)
@@ -194,23 +192,27 @@ def _members_header(electorate: Electorate) -> str:
 @serve(WANTED_BODIES)
 def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
     """Return which of the offered bodies this node needs."""
-    hashes = [sha256 for sha256, _ in offer["bodies"][:WANTED_MAX]]
+    sizes = dict(offer["bodies"][:WANTED_MAX])
     must_take, from_member = set(offer.get("take", [])), caller.is_member
     wanted = [
         h
-        for h in hashes
+        for h in sizes
         if _SHA256.match(h)
         and (
             bodies.should_receive_body(h, from_member=from_member and h not in must_take)
             or (h in must_take and _is_in_trash(h))
         )
     ]
-    for sha256 in set(hashes).difference(wanted):
+    for sha256 in set(sizes).difference(wanted):
         if _SHA256.match(sha256):
             # The upload may take hours, and until it ends nothing keeps the collector away.
             blobs.reset_age(sha256)
-    begun = {h: size for h in wanted if (size := partial_bodies.received_bytes(h))}
-    return {"wanted": wanted, "begun": begun}
+    large = [h for h in wanted if sizes[h] > MEDIUM_BYTES_MAX]
+    return {
+        "wanted": wanted,
+        "missing": body_pieces.missing_ranges((h, sizes[h]) for h in wanted),
+        "begun": {h: size for h in large if (size := partial_bodies.received_bytes(h))},
+    }
 
 
 def _is_in_trash(sha256: str) -> bool:
@@ -235,7 +237,8 @@ def forwarded_blob(request: SignedRequest) -> HttpResponse:
         return _error_response(400, "IncompleteBody", "The body was cut off, and is discarded.")
     finally:
         _forward_slots.release()
-    return _install_blob(staged)
+    span_streams.install(staged)
+    return JsonResponse({"size_bytes": staged.size_bytes})
 
 
 @signed(body="stream", scopes=MEMBERS_AND_REGIONS)
@@ -256,46 +259,48 @@ def _receive_blob(request: SignedRequest, sha256: str) -> HttpResponse:
     stream, sender = request.META["wsgi.input"], sender_of(request)
     chunks: Iterator[bytes] = iter(partial(stream.read, READ_BYTES), b"")
     if request.content_type == event_transport.CONTENT_TYPE:
-        about = event_transport.body_stream_label(sha256, start or 0)
-        chunks = encrypted_streams.decode(chunks, about=about, keys=_link_keys(sender.region))
+        about = body_stream_label(sha256, start or 0)
+        chunks = encrypted_streams.decode(chunks, about=about, keys=link_keys(sender.region))
+    expected_bytes = parse_count(request.GET.get("size", "")) or 0
+
+    def store() -> int:
+        if start is not None:
+            return partial_bodies.resume_receive(sha256, start, chunks, expected_bytes)
+        # A body from another region is sent on to the members.
+        return span_streams.store_whole(sha256, chunks, stays_cached=not sender.is_member())
+
+    return _storing_response(lambda: {"size_bytes": store()})
+
+
+def _storing_response(store: Callable[[], object]) -> HttpResponse:
     try:
-        if start is None:
-            # A body from another region is sent on to the members.
-            return _receive_whole_blob(sha256, chunks, stays_cached=not sender.is_member())
-        expected_bytes = parse_count(request.GET.get("size", "")) or 0
-        return _resume_blob_receive(sha256, start, chunks, expected_bytes)
+        return JsonResponse(store())
     except BrokenStream as error:
         return _error_response(400, "BrokenStream", str(error))
-
-
-def _receive_whole_blob(
-    sha256: str, chunks: Iterator[bytes], *, stays_cached: bool
-) -> HttpResponse:
-    staged = blobs.stage_raw(chunks, stays_cached=stays_cached)
-    if staged.sha256_hex != sha256:
-        staged.discard()
-        return _error_response(422, "BadDigest", "The bytes do not match the hash in the path.")
-    return _install_blob(staged)
-
-
-def _install_blob(staged: blobs.StagedBody) -> HttpResponse:
-    inline = staged.inline
-    if inline is not None:
-        commit.run(lambda: rows.upsert_inline(staged.sha256_hex, inline))
-    staged.install()
-    return JsonResponse({"size_bytes": staged.size_bytes})
-
-
-def _resume_blob_receive(
-    sha256: str, start: int, chunks: Iterator[bytes], expected_bytes: int
-) -> HttpResponse:
-    try:
-        size_bytes = partial_bodies.resume_receive(sha256, start, chunks, expected_bytes)
+    except ConnectionError:
+        return _error_response(400, "IncompleteBody", "The body was cut off.")
     except BodyBusy as error:
         return _retry_later(error.code, error.message, BODY_RETRY_SECONDS)
     except BodyMismatch as error:
         return _error_response(422, error.code, error.message)
-    return JsonResponse({"size_bytes": size_bytes})
+
+
+@signed(body="stream", scopes=MEMBERS_AND_REGIONS)
+def spans(request: SignedRequest) -> HttpResponseBase:
+    """Store several bodies or pieces of them (PUT), or return them (GET)."""
+    try:
+        named = body_spans.parse_spans(request.GET.get("spans", ""))
+    except ValueError as error:
+        return _error_response(400, "MalformedRequest", str(error))
+    sender = sender_of(request)
+    if request.method == "PUT":
+        keys = [] if sender.is_member() else list(link_keys(sender.region))
+        chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
+        return _storing_response(partial(span_streams.store, named, chunks, keys))
+    if sender.is_member() and request.method == "GET":
+        content = span_streams.encode(named, span_streams.read_locally, None)
+        return StreamingHttpResponse(content, content_type=event_transport.CONTENT_TYPE)
+    return _error_response(403, "Forbidden", "Only members of this region may read bodies.")
 
 
 def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from django.conf import settings
 
-from replication.log.sending.transfer_locks import LARGE_BODY_BYTES_MIN
+from replication.log.transfers.transfer_locks import LARGE_BODY_BYTES_MIN
 from replication.log.writes.body_forwarding import Forwarding
 from rs3gw.common import crowd
 from rs3gw.s3 import ignored_headers, quota_checks

@@ -1,4 +1,4 @@
-"""Transfers of bodies between nodes that can resume.
+"""Receives a large body from a node of protocol version 1, which resumes where it stopped.
 
 A partial file is locked while it is written, and checked against the whole hash at the end.
 """

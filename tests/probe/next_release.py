@@ -80,13 +80,13 @@ def _say_more():
 
     def encode(batch, *, version):
         data = encode_batch(batch, version=version)
-        # What only version 2 has: a batch ends with a mark.
-        return data + b"!" if version == 2 else data
+        # What only version 3 has: a batch ends with a mark.
+        return data + b"!" if version == 3 else data
 
     def decode(data):
         sys.stdout.write(f"a batch of version {data[0]}\n")
         sys.stdout.flush()
-        return decode_batch(data[:-1] if data[0] == 2 and data.endswith(b"!") else data)
+        return decode_batch(data[:-1] if data[0] == 3 and data.endswith(b"!") else data)
 
     event_transport.encode_batch, peer_views.decode_batch = encode, decode
 
@@ -130,7 +130,7 @@ def main():
     from rs3gw.common import installation
 
     installation.management_command_line = lambda *words: [sys.executable, __file__, *words]
-    protocol_versions.NEWEST = 2
+    protocol_versions.NEWEST = 3
     registers.define(MOOD, lambda name, value: None)
     _know_a_new_kind()
     _say_more()

@@ -48,6 +48,7 @@ class Batch:
     Attributes:
         events: At most `EVENTS_MAX`, in the order of the sender's log.
         inline_bodies: Small bodies by SHA-256.
+        attached_bodies: Larger ones, which become files; since version 2.
         through: From another region: the number up to which its node has sent all its changes. In
             pages of a copy: where the next page begins.
         bucket_records: How to create each bucket, by incarnation.
@@ -60,6 +61,7 @@ class Batch:
     cluster_id: str
     events: tuple[ReplicationEvent, ...] = ()
     inline_bodies: Mapping[str, bytes] = field(default_factory=dict)
+    attached_bodies: Mapping[str, bytes] = field(default_factory=dict)
     through: Mapping[int, int] = field(default_factory=dict)
     bucket_records: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     unknown: tuple[tuple[int, int, str], ...] = ()
@@ -95,10 +97,13 @@ def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 
         "through": dict(batch.through),
         "buckets": dict(batch.bucket_records),
     }
+    if batch.attached_bodies:
+        header["files"] = [[name, len(data)] for name, data in batch.attached_bodies.items()]
     if batch.asks_to_defer:
         header["defer"] = True
     text = _encode_json(header).encode()
-    content = b"".join([_LENGTH.pack(len(text)), text, *batch.inline_bodies.values()])
+    bodies = [*batch.inline_bodies.values(), *batch.attached_bodies.values()]
+    content = b"".join([_LENGTH.pack(len(text)), text, *bodies])
     if compression == "zstd":
         content = zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(content)
     return bytes([version or protocol_versions.OLDEST, COMPRESSIONS.index(compression)]) + content
@@ -146,12 +151,16 @@ def _parse_batch(header: Mapping[str, Any], tail: bytes) -> Batch:
             unknown.append(
                 (int(wire["actor"]), int(wire["seq"]), reason_text(Cause.MALFORMED, error))
             )
+    files = header.get("files", [])
+    bodies = _split_bodies(header["bodies"] + files, tail)
+    attached = {name: bodies.pop(name) for name, _ in files}
     return Batch(
         sender_node=str(header["node"]),
         sender_region=str(header["region"]),
         cluster_id=str(header["cluster"]),
         events=tuple(events),
-        inline_bodies=_split_bodies(header["bodies"], tail),
+        inline_bodies=bodies,
+        attached_bodies=attached,
         through={int(actor): int(seq) for actor, seq in header["through"].items()},
         bucket_records=dict(header["buckets"]),
         unknown=tuple(unknown),

@@ -10,7 +10,7 @@ left out, or put into another stream.
 import hashlib
 import hmac
 import struct
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 import zstandard
@@ -116,6 +116,23 @@ def decode(
         BrokenStream: While the stream is read: it was changed, or its key is unknown.
     """
     reader = _Reader(stream)
+    yield from _decode_run(reader, about, keys, needs_key=needs_key)
+    reader.require_end()
+
+
+def decode_each(
+    stream: Iterable[bytes], abouts: Iterable[str], keys: Sequence[LinkKey]
+) -> Iterator[Iterator[bytes]]:
+    """Decode streams that follow each other; read each to its end before taking the next."""
+    reader = _Reader(stream)
+    for about in abouts:
+        yield _decode_run(reader, about, keys, needs_key=False)
+    reader.require_end()
+
+
+def _decode_run(
+    reader: "_Reader", about: str, keys: Iterable[LinkKey], *, needs_key: bool
+) -> Iterator[bytes]:
     magic, key_id, salt = _HEAD.unpack(reader.take(_HEAD.size))
     if magic != MAGIC:
         raise BrokenStream("the stream has no valid header")
@@ -139,8 +156,6 @@ def decode(
             content = _decrypt_frame(cipher, number, content, _associated_data(flags, about))
         yield _decompress_frame(content) if flags & _COMPRESSED else content
         is_last, number = bool(flags & _LAST), number + 1
-    if reader.has_more():
-        raise BrokenStream("the stream has extra bytes after its last frame")
 
 
 def _decrypt_frame(cipher: AESGCM, number: int, content: bytes, associated_data: bytes) -> bytes:
@@ -190,5 +205,6 @@ class _Reader:
             missing -= len(pieces[-1])
         return b"".join(pieces)
 
-    def has_more(self) -> bool:
-        return bool(self._chunk) or any(self._chunks)
+    def require_end(self) -> None:
+        if self._chunk or any(self._chunks):
+            raise BrokenStream("the stream has extra bytes after its last frame")

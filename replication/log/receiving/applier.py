@@ -42,6 +42,7 @@ from replication.log.notification_hooks import NOTIFY
 from replication.log.receiving import stand_ins
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
+from replication.log.transfers import span_streams
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
@@ -55,7 +56,7 @@ from rs3gw.storage import (
 )
 from rs3gw.storage.core.copy_wanted import HERE, decided_hlc
 from rs3gw.storage.core.siblings import NULL_VERSION, ConcurrentWinner, Dot, Sibling, Stamp
-from rs3gw.storage.errors import EntryDamaged
+from rs3gw.storage.errors import BodyMismatch, EntryDamaged
 from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
@@ -263,13 +264,18 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
 
 
 def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
-    """Return a refusal if a body of an object is broken, or is not here and must be."""
+    """Store attached bodies; return a refusal if a body is broken, or is not here and must be."""
     for sha256, size_bytes in entry_conversion.event_bodies(event):
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
             if not rows.matches_hash(sha256, inline):
                 return _item_result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
             continue
+        if sha256 in batch.attached_bodies:
+            # Only now: the gate has admitted its event.
+            with suppress(BodyMismatch):
+                span_streams.store_whole(sha256, [batch.attached_bodies[sha256]])
+                continue
         if bodies.is_inline(size_bytes):
             is_missing = not bodies.has_body(sha256)
         else:

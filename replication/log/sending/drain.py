@@ -1,9 +1,9 @@
 """Sends the changes of a lane to its destination, batch after batch.
 
-While the destination takes in a batch, this end records the outcome of the batch before it and
-prepares the next one. An event that the destination does not take gets a row in `Delivery`, so it
-never blocks the others. If a whole request fails, the lane backs off. Large bodies are left to
-`replication.log.sending.large_transfers`.
+While the destination takes in a batch, this end prepares the next one; a distant destination gets
+several at once. An event that the destination does not take gets a row in `Delivery`, so it never
+blocks the others. If a whole request fails, the lane backs off. Bodies that would delay the lane
+are left to `replication.log.sending.large_transfers`.
 
 Each commit waits for the disk, which the writes of clients need too. So the lane's row is saved a
 few times a second only, in a thread of its own, and a worker that has sent everything watches the
@@ -16,7 +16,7 @@ import logging
 import math
 import random
 import threading
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextvars import copy_context
 from dataclasses import dataclass
@@ -29,9 +29,10 @@ from django.db import connection
 from cluster import transport as cluster_transport
 from cluster.services import LeaveProgress
 from replication.log import event_log
-from replication.log.core import batch_results
+from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Permission
+from replication.log.entry_conversion import event_bodies
 from replication.log.errors import ControlError
 from replication.log.senders import OutgoingEvent, Retries, Route, Select, Send, Sender
 from replication.log.sending import (
@@ -43,6 +44,7 @@ from replication.log.sending import (
     throttling,
     worker_wakeup,
 )
+from replication.log.sending.batches_in_flight import BatchesInFlight, client_for_overlap
 from replication.log.sending.event_transport import PeerSender
 from replication.log.sending.lane_routes import route_of
 from replication.log.status import lane_counters
@@ -66,6 +68,8 @@ FINISH_PAUSE_SECONDS = 0.2
 _watching = threading.BoundedSemaphore(max(1, settings.RS3GW_WORKER_THREADS // 2))
 _writer = ThreadPoolExecutor(max_workers=1, thread_name_prefix="lane-rows")
 BATCH_BODY_BYTES_MAX = 4 * 2**20
+ATTACHED_BYTES_MAX = 512 * 1024
+ForStreams = Sequence[tuple[OutgoingEvent, str]]
 # To ask a member what it has costs as much as sending it this many changes once more.
 RESEND_EVENTS_MAX = 20
 _ANY_RETRY = (
@@ -188,6 +192,7 @@ class Batch:
     Attributes:
         retries: The retries among `parcels`, with their rows.
         for_streams: New events that are left to streams, with their streams.
+        with_bodies: Those of `parcels` that have bodies attached, with the streams for a retry.
         end: The log position up to which the batch reaches.
         is_last: Whether nothing after it can be sent now.
     """
@@ -195,7 +200,8 @@ class Batch:
     parcels: Sequence[OutgoingEvent]
     send: Send
     retries: Retries
-    for_streams: Sequence[tuple[OutgoingEvent, str]]
+    for_streams: ForStreams
+    with_bodies: ForStreams
     end: int
     is_last: bool
 
@@ -207,9 +213,8 @@ class BatchPipeline:
         self._leased, self._lane = leased, leased.lane
         self._route, self._sender = route, sender
         self._is_to_region = leased.lane.destination_kind == DestinationKind.REGION
-        self._flow = throttling.Flow(leased.lane, None, stopping.is_stopping, is_small=True)
-        self._next: Batch | None = None
-        self._pending_record: Callable[[], None] | None = None
+        self._in_flight = BatchesInFlight(sender, leased.link, is_ordered=True)
+        self._retries_in_flight: set[int] = set()
 
     def is_current(self) -> bool:
         """Return whether rules and link still allow this connection; members get everything."""
@@ -226,28 +231,21 @@ class BatchPipeline:
             PeerError: The destination did not accept a batch; its events may have been applied.
             Halted: The transfer must end.
         """
-        try:
+        position = self._lane.cursor
+        with self._in_flight as in_flight:
             while clock.monotonic() < deadline and not stopping.is_stopping():
                 clock_jumps.check()
-                batch, self._next = self._next, None
+                batch = self._prepare(position)
                 if batch is None:
-                    self._flush_pending_outcome()
-                    batch = self._prepare(self._lane.cursor)
-                if batch is None:
+                    in_flight.wait_for_all()
                     # The probe may have been the only request, so record its success.
                     deliveries.record_success(self._leased.link)
-                else:
-                    self._send(batch)
-                    if self._must_wait_for_limits():
-                        return False
+                elif not self._send(batch):
+                    return False
                 if batch is None or (batch.is_last and not self._has_grown_since(batch)):
                     # Events that are too young yet are found by the sweep.
                     return not self._route.head_start_seconds
-                if batch.is_last:
-                    # The outcome is recorded once the next batch is on its way.
-                    self._prepare_next(batch)
-        finally:
-            self._flush_pending_outcome()
+                position = batch.end
         return True
 
     def _has_grown_since(self, batch: Batch) -> bool:
@@ -257,18 +255,12 @@ class BatchPipeline:
         log_end, is_leased = lanes.log_end_and_lease(self._lane)
         return log_end > batch.end and is_leased and self.is_current()
 
-    def _prepare_next(self, batch: Batch) -> None:
-        self._next = self._prepare(batch.end, {delivery.pk for delivery, _ in batch.retries})
-
-    def _prepare(self, after: int, in_flight: Collection[int] = ()) -> Batch | None:
-        """Return the batch that follows the log position `after`, None if there is nothing.
-
-        `in_flight` has the ids of the retries that are being sent at the moment.
-        """
+    def _prepare(self, after: int) -> Batch | None:
+        """Return the batch that follows the log position `after`, None if there is nothing."""
         lane, route, sender = self._lane, self._route, self._sender
         window = deliveries.window(self._leased.link)
         events_max = window.of(route.events_max)
-        retries = self._due_retries(batch_results.retries_per_batch(events_max), in_flight)
+        retries = self._due_retries(batch_results.retries_per_batch(events_max))
         new_max = batch_results.new_events_per_batch(events_max, len(retries))
         read = event_log.read_after(lane.shard, after, new_max)
         small_bytes_max = route.small_bytes_max or settings.RS3GW_INLINE_BODY_MAX_BYTES
@@ -289,25 +281,47 @@ class BatchPipeline:
         for_lane, for_streams = large_transfers.split_lane_and_streams(
             lane, selected, small_bytes_max
         )
+        is_last = not new or len(new) == len(read) < new_max
+        with_bodies = self._choose_attached(for_streams) if is_last else []
+        if with_bodies:
+            for_streams = [one for one in for_streams if one not in with_bodies]
+            for_lane += [parcel for parcel, _ in with_bodies]
+            for_lane.sort(key=lambda parcel: parcel.entry.position)
         parcels = [parcel for _, parcel in retries] + for_lane
         send: Send = partial(sender.send, parcels)
         if parcels and isinstance(sender, PeerSender):
-            send = sender.prepare(parcels)
+            attached = {name for one, _ in with_bodies for name, _ in event_bodies(one.event)}
+            send = sender.prepare(parcels, attached)
         return Batch(
             parcels=parcels,
             send=send,
             retries=retries,
             for_streams=for_streams,
+            with_bodies=with_bodies,
             end=new[-1].position if new else after,
-            is_last=not new or len(new) == len(read) < new_max,
+            is_last=is_last,
         )
+
+    def _choose_attached(self, for_streams: ForStreams) -> ForStreams:
+        """Return the events whose modest bodies travel in the batch, which saves two round trips.
+
+        There are none after a failure: a destination with a full disk must still get deletes.
+        """
+        modest = [one for one in for_streams if one[1].startswith(bandwidth_shares.MEDIUM)]
+        is_possible = (
+            0 < sum(parcel.event.body_size_bytes for parcel, _ in modest) <= ATTACHED_BYTES_MAX
+            and not self._lane.attempts
+            and client_for_overlap(self._sender) is not None
+            and throttling.lowest_limit(self._lane, (one.rule for one, _ in modest)) == math.inf
+        )
+        return modest if is_possible else []
 
     def _current_select(self) -> Select:
         """Return the selection for events that were just read; a new rule leaves the lease on."""
         current = route_of(self._lane) if self._route.follows_rules else None
         return (current or self._route).select
 
-    def _due_retries(self, count_max: int, in_flight: Collection[int]) -> Retries:
+    def _due_retries(self, count_max: int) -> Retries:
         """Return the retries that are due, and skip those that no rule selects any more."""
         if database.fetch_one(_ANY_RETRY, (self._lane.pk,)) is None:
             return ()
@@ -316,7 +330,7 @@ class BatchPipeline:
             state=DeliveryState.RETRY,
             stream="",
             next_attempt_at__lte=clock.utcnow(),
-        ).exclude(pk__in=in_flight)
+        ).exclude(pk__in=self._retries_in_flight)
         by_event = {d.event_id: d for d in due.order_by("next_attempt_at")[:count_max]}
         entries = event_log.read_rows(list(by_event))
         select = self._current_select()
@@ -328,36 +342,37 @@ class BatchPipeline:
             )
         return [(row, parcel) for row, parcel in retries if parcel is not None]
 
-    def _send(self, batch: Batch) -> None:
+    def _send(self, batch: Batch) -> bool:
+        """Send a batch when its turn comes; return False if the lane must wait for its limits."""
+        lane, in_flight = self._lane, self._in_flight
+        if not in_flight.is_empty():
+            limit = throttling.lowest_limit(lane, (parcel.rule for parcel in batch.parcels))
+            in_flight.wait_for_room([*batch.parcels, *(p for p, _ in batch.for_streams)], limit)
+            if self._must_wait_for_limits():
+                return False
         if batch.for_streams:
-            large_transfers.defer_to_streams(self._lane, batch.for_streams)
-        started = clock.monotonic()
+            large_transfers.defer_to_streams(lane, batch.for_streams)
         request_ids.begin_batch()
-        # The outcome is logged during the next batch, with the request id of this one.
-        context = copy_context()
-        results: list[ItemResult] = []
+        self._retries_in_flight.update(row.pk for row, _ in batch.retries)
+        in_flight.start(
+            batch.parcels,
+            partial(self._new_flow().send, batch.send) if batch.parcels else lambda: (0, []),
+            # The outcome may be logged during a later batch, but with the request id of this one.
+            partial(copy_context().run, self._record_outcome, batch, clock.monotonic()),
+            is_last=batch.is_last,
+        )
+        return not (in_flight.is_empty() and self._must_wait_for_limits())
+
+    def _new_flow(self) -> throttling.Flow:
+        return throttling.Flow(self._lane, None, stopping.is_stopping, is_small=True)
+
+    def _record_outcome(
+        self, batch: Batch, started: float, sent_bytes: int, results: Sequence[ItemResult]
+    ) -> None:
         if batch.parcels:
-            self._flow.idle_callback = partial(self._work_while_waiting, batch)
-            sent_bytes, results = self._flow.send(batch.send)
             if self._is_to_region:
                 throttling.charge_rule_limits(batch.parcels, sent_bytes)
             deliveries.record_success(self._leased.link, clock.monotonic() - started)
-        self._flush_pending_outcome()
-        self._pending_record = partial(context.run, self._record_outcome, batch, results, started)
-
-    def _flush_pending_outcome(self) -> None:
-        """Record the outcome of the batch whose response arrived last."""
-        record, self._pending_record = self._pending_record, None
-        if record is not None:
-            record()
-
-    def _work_while_waiting(self, batch: Batch) -> None:
-        """Work ahead until the response arrives; may be called more than once for a batch."""
-        self._flush_pending_outcome()
-        if not batch.is_last and self._next is None:
-            self._prepare_next(batch)
-
-    def _record_outcome(self, batch: Batch, results: Sequence[ItemResult], started: float) -> None:
         acked, oldest_seconds = deliveries.record_results(
             self._lane, batch.parcels, results, batch.retries, started
         )
@@ -366,19 +381,24 @@ class BatchPipeline:
             Delivery.objects.filter(pk__in=done).update(
                 state=DeliveryState.DONE, settled_at=clock.utcnow()
             )
+            self._retries_in_flight.difference_update(row.pk for row, _ in batch.retries)
+        for parcel, stream in batch.with_bodies:
+            if parcel.entry.position not in acked:
+                rows = Delivery.objects.filter(lane=self._lane, event_id=parcel.entry.row_id)
+                rows.update(stream=stream)
         self._leased.delivered += len(acked)
         self._leased.advance(batch.end, len(acked), oldest_seconds)
 
     def _must_wait_for_limits(self) -> bool:
         """Return whether the lane gives its thread to others until its limits allow more."""
         lane = self._lane
-        seconds = self._flow.debt_seconds()
+        seconds = self._new_flow().debt_seconds()
         if seconds <= LIMIT_SLEEP_SECONDS_MAX:
             if seconds:
                 clock.sleep(seconds)
             return False
         lane_counters.count_sent(lane.pk, 0, seconds)
-        self._flush_pending_outcome()
+        self._in_flight.wait_for_all()
         self._leased.save()
         next_at = clock.utcnow() + timedelta(seconds=seconds)
         return lanes.update_leased(lane, next_attempt_at=next_at)

@@ -9,7 +9,10 @@ import logging
 import random
 import threading
 from collections.abc import Collection, Iterable, Sequence
+from contextvars import copy_context
 from datetime import timedelta
+from functools import partial
+from itertools import takewhile
 
 from celery import current_app
 
@@ -19,29 +22,37 @@ from replication.core.rules import Rule
 from replication.log import body_holders, entry_conversion, event_log
 from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.bandwidth_shares import Traffic
+from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import BreakerState
 from replication.log.senders import OutgoingEvent, Retries, Route, Sender
 from replication.log.sending import deliveries, lanes, link_breakers, throttling
+from replication.log.sending.batches_in_flight import (
+    BATCH_BYTES,
+    BatchesInFlight,
+    client_for_overlap,
+    count_for_batch,
+)
 from replication.log.sending.lane_routes import route_of
 from replication.log.sending.throttling import meter
 from replication.log.sending.worker_wakeup import TASK_CARRY
 from replication.log.status import lane_counters
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
-from rs3gw.common import clock, stopping
+from rs3gw.common import clock, database, stopping
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.logs import request_ids
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage.models import ObjectVersion
+from rs3gw.storage import commit
 
 logger = logging.getLogger(__name__)
 TURN_SECONDS = 60.0
-PORTION_EVENTS_MAX = 200
-PORTION_BYTES_MAX = 4 * 2**20
+LARGE_EVENTS_MAX = 64
+GATHER_SECONDS = 0.1
 MESSAGE_SECONDS = 10.0
 OWED_SECONDS_MAX = 0.5
 # The streams that this process is sending.
 _sending: set[tuple[int, str]] = set()
 _lock = threading.Lock()
+_VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
 _WAITING = (
     Delivery.objects.filter(state=DeliveryState.RETRY, lane__state=LaneState.RUNNING)
     .order_by("lane_id", "stream")
@@ -191,7 +202,10 @@ class _StreamTurn:
         self._route = route
         self._stream = stream
         self._deadline = deadline
-        self._portion: Retries = []
+        # The events that were read and not sent yet, and the rows of those that are under way.
+        self._waiting: Retries = []
+        self._rows_in_flight: set[int] = set()
+        self._has_read_all = False
 
     def _must_end(self) -> bool:
         return stopping.is_stopping() or clock.monotonic() > self._deadline
@@ -200,57 +214,83 @@ class _StreamTurn:
         """Send until nothing is left or the turn ends; return whether something is left."""
         try:
             sender = deliveries.connect(self._link, self._route)
-            is_probe = (
-                sender is not None and link_breakers.get(self._link).state is BreakerState.HALF_OPEN
-            )
-            while sender is not None and not self._must_end():
-                self._portion = self._next_stream_batch()
-                if not self._portion:
-                    if is_probe:
-                        # Nobody else may send until the answer to the probe is recorded.
-                        deliveries.record_success(self._link)
-                    return False
-                self._send(sender)
+            if sender is None:
+                return False
+            is_probe = link_breakers.get(self._link).state is BreakerState.HALF_OPEN
+            with BatchesInFlight(sender, self._link) as in_flight:
+                has_more = self._send_all(sender, in_flight)
         except throttling.TransferInterrupted:
             return not stopping.is_stopping()
         except cluster_transport.PeerError as error:
             self._back_off(error)
             return False
-        return sender is not None
+        if is_probe and not has_more:
+            # Nobody else may send until the answer to the probe is recorded.
+            deliveries.record_success(self._link)
+        return has_more
 
-    def _next_stream_batch(self) -> Retries:
-        """Return the next events of the stream that the destination still gets."""
+    def _send_all(self, sender: Sender, in_flight: BatchesInFlight) -> bool:
+        rule_name = bandwidth_shares.rule_name_of_stream(self._stream)
+        while not self._must_end():
+            if portion := self._next_portion(sender):
+                parcels = [parcel for _, parcel in portion]
+                limit = throttling.lowest_limit(self._lane, [parcels[0].rule])
+                in_flight.wait_for_room(parcels, limit)
+                if throttling.is_paused(self._lane.pk, rule_name):
+                    raise throttling.TransferInterrupted
+                self._start(sender, portion, in_flight)
+            elif in_flight.is_empty():
+                return False
+            if not self._waiting:
+                # What the lane adds meanwhile shares a batch.
+                in_flight.wait_for_any(GATHER_SECONDS if self._has_read_all else 0.0)
+        return True
+
+    def _next_portion(self, sender: Sender) -> Retries:
+        """Return the next events that make one batch and belong to one rule."""
+        client = client_for_overlap(sender)
         is_large = self._stream.startswith(bandwidth_shares.LARGE)
-        events_max = 1 if is_large else min(PORTION_EVENTS_MAX, self._route.events_max)
+        events_max = self._route.events_max
+        if is_large:
+            events_max = 1 if client is None else LARGE_EVENTS_MAX
+        waiting = self._waiting or self._read_waiting(events_max)
+        if not waiting:
+            return []
+        rule = waiting[0][1].rule
+        parcels = list(takewhile(lambda one: one.rule == rule, (one for _, one in waiting)))
+        if client is None:
+            count = batch_results.plan_transfer(
+                [parcel.event.body_size_bytes for parcel in parcels],
+                inline_max_bytes=bandwidth_shares.MEDIUM_BYTES_MAX,
+                total_max_bytes=throttling.batch_bytes(self._lane, rule, BATCH_BYTES),
+            )
+        else:
+            count = count_for_batch(client, parcels, throttling.lowest_limit(self._lane, [rule]))
+        self._waiting = waiting[count:]
+        return waiting[:count]
+
+    def _read_waiting(self, events_max: int) -> Retries:
+        """Return the next events of the stream that the destination still gets."""
         while True:
             rows = Delivery.objects.filter(
                 state=DeliveryState.RETRY,
                 lane=self._lane,
                 stream=self._stream,
                 next_attempt_at__lte=clock.utcnow(),
-            ).order_by("next_attempt_at", "pk")[:events_max]
-            by_event = {row.event_id: row for row in rows}
+            ).exclude(pk__in=self._rows_in_flight)
+            first = rows.order_by("next_attempt_at", "pk").only("event_id", "attempts")[:events_max]
+            by_event = {row.event_id: row for row in first}
+            self._has_read_all = len(by_event) < events_max
             if not by_event:
                 return []
             selected = [
-                (by_event[entry.row_id], self._route.select(entry))
+                (by_event[entry.row_id], parcel)
                 for entry in event_log.read_rows(list(by_event))
+                if (parcel := self._route.select(entry))
             ]
-            needed = [(row, one) for row, one in selected if one and self._is_still_needed(one)]
-            _delete_rows({row.pk for row in by_event.values()} - {row.pk for row, _ in needed})
-            if needed:
-                return self._first_request(needed)
-
-    def _first_request(self, needed: Retries) -> Retries:
-        """Return the first of these events that fit into one request and belong to one rule."""
-        first = needed[0][1].rule
-        same = [(row, parcel) for row, parcel in needed if parcel.rule == first]
-        count = batch_results.plan_transfer(
-            [parcel.event.body_size_bytes for _, parcel in same],
-            inline_max_bytes=bandwidth_shares.MEDIUM_BYTES_MAX,
-            total_max_bytes=throttling.batch_bytes(self._lane, first, PORTION_BYTES_MAX),
-        )
-        return same[:count]
+            _delete_rows({row.pk for row in by_event.values()} - {row.pk for row, _ in selected})
+            if selected:
+                return selected
 
     def _is_still_needed(self, parcel: OutgoingEvent) -> bool:
         """Return False for an object that was replaced or deleted before its turn came.
@@ -261,24 +301,44 @@ class _StreamTurn:
         event = parcel.event
         if event.kind != EventKind.PUT_OBJECT or parcel.rule is None or parcel.is_leaving:
             return True
-        return ObjectVersion.objects.filter(actor=event.actor, seq=event.seq).exists()
+        return database.fetch_one(_VERSION, (event.actor, event.seq)) is not None
 
-    def _send(self, sender: Sender) -> None:
-        lane, parcels = self._lane, [parcel for _, parcel in self._portion]
-        is_small = self._stream.startswith(bandwidth_shares.SMALL)
-        flow = throttling.Flow(lane, parcels[0].rule, self._must_end, is_small=is_small)
-        started = clock.monotonic()
-        request_ids.begin_batch()
-        flow.wait_for_budget()
-        _, results = flow.send(lambda: sender.send(parcels))
-        acked, _ = deliveries.record_results(lane, parcels, results, self._portion, started)
-        _delete_rows({row.pk for row, parcel in self._portion if parcel.entry.position in acked})
-        lanes.update(
-            lane,
-            events_delivered=lane_counters.Increment(len(acked)),
-            last_success_at=clock.utcnow(),
-            **lane_counters.take_row_updates(lane),
+    def _start(self, sender: Sender, portion: Retries, in_flight: BatchesInFlight) -> None:
+        needed = [(row, parcel) for row, parcel in portion if self._is_still_needed(parcel)]
+        _delete_rows({row.pk for row, _ in portion} - {row.pk for row, _ in needed})
+        if not needed:
+            return
+        parcels = [parcel for _, parcel in needed]
+        flow = throttling.Flow(
+            self._lane,
+            parcels[0].rule,
+            lambda: self._must_end() or in_flight.has_failed,
+            is_small=self._stream.startswith(bandwidth_shares.SMALL),
         )
+        request_ids.begin_batch()
+        record = partial(copy_context().run, self._record, needed, clock.monotonic())
+        flow.wait_for_budget()
+        self._rows_in_flight.update(row.pk for row, _ in needed)
+        in_flight.start(parcels, partial(flow.send, partial(sender.send, parcels)), record)
+
+    def _record(
+        self, portion: Retries, started: float, _: int, results: Sequence[ItemResult]
+    ) -> None:
+        lane, parcels = self._lane, [parcel for _, parcel in portion]
+        acked = deliveries.record_results(lane, parcels, results, portion, started)[0]
+        counters = lane_counters.take_row_updates(lane)
+
+        def save() -> None:
+            _delete_rows({row.pk for row, parcel in portion if parcel.entry.position in acked})
+            lanes.update(
+                lane,
+                events_delivered=lane_counters.Increment(len(acked)),
+                last_success_at=clock.utcnow(),
+                **counters,
+            )
+
+        commit.run(save)
+        self._rows_in_flight.difference_update(row.pk for row, _ in portion)
         deliveries.record_success(self._link)
 
     def _back_off(self, error: cluster_transport.PeerError) -> None:
@@ -286,7 +346,7 @@ class _StreamTurn:
         asked_seconds = deliveries.record_failure(self._link, error)
         wait_seconds = asked_seconds or batch_results.lane_back_off(1, random.Random())
         now = clock.utcnow()
-        rows = Delivery.objects.filter(pk__in=[row.pk for row, _ in self._portion])
+        rows = Delivery.objects.filter(pk__in=self._rows_in_flight)
         outcome = link_breakers.classify_error(error)
         rows.update(
             next_attempt_at=now + timedelta(seconds=wait_seconds),

@@ -8,6 +8,7 @@ Redis. If that fails, each process counts for itself, so replication goes on.
 """
 
 import logging
+import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -16,6 +17,7 @@ from typing import TypeVar
 
 from django.conf import settings
 
+from cluster.rpc import peer_threads
 from replication.core.bandwidth_schedule import BadLimit, Limit, parse_schedule
 from replication.core.rules import PriorityClass, Rule
 from replication.log.bucket_owners import is_limit_for_former_owner
@@ -27,10 +29,12 @@ from replication.log.core.bandwidth_shares import (
     Tickets,
     Traffic,
 )
+from replication.log.errors import TransferInterrupted as TransferInterrupted
 from replication.log.senders import OutgoingEvent
 from replication.log.sending import lanes, throttle_state
 from replication.log.sending.throttle_state import Store
 from replication.log.status import lane_counters
+from replication.log.transfers.transfer_runs import Pacing
 from replication.models import (
     BandwidthLimit,
     BucketReplicationConfig,
@@ -199,10 +203,6 @@ class Meter:
 meter = process_state.resettable(Meter())
 
 
-class TransferInterrupted(Exception):
-    """A transfer was interrupted between two chunks, and resumes later."""
-
-
 class Flow:
     """The traffic of a lane for one rule; several threads may send it.
 
@@ -210,9 +210,6 @@ class Flow:
         rule: The rule; None for traffic to a member and for a batch of several rules.
         must_end: Called between two pieces of a body; True ends the transfer.
         is_small: Count it as small changes instead of with the priority of the rule.
-
-    Attributes:
-        idle_callback: Called while the thread awaits a response, maybe more than once.
     """
 
     def __init__(
@@ -220,15 +217,26 @@ class Flow:
     ) -> None:
         self.lane = lane
         self.must_end = must_end
-        self.idle_callback: Callable[[], None] | None = None
         self._rule = rule
         urgency = PriorityClass.NORMAL if rule is None else rule.priority_class
         self._traffic = Traffic.CHANGES if is_small else Traffic(urgency.value)
         self._paced_bytes = 0
         self._counting = threading.Lock()
 
+    def pacing(self) -> Pacing:
+        return Pacing(
+            paced=self._paced_until,
+            bytes_per_second=lambda: lowest_limit(self.lane, [self._rule]),
+            name=f"{self._traffic} {self._rule.name if self._rule else ''}",
+            must_end=self.must_end,
+        )
+
     def paced(self, chunks: Iterable[bytes], *, is_whole: bool = False) -> Iterator[bytes]:
-        must_end = stopping.is_stopping if is_whole else self.must_end
+        return self._paced_until(chunks, stopping.is_stopping if is_whole else self.must_end)
+
+    def _paced_until(
+        self, chunks: Iterable[bytes], must_end: Callable[[], bool]
+    ) -> Iterator[bytes]:
         for chunk in chunks:
             start = 0
             while start < len(chunk):
@@ -262,9 +270,14 @@ class Flow:
     def wait_for_budget(self) -> None:
         """Wait until the sent bytes are within the limits, or raise `TransferInterrupted`."""
         began = clock.monotonic()
-        while seconds := self.debt_seconds():
+        # Only for the present debt: the bodies of other batches make new debts all the time.
+        tickets = meter.take(active_limits(self.lane, self._rule), self._traffic, 0)
+        while seconds := meter.wait_seconds(
+            active_limits(self.lane, self._rule), self._traffic, tickets
+        ):
             if self.must_end():
                 raise TransferInterrupted
+            peer_threads.release_database()
             clock.sleep(min(seconds, WAIT_SECONDS_MAX))
         lane_counters.count_sent(self.lane.pk, 0, clock.monotonic() - began)
 
@@ -279,6 +292,7 @@ class Flow:
             return 0.0
         began = clock.monotonic()
         while seconds := meter.wait_seconds(bounds, self._traffic, tickets):
+            peer_threads.release_database()
             clock.sleep(min(seconds, WAIT_SECONDS_MAX))
             if must_end() or clock.monotonic() - began > PAUSE_SECONDS_MAX:
                 raise TransferInterrupted
@@ -313,22 +327,10 @@ def use_flow(flow: Flow) -> Iterator[Flow]:
         _current.reset(token)
 
 
-def is_transfer_resumable() -> bool:
-    """Return whether the current transfer may be interrupted and resumed."""
-    return _current.get() is not None
-
-
-def raise_if_interrupted() -> None:
-    """Raise `TransferInterrupted` if the current transfer must end; call it while waiting."""
+def current_pacing() -> Pacing:
+    """Return how the bodies of this thread's flow are paced."""
     flow = _current.get()
-    if flow is not None and flow.must_end():
-        raise TransferInterrupted
-
-
-def idle_callback() -> Callable[[], None] | None:
-    """Return the callback to run while this thread waits for a response, or None."""
-    flow = _current.get()
-    return None if flow is None else flow.idle_callback
+    return Pacing() if flow is None else flow.pacing()
 
 
 def count_saved_bytes(size_bytes: int) -> None:
@@ -365,12 +367,16 @@ def active_limits(lane: Lane, rule: Rule | None) -> tuple[ActiveLimit, ...]:
     return region_limits(lane.destination) + rule_limits(rule)
 
 
+def lowest_limit(lane: Lane, rules: Iterable[Rule | None]) -> float:
+    """Return the lowest limit of a lane and any of these rules; infinite if there is none."""
+    distinct = {rule and rule.name: rule for rule in (None, *rules)}.values()
+    bounds = [bound for rule in distinct for bound in active_limits(lane, rule)]
+    return min((bound.bytes_per_second for bound in bounds), default=math.inf)
+
+
 def batch_bytes(lane: Lane, rule: Rule | None, bytes_max: int) -> int:
     """Return how many bytes to send in one request: what the limits allow in a second."""
-    lowest_rate = min(
-        (bound.bytes_per_second for bound in active_limits(lane, rule)), default=bytes_max
-    )
-    return int(max(BATCH_BYTES_MIN, min(bytes_max, lowest_rate)))
+    return int(max(BATCH_BYTES_MIN, min(bytes_max, lowest_limit(lane, [rule]))))
 
 
 def lane_body_bytes_max(lane: Lane, rule: Rule | None, bytes_max: int) -> int:

@@ -20,8 +20,9 @@ from cluster.core.node import NodeInfo
 from cluster.rpc import peer_threads
 from replication.log import body_holders
 from replication.log.member_endpoints import FORWARDED_BODY_PATH
-from replication.log.sending import event_transport, link_breakers
-from replication.log.sending.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
+from replication.log.sending import link_breakers
+from replication.log.transfers import body_offers
+from replication.log.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
 from replication.log.writes import bucket_consistency
 from rs3gw.common import identity
 from rs3gw.storage.blobs import StagedBody
@@ -104,7 +105,7 @@ class Forwarding:
         try:
             with file, _logged_failure(node):
                 client = transport.client(node)
-                if not self._sha256 or event_transport.lacks_body(client, self._sha256, 0):
+                if not self._sha256 or body_offers.lacks_body(client, self._sha256, 0):
                     client.send_stream("PUT", FORWARDED_BODY_PATH, self._follow(file), None)
         finally:
             self._end_stream(node.node_id)
@@ -153,7 +154,7 @@ def _send_part(node: NodeInfo, sha256: str, size_bytes: int) -> None:
     with _logged_failure(node):
         if not link_breakers.should_skip_member(node.node_id):
             client = transport.client(node)
-            event_transport.send_bodies(client, [(sha256, size_bytes)], must_take=[sha256])
+            body_offers.send_for_write(client, [(sha256, size_bytes)], must_take=[sha256])
 
 
 def _other_holders(bucket: Bucket, sha256: str) -> list[NodeInfo]:

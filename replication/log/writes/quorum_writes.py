@@ -32,6 +32,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
 from replication.log.receiving.deferral import DEFER_SECONDS
 from replication.log.sending import deliveries, event_transport, link_breakers
+from replication.log.transfers import body_offers
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids
 from rs3gw.common.returning_writers import ReturningWriters
@@ -434,7 +435,7 @@ def _store_bodies(write: PendingWrite, node_id: str, hashes: Collection[str]) ->
         return
     # All are offered: the member may know of a placement that gives it more.
     offered = [(sha256, body.size_bytes) for sha256, body in write.copies.items()]
-    event_transport.send_bodies(cluster_transport.client(node), offered, must_take=set(hashes))
+    body_offers.send_for_write(cluster_transport.client(node), offered, must_take=set(hashes))
 
 
 pusher = Pusher()

@@ -1,28 +1,38 @@
 """Sends the events of a copy job with the same senders and bandwidth limits as lanes."""
 
+import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 from django.conf import settings
 
+from cluster.transport import PeerClient
 from replication.core.failure_causes import Cause, explain, parse_refusal, reason_text
 from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
-from replication.log.core.batch_encoding import ItemResult
+from replication.log.core.batch_encoding import EVENTS_MAX, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES, plan_transfer
 from replication.log.entry_conversion import OBJECT_KINDS
-from replication.log.senders import OutgoingEvent, Sender
-from replication.log.sending import throttling
+from replication.log.senders import OutgoingEvent, Send, Sender
+from replication.log.sending import link_breakers, throttling
+from replication.log.sending.batches_in_flight import (
+    BATCH_BYTES,
+    BatchesInFlight,
+    client_for_overlap,
+    count_for_batch,
+)
 from replication.models import CopyJob, CopyKind, DestinationKind, Lane
 from replication.regions.copying import resending
 from rs3gw.common import clock
 
-BATCH_EVENTS_MAX = 200
-BATCH_BYTES_MAX = 4 * 2**20
+# A change of tags may be sent as two events.
+BATCH_EVENTS_MAX = EVENTS_MAX // 2
 ATTEMPTS = 3
 RETRY_SECONDS = 1.0
 # Sending the event again would not help.
 REFUSED_CODES = frozenset({"parked", "stale_bucket"})
+_UNANSWERED = ("retry", reason_text(Cause.NO_ANSWER))
 _WALKING_KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY)
 
 
@@ -36,7 +46,7 @@ class _JobFlow(throttling.Flow):
 def send_events(
     turn: Turn[CopyJob], sender: Sender, parcels: Sequence[OutgoingEvent]
 ) -> dict[str, str]:
-    """Send events in order; return the results of the refused ones, by key.
+    """Send events, those of one key in order; return the results of the refused ones, by key.
 
     Raises:
         PeerError: The region stopped answering; sending all events again is harmless.
@@ -47,22 +57,12 @@ def send_events(
     for attempt in range(1, ATTEMPTS + 1):
         if attempt > 1 and waiting:
             clock.sleep(RETRY_SECONDS)
-        again: list[OutgoingEvent] = []
-        for batch in batches(waiting):
-            for parcel, (code, reason) in zip(batch, _send_batch(turn, sender, batch), strict=True):
-                key = parcel.event.key
-                if code in DELIVERED_CODES and code not in REFUSED_CODES:
-                    if reason:
-                        # The region accepted the event, and set it aside.
-                        turn.set_error(f"In {turn.job.region}, {key} is {reason}.")
-                elif code in REFUSED_CODES or attempt == ATTEMPTS:
-                    failed[key] = f"{code} {reason}".strip()
-                else:
-                    again.append(parcel)
-            if _is_bucket_refused(turn, batch, failed):
-                answer = failed[batch[-1].event.key]
-                return dict.fromkeys((parcel.event.key for parcel in waiting), answer) | failed
-        waiting = again
+        sending = _Attempt(turn, failed, is_last=attempt == ATTEMPTS)
+        sending.send(sender, waiting)
+        if sending.bucket_refusal:
+            keys = (parcel.event.key for parcel in waiting)
+            return dict.fromkeys(keys, sending.bucket_refusal) | failed
+        waiting = sending.again
     if failed:
         key, answer = next(iter(failed.items()))
         turn.set_error(
@@ -70,6 +70,58 @@ def send_events(
             f"{explain(*parse_refusal(answer))}"
         )
     return failed
+
+
+class _Attempt:
+    """One attempt to send some events. It adds the results of refused ones to `failed`, by key.
+
+    Attributes:
+        again: The events to send once more.
+        bucket_refusal: The result that all events would get, if the region refuses their bucket.
+    """
+
+    def __init__(self, turn: Turn[CopyJob], failed: dict[str, str], *, is_last: bool) -> None:
+        self._turn, self._failed, self._is_last = turn, failed, is_last
+        self.again: list[OutgoingEvent] = []
+        self.bucket_refusal = ""
+
+    def send(self, sender: Sender, parcels: Sequence[OutgoingEvent]) -> None:
+        if not parcels:
+            return
+        region = self._turn.job.region
+        lane = _lane_to(region)
+        limit = throttling.lowest_limit(lane, (one.rule for one in parcels)) if lane else math.inf
+        with BatchesInFlight(sender, link_breakers.region_key(region)) as in_flight:
+            for batch in batches(parcels, client_for_overlap(sender), limit):
+                in_flight.wait_for_room(batch, limit)
+                if self.bucket_refusal:
+                    return
+                send = _wait_for_limits(
+                    lane, sender, batch, lambda: self._turn.is_over() or in_flight.has_failed
+                )
+                is_last = batch[-1] is parcels[-1]
+                in_flight.start(batch, send, partial(self._record, batch), is_last=is_last)
+
+    def _record(
+        self, batch: Sequence[OutgoingEvent], sent_bytes: int, results: Sequence[ItemResult]
+    ) -> None:
+        turn, failed = self._turn, self._failed
+        by_dot = {(result.actor, result.seq): (result.code, result.reason) for result in results}
+        turn.job.sent_bytes += sent_bytes
+        for parcel in batch:
+            event = parcel.event
+            code, reason = by_dot.get((event.actor, event.seq), _UNANSWERED)
+            turn.job.sent_objects += event.kind in OBJECT_KINDS and code in DELIVERED_CODES
+            if code in DELIVERED_CODES and code not in REFUSED_CODES:
+                if reason:
+                    # The region accepted the event, and set it aside.
+                    turn.set_error(f"In {turn.job.region}, {event.key} is {reason}.")
+            elif code in REFUSED_CODES or self._is_last:
+                failed[event.key] = f"{code} {reason}".strip()
+            else:
+                self.again.append(parcel)
+        if not self.bucket_refusal and _is_bucket_refused(turn, batch, failed):
+            self.bucket_refusal = failed[batch[-1].event.key]
 
 
 def _is_bucket_refused(
@@ -86,48 +138,48 @@ def _is_bucket_refused(
     return bool(reason)
 
 
-def batches(parcels: Sequence[OutgoingEvent]) -> Iterator[Sequence[OutgoingEvent]]:
+def batches(
+    parcels: Sequence[OutgoingEvent], client: PeerClient | None = None, limit: float = math.inf
+) -> Iterator[Sequence[OutgoingEvent]]:
+    """Divide events into batches; only a `client` gets several large bodies with one."""
     start = 0
     while start < len(parcels):
         candidates = parcels[start : start + BATCH_EVENTS_MAX]
-        count = plan_transfer(
-            [parcel.event.body_size_bytes for parcel in candidates],
-            inline_max_bytes=settings.RS3GW_INLINE_BODY_MAX_BYTES,
-            total_max_bytes=BATCH_BYTES_MAX,
-        )
+        if client is None:
+            count = plan_transfer(
+                [parcel.event.body_size_bytes for parcel in candidates],
+                inline_max_bytes=settings.RS3GW_INLINE_BODY_MAX_BYTES,
+                total_max_bytes=BATCH_BYTES,
+            )
+        else:
+            count = count_for_batch(client, candidates, limit)
         yield candidates[:count]
         start += count
-
-
-def _send_batch(
-    turn: Turn[CopyJob], sender: Sender, batch: Sequence[OutgoingEvent]
-) -> list[tuple[str, str]]:
-    sent_bytes, results = send_throttled(turn.job.region, sender, batch, turn.is_over)
-    by_dot = {(result.actor, result.seq): result for result in results}
-    answers = [by_dot.get((parcel.event.actor, parcel.event.seq)) for parcel in batch]
-    turn.job.sent_bytes += sent_bytes
-    turn.job.sent_objects += sum(
-        parcel.event.kind in OBJECT_KINDS and result is not None and result.code in DELIVERED_CODES
-        for parcel, result in zip(batch, answers, strict=True)
-    )
-    return [
-        ("retry", reason_text(Cause.NO_ANSWER)) if r is None else (r.code, r.reason)
-        for r in answers
-    ]
 
 
 def send_throttled(
     region: str, sender: Sender, batch: Sequence[OutgoingEvent], is_over: Callable[[], bool]
 ) -> tuple[int, Sequence[ItemResult]]:
     """Send one batch within the bandwidth limits; return the bytes sent and the results."""
-    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION)
-    lane = lanes.filter(destination=region).order_by("pk").first()
+    return _wait_for_limits(_lane_to(region), sender, batch, is_over)()
+
+
+def _lane_to(region: str) -> Lane | None:
+    """Return None if no rule has ever targeted the region; then it has no bandwidth limit."""
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
+    return lanes.order_by("pk").first()
+
+
+def _wait_for_limits(
+    lane: Lane | None, sender: Sender, batch: Sequence[OutgoingEvent], is_over: Callable[[], bool]
+) -> Send:
+    """Wait until a batch may be sent, and return the function that sends it."""
+    send = partial(sender.send, batch)
     if lane is None:
-        # No rule has ever targeted the region, so it has no bandwidth limit.
-        return sender.send(batch)
+        return send
     flow = _JobFlow(lane, _limiting_rule(batch), is_over)
     flow.wait_for_budget()
-    return flow.send(lambda: sender.send(batch))
+    return partial(flow.send, send)
 
 
 def _limiting_rule(batch: Sequence[OutgoingEvent]) -> Rule | None:

@@ -11,6 +11,7 @@ from cluster.rpc import JSON_OBJECT, Endpoint, Format, PeerGroup, bytes_of, call
 from cluster.rpc.calls import PendingCalls
 from replication.log.core import encrypted_streams
 from replication.log.sending import event_transport
+from replication.log.transfers.stream_encoding import StreamEncoding
 from replication.models import ReplicationRegion
 from replication.regions import pairing_keys
 from replication.regions.sending import region_routes
@@ -109,9 +110,7 @@ def serve_encrypted(
 
 def _encrypt(region: str, data: bytes, about: str) -> bytes:
     return b"".join(
-        event_transport.StreamEncoding(secret=pairing_keys.signing_secret(region)).encode(
-            [data], about
-        )
+        StreamEncoding(secret=pairing_keys.signing_secret(region)).encode([data], about)
     )
 
 

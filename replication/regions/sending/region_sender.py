@@ -1,7 +1,7 @@
 """Sends events to another region of rs3gw nodes, changed as its rules say."""
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 
@@ -18,6 +18,7 @@ from replication.log.senders import OutgoingEvent
 from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
 from replication.log.status import member_progress
+from replication.log.transfers.stream_encoding import encoding_for
 from replication.regions import mirror_terms
 from replication.regions.refusals import refused_buckets
 from replication.regions.secrets_between_regions import seal_for_region
@@ -46,7 +47,7 @@ class RegionSender(PeerSender):
         self._other_incarnations = cache(bucket_state.other_incarnations)
 
     def prepare(
-        self, parcels: Sequence[OutgoingEvent]
+        self, parcels: Sequence[OutgoingEvent], attached: Collection[str] = ()
     ) -> Callable[[], tuple[int, list[ItemResult]]]:
         """Encode a batch, and return the function that sends it."""
         originals = [parcel.entry.event for parcel in parcels]
@@ -58,12 +59,13 @@ class RegionSender(PeerSender):
         events = [event for some in outgoing if isinstance(some, list) for event in some]
         if not events:
             return lambda: (0, _results_per_source_event(originals, outgoing, []))
-        coding = event_transport.encoding_for([parcel.rule for parcel in parcels], self._secret)
+        coding = encoding_for([parcel.rule for parcel in parcels], self._secret)
         # `settled` lets the region close its gaps: much of this log is not meant for it.
         batch = event_transport.pack_batch(
             self.client,
             events,
             coding=coding,
+            attached=attached,
             settled=member_progress.local_trimmed_frontiers(),
             records=self._renamed_buckets(buckets, parcels),
         )

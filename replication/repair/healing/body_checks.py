@@ -21,8 +21,8 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks.body_locations import Body
 from rs3gw.storage.models import ObjectState, ObjectVersion, PartReference
 
-PAGE_ROWS = 200
-BODIES_PER_BATCH = 400
+PAGE_ROWS = 500
+BODIES_PER_BATCH = 500
 ITEMS_AHEAD_MAX = 2000
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)

@@ -1,4 +1,4 @@
-"""Queries which bodies other nodes have, and sends and fetches bodies."""
+"""Queries which bodies other nodes have, and holds the bandwidth limit of repairs."""
 
 import contextlib
 import hashlib
@@ -11,24 +11,21 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
-from cluster.rpc import call, recent_failures
+from cluster.rpc import call
 from replication.jobs.job_throttling import RateLimiter
-from replication.log.bodies import BLOB_PATH, blob_path
-from replication.log.member_endpoints import HELD_BODIES, OfferedBodies
+from replication.log.bodies import blob_path
+from replication.log.core.transfer_window import REQUEST_BYTES_MAX
+from replication.log.member_endpoints import HELD_BODIES, OfferedBodies, WantedBodies
 from replication.log.sending.throttling import TransferInterrupted
+from replication.log.transfers import body_offers
+from replication.log.transfers.body_transfers import Push
 from replication.models import HealingJob
-from rs3gw.common import clock, process_state
+from rs3gw.common import process_state
 from rs3gw.storage import blobs
-from rs3gw.storage.blobs import open_local
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.errors import DiskUnavailable
 
 HELD_MAX = 500
 READ_TIMEOUT_SECONDS = 10.0
-# Passes chunks on within a job's limit.
-Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
-
-
 # All transfers of this process share the limit.
 pace = RateLimiter(lambda: settings.RS3GW_HEAL_BYTES_PER_SECOND)
 
@@ -86,26 +83,6 @@ def fetch_inventories(
     }
 
 
-def fetch(node: NodeInfo, sha256: str, size_bytes: int, paced: Paced) -> blobs.StagedBody | None:
-    """Read a body from a node; return None when the bytes do not match the hash.
-
-    Raises:
-        PeerError: The node does not respond, or does not have it.
-        StorageFull: There is no room for it.
-        Halted: The job was paused or cancelled.
-    """
-    asked_at = clock.monotonic()
-    with transport.client(node).open_stream(
-        blob_path(sha256, size_bytes), timeout_seconds=READ_TIMEOUT_SECONDS
-    ) as chunks:
-        recent_failures.record_response(node.node_id, clock.monotonic() - asked_at)
-        staged = blobs.stage_raw(paced(chunks), expected_bytes=size_bytes)
-    if staged.sha256_hex == sha256:
-        return staged
-    staged.discard()
-    return None
-
-
 def has_intact_copy(node: NodeInfo, body: Body, is_halted: Callable[[], bool]) -> bool:
     """Read a node's copy of a body; return whether all of it arrived and matches its hash."""
     digest = hashlib.sha256()
@@ -120,22 +97,12 @@ def has_intact_copy(node: NodeInfo, body: Body, is_halted: Callable[[], bool]) -
     return digest.hexdigest() == body[0]
 
 
-def send(node: NodeInfo, sha256: str, size_bytes: int, is_halted: Callable[[], bool]) -> bool:
-    """Send a body of this node to another one; return False when it is not here any more.
-
-    Raises:
-        PeerError: The node does not respond, or refuses it.
-        Halted: The job was paused or cancelled.
-    """
-    try:
-        held = open_local(sha256)
-    except DiskUnavailable:
-        return False
-    if held is None:
-        return False
-    with contextlib.closing(held):
-        if held.size_bytes != size_bytes:
-            return False
-        chunks = pace.paced(held.read(0, size_bytes), is_halted)
-        transport.client(node).send_stream("PUT", BLOB_PATH + sha256, chunks, size_bytes)
-    return True
+def push_to(node: NodeInfo, lacking: Sequence[Body]) -> Push:
+    """Return the transfer of those bodies to a node that are still here."""
+    client, answer = transport.client(node), WantedBodies(wanted=[])
+    here = [body for body in lacking if blobs.stored_bytes(body[0]) == body[1]]
+    if large := [body for body in here if body[1] > REQUEST_BYTES_MAX]:
+        # Only to resume: a file of the wrong size is not wanted, but has to be replaced.
+        with contextlib.suppress(transport.PeerError):
+            answer = body_offers.offer(client, large, dict(large))
+    return Push(client, here, answer)

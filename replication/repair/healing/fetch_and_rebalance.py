@@ -1,20 +1,19 @@
 """Fetches the bodies that this node lacks, and moves misplaced ones to other nodes.
 
-Bodies with the fewest copies are fetched first. A few threads read from other nodes into files, and
-the thread that runs the job records many results in one transaction: a
+Bodies with the fewest copies are fetched first. Many results are recorded in one transaction: a
 commit syncs the disk, and one for each body would take longer than fetching it.
 """
 
-import threading
+from bisect import bisect
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from datetime import timedelta
-from functools import partial
+from itertools import accumulate
 
 from django.conf import settings
 from django.db.models import F, QuerySet
 
+from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.transport import PeerError
 from replication.jobs.turns import Turn
@@ -22,6 +21,8 @@ from replication.log import bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.log.core.body_placement import may_drop_replica
 from replication.log.sending.throttling import TransferInterrupted
+from replication.log.transfers import span_streams, transfer_runs
+from replication.log.transfers.body_transfers import Pull, Transfer
 from replication.models import (
     DamagedBody,
     DropMark,
@@ -34,28 +35,25 @@ from replication.models import (
 from replication.repair.core.healing_schedule import retry_seconds
 from replication.repair.healing import body_requests
 from replication.repair.healing.body_requests import EMPTY_INVENTORY, BodyInventory
-from rs3gw.common import clock, database, identity
+from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, body_upkeep, commit, rows, unused_bodies
-from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.errors import StorageError
+from rs3gw.storage.errors import BodyMismatch, StorageError
 
-BATCH_ITEMS = 32
-WORKERS = 4
-PER_SOURCE_MAX = 2
+# A batch has fewer items if they are large, or if the limit allows little.
+BATCH_ITEMS_MIN, BATCH_ITEMS_MAX = 8, 2000
+BATCH_BYTES = 2**30
+BATCH_SECONDS = 10
 ATTEMPTS_MAX = 10
 POLL_SECONDS = 0.5
 NO_SOURCE = "no reachable node has it"
 Targets = Callable[[str], Sequence[str]]
-# At most `PER_SOURCE_MAX` transfers from one node at a time.
-Slots = Mapping[str, threading.Semaphore]
 
 
 @dataclass(frozen=True, slots=True)
 class FetchOutcome:
     item: HealingItem
-    staged: blobs.StagedBody | None = None
-    problem: str = ""
+    problem: str | None = None
 
 
 def pending_fetches() -> QuerySet[HealingItem]:
@@ -91,14 +89,17 @@ def fetch_missing(turn: Turn[HealingJob]) -> None:
     """Fetch the bodies whose next attempt is due, until the turn is over."""
     while turn.should_continue():
         due = pending_fetches().filter(next_attempt_at__lte=clock.utcnow())
-        batch = list(due.order_by("live_copies", "id")[:BATCH_ITEMS])
+        batch = list(due.order_by("live_copies", "id")[:BATCH_ITEMS_MAX])
         if not batch:
             return
-        _fetch_batch(turn, batch)
+        limit = body_requests.pace_of(turn.job).bytes_per_second()
+        totals = list(accumulate(item.size_bytes for item in batch))
+        count = bisect(totals, min(BATCH_BYTES, limit * BATCH_SECONDS))
+        _fetch_batch(turn, batch[: max(BATCH_ITEMS_MIN, count)])
 
 
 def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
-    needed = [item for item in batch if _is_needed(item)]
+    needed = [item for item in batch if not turn.is_halted() and _is_needed(item)]
     nodes = body_requests.reachable_peers()
     answers = body_requests.fetch_inventories(
         nodes, [(item.sha256, item.size_bytes) for item in needed]
@@ -109,26 +110,18 @@ def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
             if item.sha256 not in at_nodes and turn.should_continue():
                 _record_outcomes(turn, [_fetch_from_storage_class(turn, item)])
         needed = [item for item in needed if item.sha256 in at_nodes]
-    # The other nodes probably have as many disks as this one.
-    disks = sum(disk.takes_writes for disk in disk_list.all_disks())
-    slots = {node.node_id: threading.Semaphore(max(PER_SOURCE_MAX, disks // 2)) for node in nodes}
-    halted = threading.Event()
-    paced = partial(body_requests.pace_of(turn.job).paced, is_halted=halted.is_set)
-    outcomes: list[FetchOutcome] = []
-    with ThreadPoolExecutor(max(WORKERS, disks), thread_name_prefix="heal") as pool:
-        running: set[Future[FetchOutcome]] = set()
-        for item in needed:
-            holders = [n for n in nodes if item.sha256 in answers[n.node_id].present]
-            running.add(pool.submit(_fetch, item, holders, slots, paced))
-        recorded_at = clock.monotonic()
-        while running:
-            done, running = wait(running, timeout=POLL_SECONDS, return_when="FIRST_COMPLETED")
-            outcomes += [future.result() for future in done]
-            if outcomes and (not running or clock.monotonic() - recorded_at >= POLL_SECONDS):
-                _record_outcomes(turn, outcomes)
-                outcomes, recorded_at = [], clock.monotonic()
-            if turn.is_halted():
-                halted.set()
+    holders = {i: [n for n in nodes if i.sha256 in answers[n.node_id].present] for i in needed}
+    problems = dict.fromkeys(needed, NO_SOURCE)
+    while not turn.is_halted():
+        by_source: dict[str, list[HealingItem]] = {node.node_id: [] for node in nodes}
+        for item in (item for item in problems if holders[item]):
+            source = min(holders[item], key=lambda node: len(by_source[node.node_id]))
+            holders[item].remove(source)
+            by_source[source.node_id].append(item)
+        if not any(by_source.values()):
+            _record_outcomes(turn, [FetchOutcome(*failure) for failure in problems.items()])
+            return
+        _fetch(turn, [(n, by_source[n.node_id]) for n in nodes if by_source[n.node_id]], problems)
 
 
 def _is_needed(item: HealingItem) -> bool:
@@ -143,54 +136,81 @@ def _is_needed(item: HealingItem) -> bool:
 
 
 def _fetch(
-    item: HealingItem, holders: Sequence[NodeInfo], slots: Slots, paced: body_requests.Paced
-) -> FetchOutcome:
-    """Try the nodes that have a body, one after the other; runs in a thread of its own."""
-    problem = NO_SOURCE
-    for node in holders:
-        with slots[node.node_id]:
-            try:
-                staged = body_requests.fetch(node, item.sha256, item.size_bytes, paced)
-                if staged is not None:
-                    staged.install()
-                    return FetchOutcome(item, staged)
-            except TransferInterrupted:
-                return FetchOutcome(item, problem="halted")
-            except PeerError as error:
-                problem = error.message
-                continue
-            except StorageError as error:
-                return FetchOutcome(item, problem=error.message)
-            finally:
-                database.release_connections()
-        problem = f"{node.node_id} sent bytes that do not match the hash"
-    return FetchOutcome(item, problem=problem)
+    turn: Turn[HealingJob],
+    sources: Sequence[tuple[NodeInfo, Sequence[HealingItem]]],
+    problems: dict[HealingItem, str],
+) -> None:
+    """Fetch items from several nodes at once; remove those that arrive from `problems`."""
+    pulls = {
+        Pull(transport.client(node), [(item.sha256, item.size_bytes) for item in items]): items
+        for node, items in sources
+    }
+    by_hash = {item.sha256: item for item in problems}
+
+    def record(stored: Sequence[Body]) -> None:
+        _record_outcomes(turn, [FetchOutcome(by_hash[sha256]) for sha256, _ in stored])
+        for sha256, _ in stored:
+            del problems[by_hash[sha256]]
+
+    _run_transfers(turn, list(pulls), record)
+    for pull, items in pulls.items():
+        for item in (item for item in items if item in problems):
+            failure = pull.failed.get(item.sha256)
+            problems[item] = f"{pull.client.name} {failure}" if failure else _error_text(pull)
+
+
+def _run_transfers(
+    turn: Turn[HealingJob], transfers: Sequence[Transfer], record: Callable[[Sequence[Body]], None]
+) -> None:
+    """Run transfers within the job's limit, and `record` now and then what has arrived."""
+    recorded_at = clock.monotonic()
+
+    def record_stored() -> None:
+        if stored := [body for transfer in transfers for body in transfer.take_stored()]:
+            record(stored)
+
+    def must_end() -> bool:
+        nonlocal recorded_at
+        if clock.monotonic() - recorded_at >= POLL_SECONDS:
+            record_stored()
+            recorded_at = clock.monotonic()
+        return turn.is_halted()
+
+    transfer_runs.run(transfers, body_requests.pace_of(turn.job).pacing(must_end))
+    record_stored()
+
+
+def _error_text(transfer: Transfer) -> str:
+    """Return what has ended a transfer; raise an error that nobody expects."""
+    if isinstance(transfer.error, PeerError | StorageError):
+        return transfer.error.message
+    if transfer.error is None or isinstance(transfer.error, TransferInterrupted):
+        return ""
+    raise transfer.error
 
 
 def _fetch_from_storage_class(turn: Turn[HealingJob], item: HealingItem) -> FetchOutcome:
     """Fetch a body that no node has from a storage class."""
     chunks = tiered_bodies.read(item.sha256, item.size_bytes, 0, item.size_bytes)
     try:
-        staged = blobs.stage_raw(body_requests.pace.paced(chunks, turn.is_halted))
-        if staged.sha256_hex != item.sha256:
-            staged.discard()
-            return FetchOutcome(item, problem=NO_SOURCE)
-        staged.install()
+        span_streams.store_whole(item.sha256, body_requests.pace.paced(chunks, turn.is_halted))
+    except BodyMismatch:
+        return FetchOutcome(item, NO_SOURCE)
     except StorageError as error:
-        return FetchOutcome(item, problem=error.message)
-    return FetchOutcome(item, staged)
+        return FetchOutcome(item, error.message)
+    return FetchOutcome(item)
 
 
 def _record_outcomes(turn: Turn[HealingJob], outcomes: Sequence[FetchOutcome]) -> None:
-    fetched = [outcome.item for outcome in outcomes if outcome.staged is not None]
+    if not outcomes:
+        return
+    fetched = [outcome.item for outcome in outcomes if outcome.problem is None]
     size_bytes = sum(item.size_bytes for item in fetched)
 
     def write() -> None:
         for outcome in outcomes:
-            if outcome.staged is None:
+            if outcome.problem is not None:
                 _schedule_retry(outcome)
-            elif outcome.staged.inline is not None:
-                rows.upsert_inline(outcome.item.sha256, outcome.staged.inline)
         if fetched:
             _delete_queue_items(fetched, is_repaired=True)
             add_to_counter("fetched", len(fetched), size_bytes)
@@ -230,7 +250,7 @@ def move_misplaced(turn: Turn[HealingJob], misplaced: Sequence[Body]) -> None:
     """
     nodes = {node.node_id: node for node in body_requests.reachable_peers()}
     sent: set[Body] = set()
-    if send_to_targets(turn, misplaced, nodes, holder_ids, sent.add):
+    if send_to_targets(turn, misplaced, nodes, holder_ids, sent.update):
         _drop_surplus_replicas(turn, misplaced, sent)
 
 
@@ -239,7 +259,7 @@ def send_to_targets(
     to_send: Sequence[Body],
     nodes: Mapping[str, NodeInfo],
     targets: Targets,
-    on_sent: Callable[[Body], None] = lambda _: None,
+    on_sent: Callable[[Sequence[Body]], None] = lambda _: None,
 ) -> bool:
     """Send each body to those of its targets that lack it; return whether all of it was done.
 
@@ -247,15 +267,25 @@ def send_to_targets(
     asked.
     """
     answers = fetch_target_inventories(to_send, nodes, targets)
-    own = identity.load().node_id
-    return all(
-        _send(turn, nodes[node_id], body, on_sent)
-        for body in to_send
-        for node_id in targets(body[0])
-        if node_id != own
-        and node_id in nodes
-        and body[0] not in answers.get(node_id, EMPTY_INVENTORY).present
-    )
+    lacking: dict[str, list[Body]] = {}
+    for body in to_send:
+        for node_id in nodes.keys() & targets(body[0]):
+            if body[0] not in answers.get(node_id, EMPTY_INVENTORY).present:
+                lacking.setdefault(node_id, []).append(body)
+    pushes = [body_requests.push_to(nodes[node_id], some) for node_id, some in lacking.items()]
+
+    def record(stored: Sequence[Body]) -> None:
+        size_bytes = sum(size for _, size in stored)
+        on_sent(stored)
+        add_to_counter("sent", len(stored), size_bytes)
+        turn.job.moved_bodies += len(stored)
+        turn.job.moved_bytes += size_bytes
+
+    _run_transfers(turn, pushes, record)
+    for push in pushes:
+        if problem := _error_text(push):
+            turn.set_error(f"{push.client.name} did not accept bodies: {problem}")
+    return all(push.error is None for push in pushes)
 
 
 def fetch_target_inventories(
@@ -271,26 +301,6 @@ def fetch_target_inventories(
         node_id: body_requests.fetch_inventory(nodes[node_id], bodies)
         for node_id, bodies in wanted.items()
     }
-
-
-def _send(
-    turn: Turn[HealingJob], node: NodeInfo, body: Body, on_sent: Callable[[Body], None]
-) -> bool:
-    if turn.is_halted():
-        return False
-    try:
-        is_sent = body_requests.send(node, *body, turn.is_halted)
-    except TransferInterrupted:
-        return False
-    except PeerError as error:
-        turn.set_error(f"{node.node_id} did not accept {body[0][:16]}…: {error.message}")
-        return False
-    if is_sent:
-        on_sent(body)
-        add_to_counter("sent", 1, body[1])
-        turn.job.moved_bodies += 1
-        turn.job.moved_bytes += body[1]
-    return True
 
 
 def _drop_surplus_replicas(

@@ -87,12 +87,6 @@ def test_request_returns_status_headers_and_body(client, server):
     assert headers["Content-Type"] == "application/json"
 
 
-def test_on_sent_callback_is_called_once_per_request(client, server):
-    seen = []
-    client.request("POST", "/echo", body=b"hello", on_sent=lambda: seen.append(True))
-    assert seen == [True]
-
-
 def test_every_request_is_signed(client, server, settings):
     client.request("POST", "/echo", body=b"hello")
     _, path, headers, _ = server.seen[0]

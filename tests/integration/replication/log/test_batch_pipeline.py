@@ -1,4 +1,4 @@
-"""While one batch is being sent, the previous one is recorded and the next one is read."""
+"""A lane sends its batches in order, and goes on at the one that failed."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from cluster import transport as cluster_transport
 from replication.log import event_log
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.batch_size_and_backoff import Window
-from replication.log.sending import drain, lanes, throttling
+from replication.log.sending import drain, lanes
 from replication.models import Delivery, Lane
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
@@ -17,26 +17,21 @@ BATCH_EVENTS, WHOLE_BATCH_EVENTS = 2, 500
 
 
 class Member:
-    """A destination that leaves its sender time while it takes in a batch, as a node does.
+    """A destination that takes one batch at a time.
 
     Attributes:
         batches: The keys that came with each request.
-        known: How many events were noted as delivered when each request was answered.
         refuses: Which request it does not take, counted from 0.
         parks: Keys that it cannot apply.
     """
 
     def __init__(self):
-        self.batches, self.known = [], []
+        self.batches = []
         self.refuses, self.parks = None, set()
 
     def send(self, parcels):
         events = [parcel.event for parcel in parcels]
         self.batches.append([event.key for event in events])
-        throttling.idle_callback()()
-        # A connection that was closed in the meantime makes a request go out twice.
-        throttling.idle_callback()()
-        self.known.append(lane().cursor)
         if self.refuses == len(self.batches) - 1:
             raise cluster_transport.PeerUnreachable("It has gone.")
         codes = ["parked" if event.key in self.parks else "applied" for event in events]

@@ -21,7 +21,8 @@ from cluster.request_signing import UNSIGNED_BODY
 from replication.log import body_holders
 from replication.log.core.body_placement import Plan
 from replication.log.member_endpoints import FORWARDED_BODY_PATH
-from replication.log.sending import event_transport
+from replication.log.sending import throttling
+from replication.log.transfers.body_offers import send_bodies
 from replication.log.writes import body_forwarding
 from rs3gw.common import identity
 from rs3gw.s3.core.errors import S3Error
@@ -134,7 +135,7 @@ def receive(bucket, data, declared_sha256, *, midway=lambda: None, headers=None,
 
 def send_as_a_write_does(data):
     client = transport.client(node("east-2"))
-    return event_transport.send_bodies(client, [(name_of(data), len(data))])
+    return send_bodies(client, [(name_of(data), len(data))], throttling.current_pacing())
 
 
 def test_signed_body_reaches_only_its_holder_before_the_client_has_finished(bucket, holders, data):

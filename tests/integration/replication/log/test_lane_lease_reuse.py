@@ -3,6 +3,7 @@
 import threading
 from dataclasses import replace
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from django.db import connection
@@ -27,9 +28,10 @@ class Taker(PeerSender):
     """A destination that takes everything, and knows what came."""
 
     def __init__(self):
+        super().__init__(SimpleNamespace(address="there:1"))
         self.keys = []
 
-    def prepare(self, parcels):
+    def prepare(self, parcels, attached=()):
         return lambda: self.send(parcels)
 
     def send(self, parcels):

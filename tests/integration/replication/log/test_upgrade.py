@@ -138,13 +138,9 @@ def test_page_of_unknown_entries_does_not_end_backfill(region):
     assert asked == ["/_cluster/entries?after=0", "/_cluster/entries?after=5"]
 
 
-def test_node_advertises_protocol_range_only_beyond_version_1(region, settings, monkeypatch):
+def test_node_advertises_its_protocol_versions(region, settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
-    assert protocol_versions.HEADER not in caller.send("GET", "/_cluster/ping").headers
-    assert "rs3gw.protocol" not in conf.configured_labels()
-
-    monkeypatch.setattr(protocol_versions, "NEWEST", 2)
 
     assert caller.send("GET", "/_cluster/ping").headers[protocol_versions.HEADER] == "1-2"
     assert conf.configured_labels()["rs3gw.protocol"] == "1-2"

@@ -10,7 +10,11 @@ import pytest
 from cluster import transport as cluster_transport
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
+from replication.log import bodies
 from replication.log.sending import event_transport
+from replication.log.transfers.body_offers import send_bodies
+from replication.log.transfers.stream_encoding import StreamEncoding, encoding_for
+from replication.log.transfers.transfer_runs import Pacing
 from replication.models import ReplicationRegion
 from replication.regions import pairing_keys
 from replication.regions.connections import region_writes
@@ -60,7 +64,7 @@ def link(region, settings):
 
 def coding(**options):
     rule = Rule(name="r", bucket="photos", region=THERE, **options)
-    return event_transport.encoding_for([rule], pairing_keys.signing_secret(THERE))
+    return encoding_for([rule], pairing_keys.signing_secret(THERE))
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])
@@ -68,9 +72,9 @@ def test_compressed_body_arrives_unchanged(link, is_encrypted, monkeypatch):
     text = b"0123456789" * 50_000
     body = blobs.stage([text])
     chunks = [text[i : i + 99_999] for i in range(0, len(text), 99_999)]
-    monkeypatch.setattr(event_transport, "read_body_range", lambda *_: iter(chunks))
-    sent = event_transport.send_bodies(
-        link, [(body.sha256_hex, len(text))], coding=coding(encryption=is_encrypted)
+    monkeypatch.setattr(bodies, "read_body_range", lambda *_: iter(chunks))
+    sent = send_bodies(
+        link, [(body.sha256_hex, len(text))], Pacing(), coding=coding(encryption=is_encrypted)
     )
     body.discard()
     with blobs.open_checked(body.sha256_hex, None)[0] as file:
@@ -93,19 +97,14 @@ def test_encrypted_batch_is_applied(link):
 def test_stream_encrypted_with_wrong_key_is_rejected(link, monkeypatch):
     noise = os.urandom(50_000)
     body = blobs.stage([noise])
-    monkeypatch.setattr(event_transport, "read_body_range", lambda *_: iter([noise]))
-    strange = event_transport.StreamEncoding(0, "q" * 43)
+    monkeypatch.setattr(bodies, "read_body_range", lambda *_: iter([noise]))
+    strange = StreamEncoding(0, "q" * 43)
     with pytest.raises(cluster_transport.PeerRefused, match="rotated"):
-        event_transport.send_bodies(link, [(body.sha256_hex, len(noise))], coding=strange)
+        send_bodies(link, [(body.sha256_hex, len(noise))], Pacing(), coding=strange)
     body.discard()
     assert not blobs.has_file(body.sha256_hex)
 
 
 def test_stream_is_not_encoded_unless_a_rule_requires_it():
-    assert event_transport.encoding_for([None], "s") is None
-    assert (
-        event_transport.encoding_for(
-            [Rule(name="r", bucket="b", region="r", compression=False)], "s"
-        )
-        is None
-    )
+    assert encoding_for([None], "s") is None
+    assert encoding_for([Rule(name="r", bucket="b", region="r", compression=False)], "s") is None

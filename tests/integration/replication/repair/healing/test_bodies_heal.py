@@ -102,7 +102,6 @@ def test_least_replicated_body_is_fetched_first(region, put, monkeypatch):
     two.take(common[:2])
     lose(common[0])
     lose(rare[0])
-    monkeypatch.setattr(fetch_and_rebalance, "WORKERS", 1)
     two.asked = one.asked
     run(JobKind.REBUILD)
     fetched = [name for path in one.asked for name in (common[0], rare[0]) if name in path]

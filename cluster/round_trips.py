@@ -1,0 +1,22 @@
+"""Estimates the round trip to each address: the time of this process's quickest recent request."""
+
+from rs3gw.common import clock, process_state
+
+KEPT_SECONDS = 30.0
+# A request that takes longer waits for something else than the line.
+SECONDS_MAX = 0.7
+# The seconds, and when they were measured.
+_shortest: dict[str, tuple[float, float]] = process_state.resettable({})
+
+
+def record(address: str, started_at: float) -> None:
+    """Record that a request was answered now."""
+    now, known = clock.monotonic(), _shortest.get(address)
+    seconds = min(SECONDS_MAX, now - started_at)
+    if known is None or seconds <= known[0] or now - known[1] > KEPT_SECONDS:
+        _shortest[address] = seconds, now
+
+
+def seconds_to(address: str) -> float:
+    """Return 0.0 before the first response."""
+    return _shortest.get(address, (0.0, 0.0))[0]

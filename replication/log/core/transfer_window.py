@@ -1,0 +1,70 @@
+"""Decides how many bytes of bodies are on their way to a peer at once, and in how many requests.
+
+The window doubles with each round of requests that are answered quickly. When they take longer,
+bytes only queue up somewhere, in front of small changes too, and it shrinks. Lost packets also make
+requests slow, but there many connections help. So it keeps enough bytes to use all of them, unless
+requests come near their timeout.
+"""
+
+from dataclasses import dataclass
+
+KIB, MIB = 2**10, 2**20
+START_BYTES = 8 * MIB
+BYTES_MAX = 128 * MIB
+CONNECTIONS_MIN = 4
+CONNECTIONS_MAX = 16
+ROUND_TRIP_SECONDS_PER_CONNECTION = 0.004
+REQUEST_BYTES_MIN = 256 * KIB
+REQUEST_BYTES_MAX = 8 * MIB
+ALL_CONNECTIONS_BYTES = CONNECTIONS_MAX * REQUEST_BYTES_MIN
+# A request is quick if it takes no more than this time and these round trips.
+QUICK_SECONDS = 0.4
+QUICK_ROUND_TRIPS = 2.5
+VERY_SLOW_SECONDS = 8.0
+# Under a bandwidth limit, no more is under way than it allows in this time.
+LIMIT_SECONDS = 2.0
+LIMITED_BYTES_MIN = 16 * KIB
+
+
+@dataclass(slots=True)
+class TransferWindow:
+    """The requests in flight to one peer; `connections_min` is for nodes with many disks."""
+
+    size_bytes: int = START_BYTES
+    round_trip_seconds: float = 0.0
+    connections_min: int = CONNECTIONS_MIN
+    bytes_in_flight: int = 0
+    requests_in_flight: int = 0
+
+    def next_request_bytes(self, limit_bytes_per_second: float) -> int:
+        """Return the size of a request that may start now; 0 if none may."""
+        for_distance = int(self.round_trip_seconds / ROUND_TRIP_SECONDS_PER_CONNECTION)
+        connections = min(CONNECTIONS_MAX, self.connections_min + for_distance)
+        allowed_bytes = max(LIMITED_BYTES_MIN, limit_bytes_per_second * LIMIT_SECONDS)
+        size_bytes = int(min(self.size_bytes, allowed_bytes))
+        if self.requests_in_flight >= connections or self.bytes_in_flight >= size_bytes:
+            return 0
+        return min(size_bytes, REQUEST_BYTES_MAX, max(REQUEST_BYTES_MIN, size_bytes // connections))
+
+    def begin(self, request_bytes: int) -> None:
+        self.requests_in_flight += 1
+        self.bytes_in_flight += request_bytes
+
+    def end(self, request_bytes: int, seconds: float | None) -> None:
+        """Record that a request has ended; `seconds` is None if it failed."""
+        quick_seconds = QUICK_SECONDS + QUICK_ROUND_TRIPS * self.round_trip_seconds
+        if seconds is None or seconds > VERY_SLOW_SECONDS:
+            self._shrink(request_bytes * 3 // 4, REQUEST_BYTES_MIN)
+        elif seconds > 1.5 * quick_seconds and self.size_bytes >= ALL_CONNECTIONS_BYTES:
+            self._shrink(request_bytes // 4, ALL_CONNECTIONS_BYTES)
+        elif self.bytes_in_flight * 2 >= self.size_bytes:
+            # A window that is not used has proved nothing.
+            if seconds < quick_seconds:
+                self.size_bytes = min(BYTES_MAX, self.size_bytes + request_bytes)
+            elif seconds < VERY_SLOW_SECONDS / 2 and self.size_bytes < ALL_CONNECTIONS_BYTES:
+                self.size_bytes += request_bytes // 2
+        self.requests_in_flight -= 1
+        self.bytes_in_flight -= request_bytes
+
+    def _shrink(self, by_bytes: int, floor_bytes: int) -> None:
+        self.size_bytes = max(floor_bytes, self.size_bytes - by_bytes)

@@ -1,0 +1,1 @@
+"""Moves bodies between nodes, for lanes, first copies, repairs and nodes that join or leave."""

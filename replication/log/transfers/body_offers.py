@@ -1,0 +1,171 @@
+"""Asks a peer which bodies it needs, and sends those."""
+
+import contextlib
+from collections.abc import Collection, Iterator, Sequence
+
+from cluster import selectors as cluster_selectors
+from cluster.errors import ConnectionWasClosed
+from cluster.rpc import call, peer_threads
+from cluster.transport import PeerClient
+from replication.log import bodies
+from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
+from replication.log.errors import TransferInterrupted
+from replication.log.member_endpoints import EVENTS, WANTED_BODIES, OfferedBodies, WantedBodies
+from replication.log.transfers import transfer_runs
+from replication.log.transfers.body_transfers import Push, SentBytes
+from replication.log.transfers.stream_encoding import StreamEncoding
+from replication.log.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
+from replication.log.transfers.transfer_runs import Pacing
+from rs3gw.common import clock
+from rs3gw.storage import blobs
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.errors import BodyMissing
+
+OFFERED_MAX = 1000
+NEW_SECONDS = 2.0
+# Each lock is an open file.
+LOCKS_MAX = 32
+# While another transfer of a body is under way: how often to ask the member, and the lowest
+# rate that is waited for.
+MEMBER_POLL_SECONDS = 1.0
+OTHER_TRANSFER_BYTES_PER_SECOND_MIN = 1024 * 1024
+
+
+def send_bodies(
+    client: PeerClient,
+    offered: Sequence[Body],
+    pacing: Pacing,
+    coding: StreamEncoding | None = None,
+) -> SentBytes:
+    """Send the bodies that a peer wants, many at once.
+
+    A body that this region no longer has is left out: the peer will answer that it needs it.
+
+    Raises:
+        PeerError: The peer does not answer, or refuses them.
+        TransferInterrupted: The transfer had to end. The peer keeps what it has got.
+    """
+    files, sent = _distinct_files(offered), SentBytes()
+    locked = [body for body in files if _needs_lock(client, body)]
+    for group in _groups([body for body in files if not _needs_lock(client, body)], OFFERED_MAX):
+        sent = sent.plus(_push(client, group, pacing, coding))
+    for group in _groups(locked, LOCKS_MAX):
+        with contextlib.ExitStack() as locks:
+            ours = [body for body in group if _try_lock(client, body, locks)]
+            sent = sent.plus(_push(client, ours, pacing, coding))
+        for body in (body for body in group if body not in ours):
+            with _sole_transfer(client, body, pacing) as is_needed:
+                sent = sent.plus(_push(client, [body] if is_needed else [], pacing, coding))
+    return sent
+
+
+def _push(
+    client: PeerClient, offered: Sequence[Body], pacing: Pacing, coding: StreamEncoding | None
+) -> SentBytes:
+    if not offered:
+        return SentBytes()
+    peer_threads.release_database()
+    # The question may wait behind bodies on a slow line.
+    answer = offer(client, offered, timeout_seconds=EVENTS.timeout_seconds)
+    wanted = set(answer["wanted"])
+    push = Push(client, [body for body in offered if body[0] in wanted], answer, coding)
+    transfer_runs.run([push], pacing)
+    if push.error is not None:
+        raise push.error
+    return push.sent
+
+
+def send_for_write(client: PeerClient, offered: Sequence[Body], must_take: Collection[str]) -> None:
+    """Send the bodies of a write that a client waits for, each whole and without any queue.
+
+    The member must keep those in `must_take`, even if placement chose others.
+
+    Raises:
+        PeerError: The member does not answer, or refuses a body.
+        BodyMissing: No node has a body that the member must take.
+    """
+    for group in _groups(_distinct_files(offered), OFFERED_MAX):
+        wanted = set(must_take)
+        if not all(body[0] in wanted and _is_modest_and_new(*body) for body in group):
+            wanted = set(offer(client, group, must_take)["wanted"])
+        for body in (body for body in group if body[0] in wanted):
+            try:
+                with _sole_transfer(client, body, Pacing()) as is_needed:
+                    if is_needed:
+                        _put_whole(client, *body)
+            except BodyMissing:
+                if body[0] in must_take:
+                    raise
+
+
+def _is_modest_and_new(sha256: str, size_bytes: int) -> bool:
+    """Such a body is sent without asking: a member hardly has what a client has just sent."""
+    status = blobs.file_status(sha256) if size_bytes <= MEDIUM_BYTES_MAX else None
+    return status is not None and clock.now() - status.st_mtime < NEW_SECONDS
+
+
+def _put_whole(client: PeerClient, sha256: str, size_bytes: int) -> None:
+    def put() -> None:
+        chunks = bodies.read_body_range(sha256, size_bytes, 0, size_bytes)
+        client.send_stream("PUT", bodies.BLOB_PATH + sha256, chunks, size_bytes)
+
+    try:
+        put()
+    except ConnectionWasClosed:
+        put()
+
+
+def offer(
+    client: PeerClient,
+    offered: Sequence[Body],
+    must_take: Collection[str] = (),
+    *,
+    timeout_seconds: float | None = None,
+) -> WantedBodies:
+    question = OfferedBodies(bodies=list(offered), take=sorted(must_take))
+    return call(client, WANTED_BODIES, question, timeout_seconds=timeout_seconds)
+
+
+def lacks_body(client: PeerClient, sha256: str, size_bytes: int) -> bool:
+    """Return whether a member lacks a body, whether or not placement chose that member."""
+    return sha256 in offer(client, [(sha256, size_bytes)], [sha256])["wanted"]
+
+
+def _distinct_files(offered: Sequence[Body]) -> list[Body]:
+    return [body for body in dict(offered).items() if not bodies.is_inline(body[1])]
+
+
+def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
+    return [offered[first : first + count_max] for first in range(0, len(offered), count_max)]
+
+
+def _needs_lock(client: PeerClient, body: Body) -> bool:
+    return body[1] >= LARGE_BODY_BYTES_MIN and cluster_selectors.member(client.name) is not None
+
+
+def _try_lock(client: PeerClient, body: Body, locks: contextlib.ExitStack) -> bool:
+    lock = TransferLock(client.name, body[0])
+    locks.callback(lock.release)
+    return lock.acquire()
+
+
+@contextlib.contextmanager
+def _sole_transfer(client: PeerClient, body: Body, pacing: Pacing) -> Iterator[bool]:
+    """Wait for this node's other transfer of a body to a member; yield if it is still missing."""
+    if not _needs_lock(client, body):
+        yield True
+        return
+    deadline = clock.monotonic() + body[1] / OTHER_TRANSFER_BYTES_PER_SECOND_MIN
+    lock = TransferLock(client.name, body[0])
+    try:
+        is_locked = False
+        # Asking also ends the wait for a member that has stopped answering.
+        is_missing = True
+        while is_missing and not is_locked and clock.monotonic() < deadline:
+            if pacing.must_end():
+                raise TransferInterrupted
+            is_locked = lock.acquire(MEMBER_POLL_SECONDS)
+            is_missing = lacks_body(client, *body)
+        yield is_missing
+    finally:
+        lock.release()

@@ -1,0 +1,135 @@
+"""Writes the spans of a request into a stream, and stores those of a stream that arrives.
+
+Each span is a run of frames of its own. If its sender cannot read it, that run ends early, so one
+lost body does not hold up the others.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, suppress
+
+from replication.log import bodies
+from replication.log.core import encrypted_streams
+from replication.log.core.body_spans import Span
+from replication.log.core.encrypted_streams import BrokenStream, LinkKey
+from replication.log.member_endpoints import SpanResults
+from replication.log.transfers.stream_encoding import StreamEncoding
+from rs3gw.storage import blobs, body_pieces, commit, rows
+from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing
+
+# A body up to this size is checked by the request with its last piece, which saves a round trip.
+CHECKED_AT_ONCE_BYTES_MAX = 64 * 2**20
+UNREADABLE = "cannot read it"
+WRONG_BYTES = "sent bytes that do not match the hash"
+ReadSpan = Callable[[Span], Iterable[bytes]]
+
+
+def read_anywhere(span: Span) -> Iterator[bytes]:
+    """Yield a span from this node or its members, as far as any of them has it."""
+    with suppress(BodyMissing):
+        yield from bodies.read_body_range(*span)
+
+
+def read_locally(span: Span) -> Iterator[bytes]:
+    """Yield a span from this node, as far as its copy is intact."""
+    with suppress(BodyMissing):
+        if not span.length or (held := blobs.open_local(span.sha256)) is None:
+            return
+        with closing(held):
+            if held.size_bytes != span.size_bytes:
+                problem = f"it has {held.size_bytes} bytes instead of {span.size_bytes}"
+                bodies.report_damage(*span.body, problem)
+                return
+            try:
+                yield from held.read(span.start, span.length)
+            except OSError as error:
+                bodies.report_damage(*span.body, f"its file cannot be read: {error.strerror}")
+
+
+def encode(spans: Sequence[Span], read: ReadSpan, coding: StreamEncoding | None) -> Iterator[bytes]:
+    for span in spans:
+        frames = (coding or StreamEncoding()).encode(read(span), span.name)
+        # The header alone is not worth a packet.
+        yield next(frames) + next(frames)
+        yield from frames
+
+
+def store(spans: Sequence[Span], stream: Iterable[bytes], keys: Sequence[LinkKey]) -> SpanResults:
+    """Store what `encode` wrote. If the stream fails, what has arrived is kept.
+
+    Raises:
+        BrokenStream: It was changed or cut off.
+        StorageError: This node cannot store bodies now.
+    """
+    results = SpanResults(stored=[], failed={})
+    inline: dict[str, bytes] = {}
+    runs = encrypted_streams.decode_each(stream, [span.name for span in spans], keys)
+    for span, frames in zip(spans, runs, strict=True):
+        chunks = _exactly(span.length, frames)
+        try:
+            if _store_span(span, chunks, inline):
+                results["stored"].append(span.sha256)
+            deque(chunks, maxlen=0)
+        except EOFError:
+            results["failed"][span.sha256] = UNREADABLE
+        except BodyMismatch:
+            deque(chunks, maxlen=0)
+            results["failed"][span.sha256] = WRONG_BYTES
+    _save_inline(inline)
+    return results
+
+
+def _exactly(length: int, chunks: Iterable[bytes]) -> Iterator[bytes]:
+    for chunk in chunks:
+        length -= len(chunk)
+        if length < 0:
+            raise BrokenStream("a span is longer than the request says")
+        yield chunk
+    if length:
+        raise EOFError
+
+
+def _store_span(span: Span, chunks: Iterable[bytes], inline: dict[str, bytes]) -> bool:
+    """Return whether the body is complete now. A small one is left in `inline`."""
+    if span.is_whole:
+        staged = _checked(span.sha256, blobs.stage_raw(chunks, expected_bytes=span.size_bytes))
+        staged.install()
+        inline |= {} if staged.inline is None else {span.sha256: staged.inline}
+        return True
+    if not span.length:
+        return body_pieces.finish(span.body)
+    body_pieces.write_piece(span.body, span.start, chunks)
+    with suppress(BodyBusy):
+        is_quick = span.size_bytes <= CHECKED_AT_ONCE_BYTES_MAX
+        return is_quick and body_pieces.finish(span.body, waits=False)
+    return False
+
+
+def store_whole(
+    sha256: str, chunks: Iterable[bytes], *, expected_bytes: int = 0, stays_cached: bool = False
+) -> int:
+    """Store a body and return its size; raise `BodyMismatch` if it has another hash."""
+    staged = blobs.stage_raw(chunks, expected_bytes=expected_bytes, stays_cached=stays_cached)
+    install(_checked(sha256, staged))
+    return staged.size_bytes
+
+
+def _checked(sha256: str, staged: blobs.StagedBody) -> blobs.StagedBody:
+    if staged.sha256_hex != sha256:
+        staged.discard()
+        raise BodyMismatch
+    return staged
+
+
+def install(staged: blobs.StagedBody) -> None:
+    _save_inline({} if staged.inline is None else {staged.sha256_hex: staged.inline})
+    staged.install()
+
+
+def _save_inline(inline: dict[str, bytes]) -> None:
+    def save() -> None:
+        for sha256, data in inline.items():
+            rows.upsert_inline(sha256, data)
+
+    if inline:
+        commit.run(save)

@@ -1,0 +1,217 @@
+"""Puts a body together from pieces, which arrive in any order and in any process of this node.
+
+The file has the size of the body, followed by a record of each range that was written. Nothing is
+synced before the end, so a loss of power can leave records without their bytes. The hash of the
+whole body then fails, and it is sent again.
+
+Writers share a lock on the file. It is checked and renamed under an exclusive one, so nobody can
+change a body after its check.
+"""
+
+import errno
+import fcntl
+import hashlib
+import os
+import struct
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+from rs3gw.common import clock
+from rs3gw.storage import blobs, disk_reserve, file_sums, writeback
+from rs3gw.storage.core.block_sums import BlockHasher
+from rs3gw.storage.core.byte_ranges import ByteRange, gaps
+from rs3gw.storage.disks.body_folders import BodyFile, Folder, Wait
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyStoreDown, StorageFull
+from rs3gw.storage.incoming_files import folders_for_writing, no_disk_error, write_all
+
+READ_BYTES = 256 * 1024
+LOCK_SECONDS_MAX = 5.0
+LOCK_POLL_SECONDS = 0.02
+RECORDS_MAX = 2**20
+_RECORD = struct.Struct("<QQ")
+
+
+def missing_ranges(bodies: Iterable[Body]) -> dict[str, list[ByteRange]]:
+    """Return what is missing of those bodies of which pieces are here."""
+    by_name, missing = {_file_name(body): body for body in bodies}, {}
+    for folder in _searched_folders() if by_name else ():
+        with suppress(OSError):
+            names = folder.run(partial(os.listdir, folder.incoming), wait=Wait.BRIEFLY)
+            for body in map(by_name.pop, by_name.keys() & names):
+                missing[body[0]] = folder.run(partial(_read_gaps, folder, body), wait=Wait.BRIEFLY)
+    return missing
+
+
+def write_piece(body: Body, start: int, chunks: Iterable[bytes]) -> None:
+    """Write bytes from `start` on, which must end within the body; do nothing if it is complete.
+
+    If `chunks` raises an error, the bytes so far are kept.
+
+    Raises:
+        BodyBusy: The body is being checked.
+        StorageFull: The disk is full or fails.
+    """
+    with _locked_file(body, fcntl.LOCK_SH, LOCK_SECONDS_MAX) as file:
+        if file is None:
+            return
+        end = start
+        try:
+            for chunk in chunks:
+                file.run(partial(_write_at, file, end, chunk))
+                end += len(chunk)
+        finally:
+            if end > start and not file.has_timed_out:
+                file.run(partial(_record, file, start, end))
+
+
+def finish(body: Body, *, waits: bool = True) -> bool:
+    """Check and install a body if all its pieces are here; return whether this node has it now.
+
+    Raises:
+        BodyBusy: Others still write or check it; at once unless it `waits`.
+        BodyMismatch: The bytes are not those of the hash, and were deleted.
+        StorageFull: The disk is full or fails.
+        BodyStoreDown: It belongs to an S3 endpoint that does not take it; the pieces are kept.
+    """
+    with _locked_file(body, fcntl.LOCK_EX, LOCK_SECONDS_MAX if waits else 0.0) as file:
+        if file is None:
+            return True
+        if file.run(partial(_read_gaps, file.folder, body)):
+            return False
+        _install(file, body)
+        return True
+
+
+def _install(file: BodyFile, body: Body) -> None:
+    (sha256, size_bytes), path = body, _path(file.folder, body)
+    digest, summing = hashlib.sha256(), BlockHasher()
+    for start in range(0, size_bytes, READ_BYTES):
+        length = min(READ_BYTES, size_bytes - start)
+        chunk = file.run(partial(os.pread, file.fileno(), length, start))
+        digest.update(chunk)
+        summing.update(chunk)
+    if digest.hexdigest() != sha256:
+        file.run(path.unlink)
+        raise BodyMismatch
+    file.run(partial(file.truncate, size_bytes))
+    file.run(partial(file_sums.store_sums, file, summing.result()))
+    file.run(partial(os.fsync, file.fileno()), size_bytes)
+    try:
+        blobs.install_file(file.folder, path, sha256)
+    except BodyStoreDown:
+        file.run(partial(_record, file, 0, size_bytes))
+        raise
+
+
+@contextmanager
+def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile | None]:
+    """Yield the file of a body's pieces; None if the body is installed already."""
+    file = None
+    try:
+        file = _wait_for_lock(body, kind, seconds_max)
+        yield file
+    except (ConnectionError, TimeoutError):
+        raise
+    except OSError as error:
+        if file is not None:
+            file.folder.report_write_error(error)
+            # After a failed write, the page cache may show bytes that the disk does not have.
+            file.folder.run_later(_path(file.folder, body).unlink)
+        raise StorageFull.because("The body cannot be written", error) from error
+    finally:
+        if file is not None and file.has_timed_out:
+            file.close()
+        elif file is not None:
+            # The next step needs the lock to be free.
+            with suppress(OSError):
+                file.run(file.close_now)
+
+
+def _wait_for_lock(body: Body, kind: int, seconds_max: float) -> BodyFile | None:
+    sha256, size_bytes = body
+    deadline = clock.monotonic() + seconds_max
+    while not (blobs.is_installed(sha256) and blobs.stored_bytes(sha256) == size_bytes):
+        if file := _open_on_any_disk(body, kind):
+            return file
+        if clock.monotonic() >= deadline:
+            raise BodyBusy
+        clock.sleep(LOCK_POLL_SECONDS)
+    return None
+
+
+def _open_on_any_disk(body: Body, kind: int) -> BodyFile | None:
+    folders, failure = folders_for_writing(body[0]), None
+    if len(folders) > 1:
+        folders = [folder for folder in _searched_folders() if _has_file(folder, body)] + folders
+    for folder in folders:
+        wait = Wait.IF_FEW if folder is folders[-1] else Wait.BRIEFLY
+        try:
+            return folder.run(partial(_open, folder, body, kind), wait=wait)
+        except OSError as error:
+            folder.report_write_error(error)
+            failure = error
+    raise failure or no_disk_error()
+
+
+def _searched_folders() -> list[Folder]:
+    """Always in one order: if a body was begun on two disks, everybody goes on with the same."""
+    return sorted(folders_for_writing(), key=lambda folder: folder.id)
+
+
+def _has_file(folder: Folder, body: Body) -> bool:
+    with suppress(OSError):
+        return folder.stat(_path(folder, body), Wait.BRIEFLY) is not None
+    return False
+
+
+def _open(folder: Folder, body: Body, kind: int) -> BodyFile | None:
+    """Open or create the file, and lock it; return None if that has to be tried again."""
+    path, size_bytes = _path(folder, body), body[1]
+    folder.make_directory(folder.incoming)
+    try:
+        disk_reserve.require_space(folder.root, 0 if path.exists() else size_bytes)
+    except OSError as error:
+        if error.errno == errno.ENOSPC:
+            path.unlink(missing_ok=True)
+        raise
+    file = BodyFile(folder, os.open(path, os.O_RDWR | os.O_CREAT, 0o600), "r+b")
+    with suppress(BlockingIOError, FileNotFoundError):
+        fcntl.flock(file, kind | fcntl.LOCK_NB)
+        status = os.fstat(file.fileno())
+        if status.st_ino == path.stat().st_ino:
+            if status.st_size < size_bytes:
+                # Unlike `truncate`, this never cuts off the records of a faster writer.
+                os.posix_fallocate(file.fileno(), size_bytes - 1, 1)
+            return file
+    file.close_now()
+    return None
+
+
+def _write_at(file: BodyFile, start: int, chunk: bytes) -> None:
+    file.seek(start)
+    write_all(file, chunk)
+    writeback.start_writeback(file.fileno(), start, start + len(chunk))
+
+
+def _record(file: BodyFile, start: int, end: int) -> None:
+    fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
+    write_all(file, _RECORD.pack(start, end))
+
+
+def _read_gaps(folder: Folder, body: Body) -> list[ByteRange]:
+    size_bytes = body[1]
+    with _path(folder, body).open("rb", buffering=0) as file:
+        count = max(0, os.fstat(file.fileno()).st_size - size_bytes) // _RECORD.size
+        records = os.pread(file.fileno(), min(count, RECORDS_MAX) * _RECORD.size, size_bytes)
+    return gaps(_RECORD.iter_unpack(records), size_bytes)
+
+
+def _file_name(body: Body) -> str:
+    return f"pieces-{body[0]}-{body[1]}"
+
+
+def _path(folder: Folder, body: Body) -> Path:
+    return folder.incoming / _file_name(body)

@@ -1,0 +1,222 @@
+"""Bodies share requests or are split among them, and an interrupted transfer resumes."""
+
+import contextlib
+import hashlib
+import os
+
+import pytest
+from django.test import Client
+
+from cluster import transport
+from cluster.request_signing import UNSIGNED_BODY
+from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
+from replication.log import bodies
+from replication.log.core.body_spans import Span, format_spans
+from replication.log.errors import TransferInterrupted
+from replication.log.transfers import span_streams, transfer_runs
+from replication.log.transfers.body_offers import send_bodies
+from replication.log.transfers.body_transfers import Pull
+from replication.log.transfers.stream_encoding import StreamEncoding
+from replication.log.transfers.transfer_runs import Pacing
+from replication.regions.connections import region_writes
+from rs3gw.storage import blobs
+from rs3gw.storage.errors import BodyMissing
+from tests.integration.cluster.peer_caller import PeerCaller
+
+MIB = 2**20
+SECRET, SCOPE = "p" * 43, "pair:eu-west-1"
+
+
+class Stream:
+    """What a server reads of a request; the line is cut when its bytes are used up."""
+
+    def __init__(self, line, chunks):
+        self.line, self.chunks = line, iter(chunks)
+
+    def read(self, size=-1):
+        if self.line.sent_bytes >= self.line.cut_at_bytes:
+            raise ConnectionResetError
+        chunk = next(self.chunks, b"")
+        self.line.sent_bytes += len(chunk)
+        return chunk
+
+    readline = read
+
+
+class Line:
+    """Brings the requests of another region to this node; `held` has that region's bodies."""
+
+    name = address = "there:1"
+
+    def __init__(self):
+        self.caller = PeerCaller("far-1", SECRET)
+        self.held, self.paths = {}, []
+        self.sent_bytes, self.cut_at_bytes = 0, float("inf")
+        self.has_old_node = False
+
+    def add(self, size_bytes):
+        data = os.urandom(size_bytes)
+        self.held[name := hashlib.sha256(data).hexdigest()] = data
+        return name, size_bytes
+
+    def read(self, sha256, size_bytes, start, length):
+        if sha256 not in self.held:
+            raise BodyMissing
+        for first in range(start, start + length, 65_536):
+            yield self.held[sha256][first : min(first + 65_536, start + length)]
+
+    def request(self, method, path, *, body=b"", **_):
+        headers = self.caller.headers(method, path, body, scope=SCOPE)
+        return self._answer(self.caller.send(method, path, body, headers))
+
+    def send_stream(self, method, path, chunks, size_bytes, *, content_type="", **_):
+        self.paths.append(path)
+        if self.has_old_node and "spans=" in path:
+            raise PeerRefused(self.address, 404, b"")
+        headers = self.caller.headers(method, path, scope=SCOPE, body_sha256=UNSIGNED_BODY)
+        environ = {"wsgi.input": Stream(self, chunks), "CONTENT_TYPE": content_type}
+        answer = Client().generic(method, path, headers=headers, **environ)
+        if self.sent_bytes >= self.cut_at_bytes:
+            raise PeerUnreachable
+        return self._answer(answer)
+
+    def _answer(self, answer):
+        if answer.status_code >= 400:
+            raise PeerRefused(self.address, answer.status_code, answer.content)
+        return PeerResponse(answer.status_code, answer.headers, answer.content)
+
+    def has_arrived(self, body):
+        name = body[0]
+        return blobs.has_file(name) and blobs.file_path(name).read_bytes() == self.held[name]
+
+
+@pytest.fixture
+def line(region, settings, monkeypatch):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    region_writes.save_region(name="eu-west-1", endpoints=["127.0.0.2:9"], pairing_key=SECRET)
+    made = Line()
+    transport.protocol_versions[made.address] = "1-2"
+    monkeypatch.setattr(bodies, "read_body_range", made.read)
+    return made
+
+
+@pytest.mark.parametrize("coding", [None, StreamEncoding(3, SECRET)])
+def test_modest_bodies_share_requests_and_are_sent_once(line, coding):
+    photos = [line.add(20_000) for _ in range(100)]
+
+    for _ in range(2):
+        send_bodies(line, photos + photos, Pacing(), coding)
+
+    assert all(map(line.has_arrived, photos))
+    assert len(line.paths) == 2
+
+
+@pytest.mark.parametrize("size_bytes", [7 * MIB + 1, 65 * MIB])
+def test_large_body_is_split_among_requests(line, size_bytes):
+    film = line.add(size_bytes)
+
+    sent = send_bodies(line, [film], Pacing())
+
+    assert line.has_arrived(film) and len(line.paths) > 2
+    assert (sent.plain_bytes, sent.wire_bytes) == (size_bytes, line.sent_bytes)
+
+
+@pytest.mark.parametrize("versions", ["", "1-2"])
+def test_transfer_resumes_after_the_line_was_cut(line, versions):
+    transport.protocol_versions[line.address] = versions
+    film = line.add(8 * MIB)
+    for line.cut_at_bytes in (MIB, 5 * MIB):
+        with pytest.raises(PeerUnreachable):
+            send_bodies(line, [film], Pacing())
+        assert not line.has_arrived(film)
+
+    line.cut_at_bytes = float("inf")
+    send_bodies(line, [film], Pacing())
+
+    assert line.has_arrived(film) and line.sent_bytes < 8.01 * MIB
+
+
+def test_transfer_resumes_in_the_next_turn(line):
+    film = line.add(8 * MIB)
+    with pytest.raises(TransferInterrupted):
+        send_bodies(line, [film], Pacing(must_end=lambda: line.sent_bytes > 0))
+
+    send_bodies(line, [film], Pacing())
+
+    assert line.has_arrived(film) and line.sent_bytes < 8.01 * MIB
+
+
+@pytest.mark.parametrize("size_bytes", [50_000, 5 * MIB])
+def test_lost_and_damaged_bodies_do_not_hold_up_others(line, size_bytes):
+    lost, damaged, good = offered = [line.add(size_bytes) for _ in range(3)]
+    del line.held[lost[0]]
+    line.held[damaged[0]] = bytes(size_bytes)
+
+    send_bodies(line, offered, Pacing())
+
+    assert line.has_arrived(good)
+    assert not blobs.has_file(lost[0]) and not blobs.has_file(damaged[0])
+
+
+def test_old_node_behind_a_balancer_gets_bodies_one_by_one(line):
+    photo, line.has_old_node = line.add(50_000), True
+    with pytest.raises(PeerRefused):
+        send_bodies(line, [photo], Pacing())
+
+    send_bodies(line, [photo], Pacing())
+
+    assert line.has_arrived(photo)
+
+
+def test_piece_cannot_change_a_body_that_is_stored(line):
+    photo = line.add(50_000)
+    send_bodies(line, [photo], Pacing())
+    spans = [Span(*photo, 10, 4)]
+
+    stream = span_streams.encode(spans, lambda _: [b"oops"], None)
+    line.send_stream("PUT", f"/_cluster/bodies?spans={format_spans(spans)}", stream, None)
+
+    assert line.has_arrived(photo)
+
+
+@pytest.mark.parametrize(
+    ("method", "spans", "status"),
+    [
+        ("PUT", "", 400),
+        ("PUT", "../x.9.0.9", 400),
+        ("PUT", "a" * 64 + ".9.5.5", 400),
+        ("PUT", "-".join(["a" * 64 + ".9.0.9"] * 65), 400),
+        ("PUT", "a" * 64 + ".9.0.3", 400),
+        ("PUT", "a" * 64 + f".{10**14}.0.4", 503),
+        ("GET", "a" * 64 + ".9.0.9", 403),
+    ],
+    ids=["none", "no hash", "past the end", "too many", "too long", "no room", "a region reads"],
+)
+def test_wrong_request_is_refused(line, method, spans, status):
+    stream = StreamEncoding().encode([b"four"], "")
+    with pytest.raises(PeerRefused) as refusal:
+        line.send_stream(method, f"/_cluster/bodies?spans={spans}", stream, None)
+    assert refusal.value.status == status
+
+
+def test_member_fetches_bodies_of_all_sizes(line, settings, tmp_path):
+    here, there = settings.RS3GW_DATA_DIR, tmp_path / "member"
+    there.mkdir()
+    *held, lost = wanted = [line.add(size) for size in (20_000, 30_000, 7 * MIB, 40_000)]
+    member = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
+
+    @contextlib.contextmanager
+    def open_stream(path, **_):
+        settings.RS3GW_DATA_DIR = there
+        for name, _ in held:
+            blobs.stage_raw([line.held[name]]).install()
+        chunks = list(member.send("GET", path).streaming_content)
+        settings.RS3GW_DATA_DIR = here
+        yield chunks
+
+    line.open_stream = open_stream
+    pull = Pull(line, wanted)
+    transfer_runs.run([pull], Pacing())
+
+    assert pull.take_stored() == held and all(map(line.has_arrived, held))
+    assert list(pull.failed) == [lost[0]] and pull.error is None

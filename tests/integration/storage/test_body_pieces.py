@@ -1,0 +1,66 @@
+"""A body is put together from pieces in any order, and installed only if it matches its hash."""
+
+import hashlib
+import os
+
+import pytest
+
+from rs3gw.storage import blobs, body_pieces, file_sums, unused_bodies
+from rs3gw.storage.disks.body_folders import data_folder
+from rs3gw.storage.errors import BodyBusy, BodyMismatch
+
+pytestmark = pytest.mark.usefixtures("db")
+DATA = bytes(range(250)) * 400
+NAME = hashlib.sha256(DATA).hexdigest()
+BODY = NAME, len(DATA)
+
+
+def write(start, end):
+    body_pieces.write_piece(BODY, start, [DATA[start:end]])
+
+
+def test_pieces_may_overlap_and_come_in_any_order():
+    write(70_000, 100_000)
+    write(10_000, 30_000)
+    write(20_000, 40_000)
+    assert body_pieces.missing_ranges([BODY]) == {NAME: [(0, 10_000), (40_000, 70_000)]}
+    assert not body_pieces.finish(BODY) and not blobs.has_file(NAME)
+
+    write(0, 70_000)
+
+    assert body_pieces.finish(BODY) and blobs.file_path(NAME).read_bytes() == DATA
+    assert not list(data_folder().incoming.iterdir())
+    sums = os.getxattr(blobs.stage([DATA]).temporary, file_sums.ATTRIBUTE)
+    assert os.getxattr(blobs.file_path(NAME), file_sums.ATTRIBUTE) == sums
+
+
+def test_bytes_that_a_power_loss_has_taken_are_asked_for_again():
+    write(0, 100_000)
+    with next(data_folder().incoming.iterdir()).open("r+b") as file:
+        file.write(bytes(4096))
+
+    with pytest.raises(BodyMismatch):
+        body_pieces.finish(BODY)
+
+    assert not blobs.has_file(NAME) and body_pieces.missing_ranges([BODY]) == {}
+
+
+def test_body_is_not_installed_while_somebody_can_write_to_it():
+    def late_chunks():
+        write(0, 100_000)
+        with pytest.raises(BodyBusy):
+            body_pieces.finish(BODY, waits=False)
+        yield DATA[:10]
+
+    body_pieces.write_piece(BODY, 0, late_chunks())
+
+    assert not blobs.has_file(NAME) and body_pieces.finish(BODY)
+
+
+def test_abandoned_pieces_are_collected():
+    write(0, 10)
+    now = next(data_folder().incoming.iterdir()).stat().st_mtime + 100
+
+    unused_bodies.collect(now=now, grace_seconds=50)
+
+    assert body_pieces.missing_ranges([BODY]) == {}
