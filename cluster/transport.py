@@ -33,7 +33,7 @@ from cluster.errors import (
 )
 from cluster.http_messages import ResponseReader, ResponseTooLarge, request_head
 from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
-from rs3gw.common import clock, database, identity, node_confirmation, process_state
+from rs3gw.common import clock, crowd, database, identity, node_confirmation, process_state
 from rs3gw.common.errors import SettingError
 from rs3gw.common.logs import request_ids
 from rs3gw.common.slots import Slot
@@ -98,7 +98,7 @@ class PeerStream:
         expected = self._response.length
         received = 0
         with _as_unreachable(self._address):
-            while chunk := self._response.read(READ_BYTES):
+            while chunk := self._response.read(crowd.piece_bytes(READ_BYTES)):
                 received += len(chunk)
                 yield chunk
         if expected is not None and received < expected:
