@@ -9,7 +9,7 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
-from contextvars import ContextVar, copy_context
+from contextvars import Context, ContextVar, copy_context
 from typing import TypeVar
 
 from django.db import connection
@@ -101,13 +101,19 @@ def start(key: Key, work: Callable[[], T]) -> Future[T]:
     if connection.in_atomic_block:
         run()
         return future
-    # Only this thread knows what it has read for the request.
-    wait_for_sync()
-    context = copy_context()
-    context.run(_is_background.set, True)
+    context = background_context()
     if not threads.submit(key, lambda: context.run(run)):
         future.set_exception(PeerUnreachable(f"Too many requests wait for {key[0]}."))
     return future
+
+
+def background_context() -> Context:
+    """Return the context in which another thread sends requests for this one."""
+    # Only this thread knows what it has read for them.
+    wait_for_sync()
+    context = copy_context()
+    context.run(_is_background.set, True)
+    return context
 
 
 def release_database() -> None:

@@ -83,6 +83,8 @@ class Route:
         small_bytes_max: Bodies up to this size are sent with the lane, several at once; 0 for the
             limit of bodies that are sent inside their batch.
         follows_rules: Whether an open connection can send by rules that were added since.
+        count_for_batch: For a destination that takes one batch at a time: how many bodies of these
+            sizes keep its line busy, under a limit in bytes a second.
     """
 
     connect: Callable[[], Sender]
@@ -91,3 +93,4 @@ class Route:
     events_max: int = 500
     small_bytes_max: int = 0
     follows_rules: bool = False
+    count_for_batch: Callable[[Sequence[int], float], int] | None = None

@@ -274,7 +274,7 @@ class BatchPipeline:
             total_bytes_max=bytes_max,
             newest_ms=(clock.now() - head_start) * 1000 if head_start else math.inf,
         )
-        new = read[:count]
+        new = read[: self._fit_to_line(read, count)]
         if not new and not retries:
             return None
         selected = filter(None, map(self._current_select(), new))
@@ -301,6 +301,20 @@ class BatchPipeline:
             end=new[-1].position if new else after,
             is_last=is_last,
         )
+
+    def _fit_to_line(self, read: Sequence[event_log.LogEntry], planned: int) -> int:
+        """Let the route choose the size of a batch; a larger one only if nothing holds it back."""
+        route = self._route
+        if route.count_for_batch is None:
+            return planned
+        rules = (parcel.rule for parcel in map(route.select, read) if parcel)
+        limit = throttling.lowest_limit(self._lane, rules)
+        sizes = (entry.event.body_size_bytes for entry in read)
+        count = route.count_for_batch(
+            [s if s <= route.small_bytes_max else 0 for s in sizes], limit
+        )
+        may_grow = limit == math.inf and deliveries.window(self._leased.link).is_full
+        return count if may_grow else min(count, planned)
 
     def _choose_attached(self, for_streams: ForStreams) -> ForStreams:
         """Return the events whose modest bodies travel in the batch, which saves two round trips.

@@ -6,7 +6,6 @@ and context, as a lane would send them.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -115,13 +114,13 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
 def _compare_bucket(turn: Turn[CopyJob], sender: Sender, selection: Selection) -> bool:
     """Return whether the end of the bucket was reached within the turn."""
     job = turn.job
-    with closing(PagesAhead(sender, partial(_read_question, job, selection))) as pages:
-        while turn.should_continue():
-            job.cursor_key = _compare_next_page(turn, sender, selection, pages)
-            if not job.cursor_key:
-                # `should_continue` saves often enough; a commit for each small bucket is slow.
-                return True
-            turn.save()
+    pages = PagesAhead(job.region, sender, partial(_read_question, job, selection))
+    while turn.should_continue():
+        job.cursor_key = _compare_next_page(turn, sender, selection, pages)
+        if not job.cursor_key:
+            # `should_continue` saves often enough; a commit for each small bucket is slow.
+            return True
+        turn.save()
     return False
 
 

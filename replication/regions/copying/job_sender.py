@@ -12,7 +12,7 @@ from replication.core.failure_causes import Cause, explain, parse_refusal, reaso
 from replication.core.rules import PriorityClass, Rule
 from replication.jobs.turns import Turn
 from replication.log.core.batch_encoding import EVENTS_MAX, ItemResult
-from replication.log.core.batch_results import DELIVERED_CODES, plan_transfer
+from replication.log.core.batch_results import DELIVERED_CODES, UNFINISHED_CODE, plan_transfer
 from replication.log.entry_conversion import OBJECT_KINDS
 from replication.log.senders import OutgoingEvent, Send, Sender
 from replication.log.sending import link_breakers, throttling
@@ -23,7 +23,8 @@ from replication.log.sending.batches_in_flight import (
     count_for_batch,
 )
 from replication.models import CopyJob, CopyKind, DestinationKind, Lane
-from replication.regions.copying import resending
+from replication.regions.copying import remote_index, resending
+from replication.regions.s3_endpoints.parallel_transfers import window_of
 from rs3gw.common import clock
 
 # A change of tags may be sent as two events.
@@ -91,8 +92,12 @@ class _Attempt:
         region = self._turn.job.region
         lane = _lane_to(region)
         limit = throttling.lowest_limit(lane, (one.rule for one in parcels)) if lane else math.inf
+        if remote_index.is_rs3gw(sender):
+            divided = batches(parcels, client_for_overlap(sender), limit)
+        else:
+            divided = _batches_for_endpoint(region, parcels, limit)
         with BatchesInFlight(sender, link_breakers.region_key(region)) as in_flight:
-            for batch in batches(parcels, client_for_overlap(sender), limit):
+            for batch in divided:
                 in_flight.wait_for_room(batch, limit)
                 if self.bucket_refusal:
                     return
@@ -116,6 +121,9 @@ class _Attempt:
                 if reason:
                     # The region accepted the event, and set it aside.
                     turn.set_error(f"In {turn.job.region}, {event.key} is {reason}.")
+            elif code == UNFINISHED_CODE and turn.is_over():
+                # The next turn goes on with the other parts, however many turns that takes.
+                raise throttling.TransferInterrupted
             elif code in REFUSED_CODES or self._is_last:
                 failed[event.key] = f"{code} {reason}".strip()
             else:
@@ -155,6 +163,20 @@ def batches(
             count = count_for_batch(client, candidates, limit)
         yield candidates[:count]
         start += count
+
+
+def _batches_for_endpoint(
+    region: str, parcels: Sequence[OutgoingEvent], limit: float
+) -> Iterator[Sequence[OutgoingEvent]]:
+    """Divide events for an S3 endpoint; under a limit, a batch takes about a second."""
+    window = window_of(region, is_upload=True)
+    while parcels:
+        sizes = [parcel.event.body_size_bytes for parcel in parcels]
+        most = int(min(sum(sizes), limit))
+        allowed = plan_transfer(sizes, inline_max_bytes=most, total_max_bytes=most)
+        count = window.count_for_batch(sizes[:allowed], limit)
+        yield parcels[:count]
+        parcels = parcels[count:]
 
 
 def send_throttled(

@@ -2,15 +2,14 @@
 
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextvars import copy_context
+from concurrent.futures import Future
 from dataclasses import dataclass
 
-from django.db import connection
-
+from cluster.rpc import peer_threads
 from replication.log.senders import Original, Sender
 from replication.regions.copying import local_versions, remote_index
 from replication.regions.core.copy_comparison import ComparisonResponse, KeyRange
+from replication.regions.region_endpoints import COPIES
 
 PAGES_AHEAD_MAX = 6
 
@@ -29,13 +28,13 @@ class PageQuestion:
 class PagesAhead:
     """Reads further ahead with each page, until `forget`; `read` returns the page after a key."""
 
-    def __init__(self, sender: Sender, read: Callable[[str], PageQuestion]) -> None:
+    def __init__(self, region: str, sender: Sender, read: Callable[[str], PageQuestion]) -> None:
         self._sender, self._read = sender, read
         self._asked: deque[tuple[PageQuestion, Future[ComparisonResponse]]] = deque()
-        self._pool = ThreadPoolExecutor(PAGES_AHEAD_MAX, "compare")
+        self._threads_key = region, COPIES.method, f"{COPIES.path} ahead"
         self._depth = 0
         # One page for an S3 endpoint may use all its connections already.
-        self._may_overlap = remote_index.is_rs3gw(sender) and not connection.in_atomic_block
+        self._may_overlap = remote_index.is_rs3gw(sender)
 
     def take(self, after: str) -> tuple[PageQuestion, ComparisonResponse]:
         """Return the page after a key and the answer to it, or raise `PeerError`."""
@@ -57,19 +56,10 @@ class PagesAhead:
         self._asked.clear()
         self._depth = 0
 
-    def close(self) -> None:
-        self._pool.shutdown(cancel_futures=True)
-
     def _start(self, after: str) -> None:
         question = self._read(after)
-
-        def ask() -> ComparisonResponse:
-            try:
-                return self._ask(question)
-            finally:
-                connection.close()
-
-        self._asked.append((question, self._pool.submit(copy_context().run, ask)))
+        answer = peer_threads.start(self._threads_key, lambda: self._ask(question))
+        self._asked.append((question, answer))
 
     def _ask(self, question: PageQuestion) -> ComparisonResponse:
         return remote_index.compare(

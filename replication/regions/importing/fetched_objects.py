@@ -1,7 +1,6 @@
 """Stores the objects that an import fetches, as if the bucket's owner had written them here."""
 
 import hashlib
-import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -71,7 +70,6 @@ class Transfer(RateLimiter):
 
     def __init__(self, bytes_per_second: int = 0) -> None:
         super().__init__(lambda: bytes_per_second)
-        self.limit = bytes_per_second or math.inf
         self.halted = threading.Event()
 
     def read(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -203,7 +201,7 @@ def _import_in_parts(
         multipart_parts.put_part(upload=upload, number=number, body=blobs.stage(chunks, key=key))
 
     missing = [number for number, length in lengths.items() if sizes.get(number) != length]
-    downloads = ParallelTransfers(source.window, transfer.limit)
+    downloads = ParallelTransfers(source.window, transfer.bytes_per_second())
     downloads.run(fetch, missing, lambda number: lengths[number], are_parts=True)
     parts = list(UploadPart.objects.filter(upload=upload).order_by("number"))
     if source_object.has_md5 and not _parts_are_intact(source, listed, parts, transfer):

@@ -195,7 +195,7 @@ class _ImportRun:
         self._options = Options.from_json(turn.job.options)
         self._transfer = Transfer(self._options.bytes_per_second)
         self._downloads = ParallelTransfers(
-            source.window, self._transfer.limit, self._abort_if_halted
+            source.window, self._transfer.bytes_per_second(), self._abort_if_halted
         )
 
     def run(self) -> None:
@@ -284,7 +284,7 @@ class _ImportRun:
         count_max = KEYS_PER_CHECKPOINT * settings.RS3GW_S3_REGION_CONNECTIONS
         while keys:
             sizes_bytes = map(_size_of, keys[:count_max])
-            count = self._source.window.count_for_batch(sizes_bytes, self._transfer.limit)
+            count = self._source.window.count_for_batch(sizes_bytes, self._downloads.limit)
             count = max(KEYS_PER_CHECKPOINT, count)
             yield keys[:count]
             keys = keys[count:]

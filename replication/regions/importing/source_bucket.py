@@ -8,6 +8,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from cluster.errors import PeerUnreachable
+from cluster.rpc.peer_threads import release_database
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.models import ReplicationRegion
@@ -29,7 +30,7 @@ from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.core import CONTENT_NAME, IDENTITY_NAME
 from replication.regions.s3_endpoints.endpoint_connection import Connection
 from replication.regions.s3_endpoints.errors import is_bucket_missing, translate_errors
-from replication.regions.s3_endpoints.parallel_transfers import release_database, window_of
+from replication.regions.s3_endpoints.parallel_transfers import window_of
 from rs3gw.common import clock, crowd
 from rs3gw.common.s3_client.error_responses import is_absent
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, NULL_VERSION, ObjectHeaders

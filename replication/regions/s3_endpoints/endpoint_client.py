@@ -9,12 +9,12 @@ from urllib.parse import urlsplit
 from django.conf import settings
 
 from cluster.errors import PeerError, PeerUnreachable
+from cluster.rpc.peer_threads import release_database
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused
 from replication.log.sending import throttling
 from replication.regions import address_checks
 from replication.regions.s3_endpoints.errors import ignoring, translate_errors
-from replication.regions.s3_endpoints.parallel_transfers import release_database
 from rs3gw.common.database import wait_for_sync
 from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
 from rs3gw.common.s3_client.error_responses import is_absent

@@ -14,6 +14,7 @@ from botocore.exceptions import ClientError
 from replication.core.failure_causes import Cause
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
+from replication.log.sending import throttling
 from replication.models import ReplicationRegion
 from replication.regions import pairing_keys, region_rows
 from replication.regions.core.shares import Share
@@ -54,7 +55,8 @@ class Connection:
         return self.access.endpoint
 
     def uploads(self) -> ParallelTransfers:
-        return ParallelTransfers(window_of(self.region, is_upload=True))
+        limit = throttling.current_pacing().bytes_per_second()
+        return ParallelTransfers(window_of(self.region, is_upload=True), limit)
 
 
 @dataclass(frozen=True, slots=True)

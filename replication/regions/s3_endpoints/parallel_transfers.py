@@ -5,7 +5,6 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
@@ -13,6 +12,7 @@ from django.conf import settings
 from django.db import connection
 
 from cluster.errors import PeerError
+from cluster.rpc.peer_threads import background_context, release_database
 from replication.regions.core.endpoint_window import EndpointWindow, counted_bytes
 from rs3gw.common import clock, process_state
 from rs3gw.common.database import release_connections
@@ -24,17 +24,10 @@ POLL_SECONDS = 1.0
 _windows: defaultdict[tuple[str, bool], EndpointWindow] = process_state.resettable(
     defaultdict(EndpointWindow)
 )
-_is_transfer_thread = ContextVar("is_transfer_thread", default=False)
 
 
 def window_of(region: str, *, is_upload: bool) -> EndpointWindow:
     return _windows[region, is_upload]
-
-
-def release_database() -> None:
-    """Call this before waiting for the endpoint: there are more threads than connections."""
-    if _is_transfer_thread.get():
-        release_connections()
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +62,7 @@ class ParallelTransfers:
         release_database()
         with ThreadPoolExecutor(threads, "s3-transfer") as pool:
             # With its context, each thread keeps to the bandwidth limits of this one.
-            workers = [pool.submit(copy_context().run, run.work) for _ in range(threads)]
+            workers = [pool.submit(background_context().run, run.work) for _ in range(threads)]
             while wait(workers, POLL_SECONDS).not_done:
                 if self.poll:
                     self.poll()
@@ -94,7 +87,6 @@ class _Run(Generic[Item, Result]):
         self.errors: list[BaseException] = []
 
     def work(self) -> None:
-        _is_transfer_thread.set(True)
         try:
             while (index := self._begin_next()) is not None:
                 self._carry_out(index)

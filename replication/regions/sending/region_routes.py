@@ -18,12 +18,13 @@ from replication.regions import pairing_keys
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.kept_back.delete_notices import choose_notice
+from replication.regions.s3_endpoints.parallel_transfers import window_of
 from replication.regions.sending.region_sender import RegionSender
 from replication.regions.standby import outgoing_settings
 from rs3gw.common import database, identity, process_state
 
 # Each object is a request of its own there, and a lane's lease lasts a minute.
-S3_EVENTS_MAX = 100
+S3_EVENTS_PER_CONNECTION = 100
 S3_SMALL_BYTES_MAX = 16 * 2**20
 
 # Everything that a route is built from; the region's row has the version of the rules.
@@ -62,7 +63,10 @@ def _build_route(name: str, former: Sequence[Rule]) -> Route | None:
         return Route(
             lambda: GuardedSender(_s3_sender(region, [*rules, *former]), name),
             _region_selector(rules),
-            events_max=S3_EVENTS_MAX,
+            events_max=min(
+                EVENTS_MAX, S3_EVENTS_PER_CONNECTION * settings.RS3GW_S3_REGION_CONNECTIONS
+            ),
+            count_for_batch=window_of(name, is_upload=True).count_for_batch,
             small_bytes_max=S3_SMALL_BYTES_MAX,
         )
 

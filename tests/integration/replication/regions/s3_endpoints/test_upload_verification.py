@@ -5,8 +5,9 @@ import os
 import pytest
 from django.db import connection
 
+from replication.jobs import turns
 from replication.log.writes import object_writes
-from replication.models import Delivery, ForeignUpload, PeerLink
+from replication.models import CopyJob, Delivery, ForeignUpload, PeerLink
 from replication.regions.rules import rule_writes
 from replication.regions.s3_endpoints import core
 from rs3gw.common import clock
@@ -142,6 +143,19 @@ def test_lost_delete_response_leaves_one_delete_marker(connect):
     retry(far)
     assert far.waiting() == []
     assert [one.is_marker for one in far.server.buckets["photos"]["k"]] == [False, True]
+
+
+def test_first_copy_of_a_large_object_goes_on_over_several_turns(connect, monkeypatch):
+    far = connect("amazon")
+    put_in_parts(far, "film", PARTS)
+    monkeypatch.setattr("replication.regions.s3_endpoints.sender.TURN_SECONDS", -1)
+    monkeypatch.setattr(turns.Turn, "is_over", lambda _: True)
+    job = CopyJob.objects.get(name="backfill:out")
+    for _ in PARTS:
+        assert job.is_open
+        turns.run_time_slice(job)
+    assert (job.state, job.left) == ("done", 0)
+    assert far.shown("film").body == WHOLE
 
 
 def test_upload_aborted_by_endpoint_restarts(connect, monkeypatch):
