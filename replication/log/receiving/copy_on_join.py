@@ -17,7 +17,7 @@ from django.db.models import QuerySet
 
 from cluster import conf, transport
 from cluster.core.node import NodeInfo
-from cluster.rpc import call, call_many
+from cluster.rpc import call, call_many, peer_threads
 from replication.core.events import ReplicationEvent
 from replication.log import bodies, bucket_state, entry_conversion, registers
 from replication.log.bucket_state import BucketResolver
@@ -175,13 +175,15 @@ def copy_from(node: NodeInfo) -> int:
 
 
 def _copy_entries(node: NodeInfo) -> int:
-    after, count = 0, 0
-    while True:
-        batch = call(node, ENTRY_PAGE.parsed_by(decode_batch), PageQuery(after=after))
-        if not batch.through:
-            return count
+    fetch = partial(call, node, ENTRY_PAGE.parsed_by(decode_batch))
+    batch, count = fetch(PageQuery(after=0)), 0
+    while batch.through:
+        # The next page is on its way while this one is merged.
+        key = batch.sender_node, ENTRY_PAGE.method, ENTRY_PAGE.path
+        following = peer_threads.start(key, partial(fetch, PageQuery(after=batch.through[0])))
         merge_entries(batch)
-        after, count = batch.through[0], count + len(batch.events)
+        batch, count = following.result(), count + len(batch.events)
+    return count
 
 
 def fetch_registers(scope: str, addresses: Sequence[str]) -> dict[str, Any]:

@@ -20,6 +20,7 @@ from replication.jobs.turns import Turn
 from replication.log import bucket_state
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.senders import Original, OutgoingEvent, Sender
+from replication.log.sending.batches_in_flight import client_for_overlap
 from replication.log.status import rule_index
 from replication.log.status.selectors import frontiers
 from replication.models import (
@@ -54,6 +55,8 @@ from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
 PAGE_ROWS = 500
+SENT_PAGES_MAX = 8
+SENT_BYTES_MIN = 128 * 2**20
 RECHECK_DELAY_SECONDS = 1.0
 NEWEST = 2**62
 EMPTY_SOURCE_ERROR = (
@@ -84,6 +87,17 @@ class _PageComparison:
     def until(self) -> str:
         """The last key that was compared; "" at the end of the bucket."""
         return self.answer.until or self.page.until
+
+    def followed_by(self, other: "_PageComparison") -> "_PageComparison":
+        page = replace(
+            other.page,
+            entries=[*self.page.entries, *other.page.entries],
+            changes={**self.page.changes, **other.page.changes},
+        )
+        expected = [*self.expected, *other.expected]
+        return _PageComparison(
+            page, expected, other.answer, [*self.differences, *other.differences]
+        )
 
 
 def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
@@ -164,11 +178,14 @@ def _compare_next_page(
         job.left += 1
         turn.set_error(f"{selection.bucket.name} was passed over. {reason}")
         return ""
-    result = _compare_page(job, selection, pages)
+    result = _compare_page(job, selection, pages, job.cursor_key)
+    if job.kind != CopyKind.VERIFY and client_for_overlap(sender):
+        while _is_too_little_to_send(result) and turn.should_continue():
+            result = result.followed_by(_compare_page(job, selection, pages, result.until))
     if result.differences and job.kind == CopyKind.VERIFY:
         # A difference that a second comparison does not find was only a change in transit.
         clock.sleep(RECHECK_DELAY_SECONDS)
-        again = _compare_page(job, selection, pages)
+        again = _compare_page(job, selection, pages, job.cursor_key)
         lasting = [one for one in again.differences if one in result.differences]
         result = replace(again, differences=lasting)
     repaired, failed = (0, {}) if job.is_dry_run else _repair(turn, sender, selection, result)
@@ -186,6 +203,16 @@ def _compare_next_page(
     job.done_objects += len(done)
     job.done_bytes += sum(entry.size_bytes for entry in done)
     return result.until
+
+
+def _is_too_little_to_send(result: _PageComparison) -> bool:
+    """Several pages are sent together, because the line runs empty before the cursor moves."""
+    entries = result.page.entries
+    return (
+        bool(result.differences and result.page.until and not result.answer.until)
+        and len(entries) < SENT_PAGES_MAX * PAGE_ROWS
+        and sum(entry.size_bytes for entry in entries) < SENT_BYTES_MIN
+    )
 
 
 def _is_for_failover(job: CopyJob) -> bool:
@@ -231,8 +258,10 @@ def _read_question(job: CopyJob, selection: Selection, after: str) -> PageQuesti
     )
 
 
-def _compare_page(job: CopyJob, selection: Selection, pages: PagesAhead) -> _PageComparison:
-    question, answer = pages.take(job.cursor_key)
+def _compare_page(
+    job: CopyJob, selection: Selection, pages: PagesAhead, after: str
+) -> _PageComparison:
+    question, answer = pages.take(after)
     written, page, expected = question.written, question.page, question.expected
     # Two buckets may be copied to one: leave out the versions of the other one.
     stored = local_versions.stored_locations([(item.actor, item.seq) for item in answer.others])
@@ -252,7 +281,7 @@ def _compare_page(job: CopyJob, selection: Selection, pages: PagesAhead) -> _Pag
     ]
     if job.kind == CopyKind.VERIFY and answer.others and not _targets_s3_endpoint(job):
         differences += unknown_writes(items, answer, is_known=_known_change_predicate(written))
-    if differences:
+    if differences and job.kind == CopyKind.VERIFY:
         pages.forget()
     return _PageComparison(page, expected, answer, differences)
 
