@@ -14,7 +14,7 @@ from cluster.rpc import recent_failures
 from rs3gw.common import database
 
 # The member may have to read a very large body before it answers.
-TIMEOUT_SECONDS = 600.0
+TIMEOUT_SECONDS = 120.0
 SKIP_SECONDS = 10.0
 READ_BYTES = 256 * 1024
 _RECEIVER_KEY = "HTTP_" + node_affinity.HEADER.upper().replace("-", "_")

@@ -76,6 +76,8 @@ def finish(body: Body, *, waits: bool = True) -> bool:
         StorageFull: The disk is full or fails.
         BodyStoreDown: It belongs to an S3 endpoint that does not take it; the pieces are kept.
     """
+    if not any(_has_file(folder, body) for folder in _searched_folders()):
+        return _is_installed(*body)
     with _locked_file(body, fcntl.LOCK_EX, LOCK_SECONDS_MAX if waits else 0.0) as file:
         if file is None:
             return True
@@ -116,7 +118,7 @@ def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile
     except (ConnectionError, TimeoutError):
         raise
     except OSError as error:
-        if file is not None:
+        if file is not None and not file.has_timed_out:
             file.folder.report_write_error(error)
             # After a failed write, the page cache may show bytes that the disk does not have.
             file.folder.run_later(_path(file.folder, body).unlink)
@@ -130,10 +132,13 @@ def _locked_file(body: Body, kind: int, seconds_max: float) -> Iterator[BodyFile
                 file.run(file.close_now)
 
 
+def _is_installed(sha256: str, size_bytes: int) -> bool:
+    return blobs.is_installed(sha256) and blobs.stored_bytes(sha256) == size_bytes
+
+
 def _wait_for_lock(body: Body, kind: int, seconds_max: float) -> BodyFile | None:
-    sha256, size_bytes = body
     deadline = clock.monotonic() + seconds_max
-    while not (blobs.is_installed(sha256) and blobs.stored_bytes(sha256) == size_bytes):
+    while not _is_installed(*body):
         if file := _open_on_any_disk(body, kind):
             return file
         if clock.monotonic() >= deadline:
@@ -172,7 +177,8 @@ def _open(folder: Folder, body: Body, kind: int) -> BodyFile | None:
     path, size_bytes = _path(folder, body), body[1]
     folder.make_directory(folder.incoming)
     try:
-        disk_reserve.require_space(folder.root, 0 if path.exists() else size_bytes)
+        if kind == fcntl.LOCK_SH:
+            disk_reserve.require_space(folder.root, 0 if path.exists() else size_bytes)
     except OSError as error:
         if error.errno == errno.ENOSPC:
             path.unlink(missing_ok=True)

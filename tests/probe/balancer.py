@@ -14,7 +14,8 @@ CHUNK_BYTES = 64 * 1024
 class Balancer:
     """Passes each connection on to the next ready node; what fails there fails for the client."""
 
-    def __init__(self, nodes, host="127.0.0.1", port=0):
+    def __init__(self, nodes, host="127.0.0.1", port=0, *, port_offset=0):
+        self._port_offset = port_offset
         self._nodes = nodes
         self._ready = []
         self._turn = itertools.count()
@@ -65,7 +66,7 @@ class Balancer:
             self.served[node["node_id"]] += 1
             host, _, port = node["s3_url"].partition("//")[2].rpartition(":")
             try:
-                server = socket.create_connection((host, int(port)), timeout=5)
+                server = socket.create_connection((host, int(port) + self._port_offset), timeout=5)
             except OSError:
                 return
             with server:

@@ -53,7 +53,7 @@ def exists(regions, node, key):
 def arrived_bytes(node):
     """Return how much of a body has come to a node that does not have all of it."""
     incoming = Path(node["env"]["RS3GW_DATA_DIR"]) / "incoming"
-    return sum(path.stat().st_size for path in incoming.glob("part-*"))
+    return sum(path.stat().st_blocks * 512 for path in incoming.glob("pieces-*"))
 
 
 def seconds_for_small_ones(regions, name):

@@ -1,6 +1,6 @@
 """Decides how many bytes of bodies are on their way to a peer at once, and in how many requests.
 
-The window doubles with each round of requests that are answered quickly. When they take longer,
+The window grows with each round of requests that are answered quickly. When they take longer,
 bytes only queue up somewhere, in front of small changes too, and it shrinks. Lost packets also make
 requests slow, but there many connections help. So it keeps enough bytes to use all of them, unless
 requests come near their timeout.
@@ -9,7 +9,8 @@ requests come near their timeout.
 from dataclasses import dataclass
 
 KIB, MIB = 2**10, 2**20
-START_BYTES = 8 * MIB
+START_BYTES = 2 * MIB
+BYTES_MIN = 16 * KIB
 BYTES_MAX = 128 * MIB
 CONNECTIONS_MIN = 4
 CONNECTIONS_MAX = 16
@@ -23,7 +24,6 @@ QUICK_ROUND_TRIPS = 2.5
 VERY_SLOW_SECONDS = 8.0
 # Under a bandwidth limit, no more is under way than it allows in this time.
 LIMIT_SECONDS = 2.0
-LIMITED_BYTES_MIN = 16 * KIB
 
 
 @dataclass(slots=True)
@@ -40,7 +40,7 @@ class TransferWindow:
         """Return the size of a request that may start now; 0 if none may."""
         for_distance = int(self.round_trip_seconds / ROUND_TRIP_SECONDS_PER_CONNECTION)
         connections = min(CONNECTIONS_MAX, self.connections_min + for_distance)
-        allowed_bytes = max(LIMITED_BYTES_MIN, limit_bytes_per_second * LIMIT_SECONDS)
+        allowed_bytes = max(BYTES_MIN, limit_bytes_per_second * LIMIT_SECONDS)
         size_bytes = int(min(self.size_bytes, allowed_bytes))
         if self.requests_in_flight >= connections or self.bytes_in_flight >= size_bytes:
             return 0
@@ -54,17 +54,20 @@ class TransferWindow:
         """Record that a request has ended; `seconds` is None if it failed."""
         quick_seconds = QUICK_SECONDS + QUICK_ROUND_TRIPS * self.round_trip_seconds
         if seconds is None or seconds > VERY_SLOW_SECONDS:
-            self._shrink(request_bytes * 3 // 4, REQUEST_BYTES_MIN)
+            self._shrink(request_bytes * 3 // 4, BYTES_MIN)
         elif seconds > 1.5 * quick_seconds and self.size_bytes >= ALL_CONNECTIONS_BYTES:
             self._shrink(request_bytes // 4, ALL_CONNECTIONS_BYTES)
-        elif self.bytes_in_flight * 2 >= self.size_bytes:
-            # A window that is not used has proved nothing.
-            if seconds < quick_seconds:
-                self.size_bytes = min(BYTES_MAX, self.size_bytes + request_bytes)
-            elif seconds < VERY_SLOW_SECONDS / 2 and self.size_bytes < ALL_CONNECTIONS_BYTES:
-                self.size_bytes += request_bytes // 2
+        elif seconds < quick_seconds:
+            self._grow(request_bytes, 4 if seconds < quick_seconds / 2 else 2)
+        elif seconds < VERY_SLOW_SECONDS / 2 and self.size_bytes < ALL_CONNECTIONS_BYTES:
+            self._grow(request_bytes, 1.5)
         self.requests_in_flight -= 1
         self.bytes_in_flight -= request_bytes
+
+    def _grow(self, request_bytes: int, factor: float) -> None:
+        # A window that is hardly used has proved nothing.
+        if self.bytes_in_flight * factor >= self.size_bytes:
+            self.size_bytes = min(BYTES_MAX, self.size_bytes + int(request_bytes * (factor - 1)))
 
     def _shrink(self, by_bytes: int, floor_bytes: int) -> None:
         self.size_bytes = max(floor_bytes, self.size_bytes - by_bytes)

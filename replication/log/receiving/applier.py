@@ -47,6 +47,7 @@ from rs3gw.common import clock, database, hlc
 from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
+    blobs,
     clock_shards,
     commit,
     rows,
@@ -273,8 +274,10 @@ def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> 
             continue
         if sha256 in batch.attached_bodies:
             # Only now: the gate has admitted its event.
+            blobs.reset_age(sha256)
             with suppress(BodyMismatch):
-                span_streams.store_whole(sha256, [batch.attached_bodies[sha256]])
+                if not blobs.is_installed(sha256):
+                    span_streams.store_whole(sha256, [batch.attached_bodies[sha256]])
                 continue
         if bodies.is_inline(size_bytes):
             is_missing = not bodies.has_body(sha256)

@@ -205,6 +205,7 @@ class _StreamTurn:
         # The events that were read and not sent yet, and the rows of those that are under way.
         self._waiting: Retries = []
         self._rows_in_flight: set[int] = set()
+        self._failed_rows: list[int] = []
         self._has_read_all = False
 
     def _must_end(self) -> bool:
@@ -319,7 +320,15 @@ class _StreamTurn:
         record = partial(copy_context().run, self._record, needed, clock.monotonic())
         flow.wait_for_budget()
         self._rows_in_flight.update(row.pk for row, _ in needed)
-        in_flight.start(parcels, partial(flow.send, partial(sender.send, parcels)), record)
+
+        def send() -> tuple[int, list[ItemResult]]:
+            try:
+                return flow.send(partial(sender.send, parcels))
+            except cluster_transport.PeerError:
+                self._failed_rows.extend(row.pk for row, _ in needed)
+                raise
+
+        in_flight.start(parcels, send, record)
 
     def _record(
         self, portion: Retries, started: float, _: int, results: Sequence[ItemResult]
@@ -346,7 +355,7 @@ class _StreamTurn:
         asked_seconds = deliveries.record_failure(self._link, error)
         wait_seconds = asked_seconds or batch_results.lane_back_off(1, random.Random())
         now = clock.utcnow()
-        rows = Delivery.objects.filter(pk__in=self._rows_in_flight)
+        rows = Delivery.objects.filter(pk__in=self._failed_rows)
         outcome = link_breakers.classify_error(error)
         rows.update(
             next_attempt_at=now + timedelta(seconds=wait_seconds),

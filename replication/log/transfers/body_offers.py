@@ -25,6 +25,7 @@ OFFERED_MAX = 1000
 NEW_SECONDS = 2.0
 # Each lock is an open file.
 LOCKS_MAX = 32
+REGION_LOCK_BYTES_MIN = 32 * 2**20
 # While another transfer of a body is under way: how often to ask the member, and the lowest
 # rate that is waited for.
 MEMBER_POLL_SECONDS = 1.0
@@ -140,7 +141,10 @@ def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
 
 
 def _needs_lock(client: PeerClient, body: Body) -> bool:
-    return body[1] >= LARGE_BODY_BYTES_MIN and cluster_selectors.member(client.name) is not None
+    """A member gets a body from its write and from the lane; a region, only under several keys."""
+    return body[1] >= REGION_LOCK_BYTES_MIN or (
+        body[1] >= LARGE_BODY_BYTES_MIN and cluster_selectors.member(client.name) is not None
+    )
 
 
 def _try_lock(client: PeerClient, body: Body, locks: contextlib.ExitStack) -> bool:
@@ -151,7 +155,7 @@ def _try_lock(client: PeerClient, body: Body, locks: contextlib.ExitStack) -> bo
 
 @contextlib.contextmanager
 def _sole_transfer(client: PeerClient, body: Body, pacing: Pacing) -> Iterator[bool]:
-    """Wait for this node's other transfer of a body to a member; yield if it is still missing."""
+    """Wait for this node's other transfer of a body to a peer; yield if it is still missing."""
     if not _needs_lock(client, body):
         yield True
         return

@@ -32,7 +32,7 @@ from rs3gw.storage import body_pieces
 from rs3gw.storage.core.byte_ranges import ByteRange
 from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.errors import BodyMismatch, BodyMissing
+from rs3gw.storage.errors import BodyMismatch, BodyMissing, StorageError
 
 # Passes chunks on within a bandwidth limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
@@ -53,7 +53,7 @@ class Transfer(ABC):
     """Only `move` may be called by other threads than the one that runs the transfer.
 
     Attributes:
-        failed: What the sender did wrong with the bodies that have not arrived, by hash.
+        failed: Why bodies have not arrived, by hash, in words that follow their sender's name.
         error: What ended the transfer early.
     """
 
@@ -175,13 +175,17 @@ class Pull(Transfer):
         super().__init__(client, wanted, body_pieces.missing_ranges(wanted) if can_resume else {})
 
     def move(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
-        if not self.takes_spans:
-            return self._get_body(spans[0], paced)
         try:
+            if not self.takes_spans:
+                return self._get_body(spans[0], paced)
             with peer_versions.falling_back(self.client):
                 return span_streams.store(spans, paced(self._get(_path_of(spans))), keys=())
         except BrokenStream as error:
             raise BrokenAnswer(f"{self.client.name} sent a broken stream: {error}") from None
+        except StorageError as error:
+            # Other bodies may be smaller, or go to another disk.
+            problem = f"has it, but it cannot be stored here. {error.message}"
+            return SpanResults(stored=[], failed={span.sha256: problem for span in spans})
 
     def _get_body(self, span: Span, paced: Paced) -> SpanResults:
         chunks = paced(self._get(bodies.blob_path(*span.body)))

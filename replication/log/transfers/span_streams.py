@@ -15,7 +15,7 @@ from replication.log.core.encrypted_streams import BrokenStream, LinkKey
 from replication.log.member_endpoints import SpanResults
 from replication.log.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage import blobs, body_pieces, commit, rows
-from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing
+from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, BodyStoreDown
 
 # A body up to this size is checked by the request with its last piece, which saves a round trip.
 CHECKED_AT_ONCE_BYTES_MAX = 64 * 2**20
@@ -32,7 +32,7 @@ def read_anywhere(span: Span) -> Iterator[bytes]:
 
 def read_locally(span: Span) -> Iterator[bytes]:
     """Yield a span from this node, as far as its copy is intact."""
-    with suppress(BodyMissing):
+    with suppress(BodyMissing, BodyStoreDown):
         if not span.length or (held := blobs.open_local(span.sha256)) is None:
             return
         with closing(held):

@@ -129,6 +129,7 @@ class _Run:
 
     def advance(self, limit: float) -> None:
         """Record the answers that have come, and start the next request if there is room."""
+        round_trips.record_use(self._transfer.client.address)
         for request in [request for request in self._requests if request.done()]:
             spans = self._requests.pop(request)
             if error := request.exception():

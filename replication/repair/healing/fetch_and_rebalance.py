@@ -267,10 +267,14 @@ def send_to_targets(
     asked.
     """
     answers = fetch_target_inventories(to_send, nodes, targets)
+    if silent := sorted(name for name, answer in answers.items() if answer is EMPTY_INVENTORY):
+        # It would not check a copy that it has, and sending one counts as a check.
+        turn.set_error(f"{silent[0]} does not answer which bodies it has.")
+        return False
     lacking: dict[str, list[Body]] = {}
     for body in to_send:
         for node_id in nodes.keys() & targets(body[0]):
-            if body[0] not in answers.get(node_id, EMPTY_INVENTORY).present:
+            if body[0] not in answers[node_id].present:
                 lacking.setdefault(node_id, []).append(body)
     pushes = [body_requests.push_to(nodes[node_id], some) for node_id, some in lacking.items()]
 

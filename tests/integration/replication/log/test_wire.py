@@ -1,5 +1,6 @@
 """Compressed and encrypted data arrives unchanged through the cluster port."""
 
+import hashlib
 import os
 from dataclasses import replace
 from types import SimpleNamespace
@@ -8,9 +9,12 @@ from uuid import uuid4
 import pytest
 
 from cluster import transport as cluster_transport
+from cluster.rpc import call
 from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule
 from replication.log import bodies
+from replication.log.core.batch_encoding import Batch, encode_batch
+from replication.log.member_endpoints import EVENTS
 from replication.log.sending import event_transport
 from replication.log.transfers.body_offers import send_bodies
 from replication.log.transfers.stream_encoding import StreamEncoding, encoding_for
@@ -108,3 +112,30 @@ def test_stream_encrypted_with_wrong_key_is_rejected(link, monkeypatch):
 def test_stream_is_not_encoded_unless_a_rule_requires_it():
     assert encoding_for([None], "s") is None
     assert encoding_for([Rule(name="r", bucket="b", region="r", compression=False)], "s") is None
+
+
+@pytest.mark.parametrize(
+    ("origin", "attached", "code"),
+    [(THERE, b"x", "applied"), (THERE, b"y", "need_body"), (HERE, b"x", "parked")],
+)
+def test_attached_body_is_stored_only_if_it_is_right_and_admitted(link, origin, attached, code):
+    name, incarnation = hashlib.sha256(b"x" * 50_000).hexdigest(), str(uuid4())
+    put = ReplicationEvent.put_object(
+        bucket="far", key="k", etag="e", size=50_000, content_type="", metadata={}
+    )
+    events = [
+        replace(ReplicationEvent.create_bucket(bucket="far"), origin_region=THERE),
+        replace(put, origin_region=origin, body_sha256=name, body_size_bytes=50_000),
+    ]
+    for seq, event in enumerate(events, start=1):
+        stamped = event.stamped(actor=9 << 8, seq=seq, hlc=seq << 16, context=VectorClock())
+        batch = Batch(
+            sender_node="far-1",
+            sender_region=THERE,
+            cluster_id="far",
+            events=(replace(stamped, bucket_incarnation=incarnation),),
+            attached_bodies={name: attached * 50_000},
+        )
+        [result] = call(link, EVENTS, encode_batch(batch, version=2))
+
+    assert (result.code, blobs.has_file(name)) == (code, code == "applied")
