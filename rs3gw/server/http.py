@@ -289,7 +289,9 @@ class Listener(ListenerState):
 
         Clients keep their connections, so left to the kernel one process would often get most work.
         """
-        if self.open_count() <= min(self._open_counts) + 1:
+        fewest = min(self._open_counts)
+        # Taking strict turns would be too slow for a crowd that arrives.
+        if self.open_count() <= fewest + max(1, fewest // 8):
             self._takeover_count = 1
             self._accept(selector)
         else:

@@ -28,10 +28,6 @@ from tests.crash.client import REGION, NotSentError
 ROWS = [
     "get",
     "put",
-    "get+tls",
-    "put+tls",
-    "get+encrypted",
-    "put+encrypted",
     "get+tls+encrypted",
     "put+tls+encrypted+chunked",
     "get+disks",
