@@ -36,10 +36,10 @@ ROWS = [
 ]
 SETTLE_SECONDS = 3.0
 VIDEO_BYTES = 32 * 2**20
-INTRO = """{clients:,} clients try to move {rate:,} bytes a second each, while another one reads a
-small object over new connections. Clients and servers share the cores. `chunked` is the aws-chunked
-coding, `disks` has four folders, and with `remote` the body is on a second node. Memory is that of
-the node which the clients use, without the kernel's. Each cell has rs3gw, then MinIO. {facts}
+INTRO = """In `make bench-crowd`, {clients:,} clients move {rate:,} bytes a second each, while
+another reads a small object over new connections. Clients and servers share the cores. `chunked` is
+aws-chunked, `disks` has four folders, and with `remote` the body is on a second node. Memory is
+that of the clients' node, without the kernel's. A second figure is MinIO's. {facts}
 
 """
 

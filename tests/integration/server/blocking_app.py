@@ -7,6 +7,11 @@ from tests.integration.server.raw import PATIENCE_SECONDS
 GET = b"GET /a HTTP/1.1\r\nHost: a\r\n\r\n"
 
 
+def shed_response(environ, start_response):
+    start_response("503 Slow Down", [("Retry-After", "1")])
+    return [b"later"]
+
+
 class Gate:
     """An application that waits until the test lets it go on."""
 

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from rs3gw.server.request_admission import Admission, AdmissionConfig
+from tests.integration.server.blocking_app import shed_response
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, wait_until
 from tests.servers import patience
 
@@ -30,11 +31,6 @@ class Gate:
             assert self.opened.wait(PATIENCE_SECONDS)
         start_response("200 OK", [])
         return [b"done"]
-
-
-def shed_response(environ, start_response):
-    start_response("503 Slow Down", [("Retry-After", "1")])
-    return [b"later"]
 
 
 @pytest.fixture

@@ -14,8 +14,8 @@ from rs3gw.server.devcluster import dev_authority
 from rs3gw.server.file_slice import FileSlice
 from rs3gw.server.request_admission import Admission, AdmissionConfig
 from rs3gw.server.tls import Certificate
+from tests.integration.server.blocking_app import shed_response
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder, wait_until
-from tests.integration.server.test_shedding import shed_response
 
 COUNT = crowd.FEW + 4
 PIECE = os.urandom(2**16 + 1)
