@@ -29,7 +29,7 @@ from replication.log.transfers import peer_versions, transfer_runs
 from rs3gw.common import clock
 
 BATCHES_MAX = 6
-# So many batches begin, and go on while answers take longer than `SLOW_SECONDS`.
+# The bytes of so many full batches are allowed at first, and while answers are slow.
 BATCHES_MIN = 2
 SLOW_SECONDS = 3.0
 ROUND_TRIP_SECONDS_PER_BATCH = 0.015
@@ -177,8 +177,9 @@ class BatchesInFlight:
         for_distance = int(round_trips.seconds_to(client.address) / ROUND_TRIP_SECONDS_PER_BATCH)
         # Even nearby, the next bodies are sent while the peer applies a batch.
         needed = 1 + for_distance + (contents.has_files and not self._is_ordered)
+        bytes_max = min(limit, self._allowed * BATCH_BYTES)
         return (
-            len(others) < deliveries.window(self._link).of(min(needed, self._allowed))
+            len(others) < deliveries.window(self._link).of(min(needed, BATCHES_MAX))
             and all(map(contents.may_overlap, others))
-            and sum(one.request_bytes for one in (contents, *others)) <= limit
+            and sum(one.request_bytes for one in (contents, *others)) <= bytes_max
         )

@@ -13,7 +13,7 @@ MBIT = 100
 LINE_BYTES_PER_SECOND = MBIT * 125_000
 # Title, then objects and their size: on a line without a limit, and on one of `MBIT`.
 ROWS = {
-    "4k": ("4 KiB", (3000, 4 * KIB), (2000, 4 * KIB)),
+    "4k": ("4 KiB", (10_000, 4 * KIB), (10_000, 4 * KIB)),
     "100k": ("100 KiB", (1200, 100 * KIB), (600, 100 * KIB)),
     "500k": ("500 KiB", (500, 500 * KIB), (120, 500 * KIB)),
     "3m": ("3 MiB", (100, 3 * MIB), (20, 3 * MIB)),
