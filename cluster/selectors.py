@@ -8,6 +8,7 @@ from functools import cached_property
 
 from django.conf import settings
 from django.core.signals import setting_changed
+from django.db import connection
 from django.dispatch import receiver
 
 from cluster import conf, signing_keys
@@ -146,6 +147,9 @@ class _Cache:
             snapshot = None
         if snapshot is not None and 0 <= now - snapshot.read_at < SNAPSHOT_SECONDS:
             return snapshot
+        if connection.vendor != "sqlite" and (snapshot is None or not self._lock.locked()):
+            # Before the lock: the threads that wait for it may hold all connections of the pool.
+            connection.ensure_connection()
         # One thread reads; the others keep using the previous snapshot.
         if not self._lock.acquire(blocking=snapshot is None):
             assert snapshot is not None
