@@ -309,10 +309,8 @@ class BatchPipeline:
             return planned
         rules = (parcel.rule for parcel in map(route.select, read) if parcel)
         limit = throttling.lowest_limit(self._lane, rules)
-        sizes = (entry.event.body_size_bytes for entry in read)
-        count = route.count_for_batch(
-            [s if s <= route.small_bytes_max else 0 for s in sizes], limit
-        )
+        sizes = [min(entry.event.body_size_bytes, route.small_bytes_max) for entry in read]
+        count = route.count_for_batch(sizes, limit)
         may_grow = limit == math.inf and deliveries.window(self._leased.link).is_full
         return count if may_grow else min(count, planned)
 

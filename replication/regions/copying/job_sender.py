@@ -172,9 +172,7 @@ def _batches_for_endpoint(
     window = window_of(region, is_upload=True)
     while parcels:
         sizes = [parcel.event.body_size_bytes for parcel in parcels]
-        most = int(min(sum(sizes), limit))
-        allowed = plan_transfer(sizes, inline_max_bytes=most, total_max_bytes=most)
-        count = window.count_for_batch(sizes[:allowed], limit)
+        count = window.count_for_batch(sizes, limit)
         yield parcels[:count]
         parcels = parcels[count:]
 

@@ -6,9 +6,10 @@ shrinks when they are slow or fail.
 """
 
 import math
-from collections.abc import Iterable
-from dataclasses import dataclass
-from itertools import accumulate, takewhile
+from bisect import bisect_right
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from itertools import accumulate
 
 MIB = 2**20
 START_BYTES = 8 * MIB
@@ -32,17 +33,29 @@ def counted_bytes(size_bytes: int) -> int:
 
 @dataclass(slots=True)
 class EndpointWindow:
-    """What was learned about one direction of an endpoint. Each `limit` is in bytes a second."""
+    """What was learned about one direction of an endpoint. Each `limit` is in bytes a second.
+
+    Attributes:
+        batches: The large batches that are under way; they get equal shares of the window.
+    """
 
     size_bytes: int = START_BYTES
     transfers_max: float = math.inf
+    batches: set[object] = field(default_factory=set)
+
+    @property
+    def shares(self) -> int:
+        return max(1, len(self.batches))
 
     def allows(self, transfers: int, total_bytes: int, limit: float) -> bool:
-        """Return whether so many transfers, of this size together, may run at once."""
-        fits = transfers <= self.transfers_max and total_bytes <= min(self.size_bytes, limit)
-        return fits or transfers <= TRANSFERS_MIN
+        """Return whether a batch may run so many transfers, of this size together."""
+        fits = total_bytes * self.shares <= min(self.size_bytes, limit)
+        return (
+            fits and transfers * self.shares <= self.transfers_max
+        ) or transfers <= TRANSFERS_MIN
 
     def record_success(self, size_bytes: int, seconds: float, bytes_in_flight: int) -> None:
+        bytes_in_flight *= self.shares
         self.transfers_max += 1 / SUCCESSES_PER_STEP
         if seconds > SLOW_SECONDS:
             self.size_bytes = max(0, min(self.size_bytes, 2 * bytes_in_flight) - size_bytes // 2)
@@ -53,11 +66,18 @@ class EndpointWindow:
         """Record a failure while so many transfers ran; with few, their number is not the cause."""
         if transfers > TRANSFERS_MIN:
             self.size_bytes //= 2
-            self.transfers_max = max(TRANSFERS_MIN, min(self.transfers_max, transfers) / 2)
+            self.transfers_max = max(
+                TRANSFERS_MIN, min(self.transfers_max, transfers * self.shares) / 2
+            )
 
-    def count_for_batch(self, sizes_bytes: Iterable[int], limit: float) -> int:
-        """Return how many of the next objects make a batch of some seconds; at least one."""
-        wanted_bytes = WINDOWS_PER_BATCH * min(self.size_bytes, limit)
+    def count_for_batch(self, sizes_bytes: Sequence[int], limit: float) -> int:
+        """Return how many of the next objects make a batch of some seconds; at least one.
+
+        Under a limit it takes a second, because the limits of rules count a batch only afterwards.
+        """
+        shares = len(self.batches) + 1
+        wanted_bytes = WINDOWS_PER_BATCH * self.size_bytes / shares
         bytes_max = min(BYTES_MAX, max(BATCH_BYTES_MIN, wanted_bytes))
-        totals = accumulate(map(counted_bytes, sizes_bytes))
-        return max(1, len(list(takewhile(lambda total: total <= bytes_max, totals))))
+        for_line = bisect_right(list(accumulate(map(counted_bytes, sizes_bytes))), bytes_max)
+        for_limit = bisect_right(list(accumulate(sizes_bytes)), limit)
+        return max(1, min(for_line, for_limit))

@@ -283,7 +283,7 @@ class _ImportRun:
         """Split keys at the points where the position is saved."""
         count_max = KEYS_PER_CHECKPOINT * settings.RS3GW_S3_REGION_CONNECTIONS
         while keys:
-            sizes_bytes = map(_size_of, keys[:count_max])
+            sizes_bytes = list(map(_size_of, keys[:count_max]))
             count = self._source.window.count_for_batch(sizes_bytes, self._downloads.limit)
             count = max(KEYS_PER_CHECKPOINT, count)
             yield keys[:count]

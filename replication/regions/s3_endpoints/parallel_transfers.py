@@ -13,7 +13,7 @@ from django.db import connection
 
 from cluster.errors import PeerError
 from cluster.rpc.peer_threads import background_context, release_database
-from replication.regions.core.endpoint_window import EndpointWindow, counted_bytes
+from replication.regions.core.endpoint_window import TRANSFERS_MIN, EndpointWindow, counted_bytes
 from rs3gw.common import clock, process_state
 from rs3gw.common.database import release_connections
 
@@ -58,17 +58,24 @@ class ParallelTransfers:
         if threads_max == 1 or len(items) <= (0 if self.poll else 1):
             return [transfer(item) for item in items]
         run = _Run(self, transfer, items, [counted_bytes(size_of(item)) for item in items])
-        threads = min(threads_max, len(items))
-        release_database()
-        with ThreadPoolExecutor(threads, "s3-transfer") as pool:
-            # With its context, each thread keeps to the bandwidth limits of this one.
-            workers = [pool.submit(background_context().run, run.work) for _ in range(threads)]
-            while wait(workers, POLL_SECONDS).not_done:
-                if self.poll:
-                    self.poll()
+        if not are_parts and len(items) > TRANSFERS_MIN:
+            self.window.batches.add(run)
+        try:
+            self._work_in_threads(run.work, min(threads_max, len(items)))
+        finally:
+            self.window.batches.discard(run)
         if run.errors:
             raise run.errors[0]
         return [run.results[index] for index in range(len(items))]
+
+    def _work_in_threads(self, work: Callable[[], None], threads: int) -> None:
+        release_database()
+        with ThreadPoolExecutor(threads, "s3-transfer") as pool:
+            # With its context, each thread keeps to the bandwidth limits of this one.
+            workers = [pool.submit(background_context().run, work) for _ in range(threads)]
+            while wait(workers, POLL_SECONDS).not_done:
+                if self.poll:
+                    self.poll()
 
 
 class _Run(Generic[Item, Result]):
@@ -99,7 +106,11 @@ class _Run(Generic[Item, Result]):
         with self._changed:
             while not self.errors and self._next < len(self._items):
                 total_bytes = self._bytes_in_flight + self._sizes_bytes[self._next]
-                if self._window.allows(self._in_flight + 1, total_bytes, self._limit):
+                share = settings.RS3GW_S3_REGION_CONNECTIONS / self._window.shares
+                has_connection = self._in_flight < max(TRANSFERS_MIN, share)
+                if has_connection and self._window.allows(
+                    self._in_flight + 1, total_bytes, self._limit
+                ):
                     self._in_flight, self._bytes_in_flight = self._in_flight + 1, total_bytes
                     self._next += 1
                     self._changed.notify()

@@ -28,12 +28,18 @@ def test_line_that_becomes_narrow_gets_few_connections_and_short_batches():
 
 def test_bandwidth_limit_allows_the_bytes_of_a_second():
     assert transfers_at_once(MIB, 200e6, limit=10 * MIB) == 10
+    assert EndpointWindow().count_for_batch([MIB] * 50, 3 * MIB) == 3
 
 
 def test_failure_halves_the_transfers_and_they_return_slowly():
     window = EndpointWindow()
     window.record_failure(40)
     assert 20 < transfers_at_once(MIB, 200e6, window=window) <= 25
+
+
+def test_batches_of_several_lanes_share_the_window():
+    window = EndpointWindow(batches={"one", "other"})
+    assert transfers_at_once(MIB, 200e6, limit=20 * MIB, window=window) == 10
 
 
 def test_huge_object_is_a_batch_of_its_own():
