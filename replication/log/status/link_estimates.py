@@ -8,7 +8,6 @@ from datetime import timedelta
 from django.db.models import Avg
 
 from replication.core.job_state import seconds_left
-from replication.log.sending.throttling import EVENT_BYTES
 from replication.log.status import selectors
 from replication.log.status.link_reports import EVENTS_READ_MAX
 from replication.models import (
@@ -29,6 +28,8 @@ from rs3gw.storage.models import BucketUsage
 
 Link = tuple[str, str]
 REGION = DestinationKind.REGION.value
+# About what a change takes on the line besides its body.
+CHANGE_BYTES = 500
 RECENT = timedelta(minutes=3)
 LIVE_CANARIES = LiveColumns(
     LinkCanary, "sent_at", "took_seconds", "round_trip_ms", subject=["kind", "destination"]
@@ -60,7 +61,7 @@ def by_link() -> defaultdict[Link, LinkEstimate]:
         rate = rates[link] = 0.0 if link in paused else _rate(lanes, rates.get(link, 0.0))
         estimate.backlog_changes, estimate.backlog_bytes = sums.events_pending, sums.bytes_pending
         if sums.events_pending:
-            waiting_bytes = sums.bytes_pending + sums.events_pending * EVENT_BYTES
+            waiting_bytes = sums.bytes_pending + sums.events_pending * CHANGE_BYTES
             estimate.backlog_seconds_left = waiting_bytes / rate if rate else None
     for link, jobs in _first_copies_by_link().items():
         objects, seconds = _first_copy_left(jobs, rates.get(link, 0.0))
