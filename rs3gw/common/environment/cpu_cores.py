@@ -59,6 +59,8 @@ class Affinity:
         if (cores := self._own if is_busy else self._all) != self._cores:
             self._cores = cores
             for thread in threading.enumerate():
+                # After a fork, Python may leave the parent's id in the main thread's `native_id`.
+                is_main = thread is threading.main_thread()
                 # The thread has ended, or this service may not choose its cores.
                 with contextlib.suppress(OSError):
-                    os.sched_setaffinity(thread.native_id or 0, cores)
+                    os.sched_setaffinity(os.getpid() if is_main else thread.native_id or 0, cores)
