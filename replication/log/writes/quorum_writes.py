@@ -69,6 +69,7 @@ class PendingWrite:
             writer had seen one of them, the write is confirmed.
         newer: What a member shows instead of this write.
         counts_majorities: Also ask for a majority of each set of members that a peer reports.
+        not_offered_to: Members that got the entry without an offer of its large bodies.
         sent_at: When it was queued for the members, by `clock.monotonic`.
     """
 
@@ -82,6 +83,7 @@ class PendingWrite:
     counts_majorities: bool = False
     sent_at: float = 0.0
     failed_members: set[str] = field(default_factory=set)
+    not_offered_to: set[str] = field(default_factory=set)
     _lock: threading.Lock = field(default_factory=threading.Lock)
     # Wakes the writer; a `Condition` costs ten times as much.
     _wakeups: queue.SimpleQueue[None] = field(default_factory=queue.SimpleQueue)
@@ -362,6 +364,11 @@ class PeerPusher:
             if joining:
                 write.revoke_ack(joining)
             result = by_dot.get((write.event.actor, write.event.seq))
+            if result and result.code == "need_body" and self.node_id in write.not_offered_to:
+                # It knows of a placement that makes it a holder.
+                write.not_offered_to.remove(self.node_id)
+                _start_transfer(write, self.node_id, (), then=self.submit)
+                continue
             if result is None or result.code not in CONFIRMED_CODES:
                 write.fail(self.node_id)
                 continue
@@ -395,10 +402,12 @@ class Pusher:
         peers = sorted(map(self.peer, node_ids), key=attrgetter("needed_at"), reverse=True)
         for rank, peer in enumerate(peers):
             node_id = peer.node_id
-            if write.copies and not link_breakers.should_skip_member(node_id):
-                hashes = [sha256 for sha256, body in write.copies.items() if node_id in body.asked]
+            hashes = [sha256 for sha256, body in write.copies.items() if node_id in body.asked]
+            if hashes and not link_breakers.should_skip_member(node_id):
                 _start_transfer(write, node_id, hashes, then=peer.submit)
             else:
+                if write.copies:
+                    write.not_offered_to.add(node_id)
                 peer.submit(write, is_urgent=rank < urgent_count or bool(write.failed_members))
 
 

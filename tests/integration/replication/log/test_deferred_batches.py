@@ -11,9 +11,12 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import ItemResult, decode_batch, encode_results
+from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
+from replication.log.core.durability import CopyRule
 from replication.log.receiving import deferral
 from replication.log.sending import link_breakers
+from replication.log.transfers import body_offers
 from replication.log.writes import quorum_writes
 from replication.log.writes.quorum_writes import PendingWrite, Pusher
 from rs3gw.common import clock, identity
@@ -30,6 +33,7 @@ class Members:
 
     def __init__(self):
         self.agrees = True
+        self.codes = dict.fromkeys(PEERS, "applied")
         self.requests, self.seqs = Counter(), defaultdict(set)
         self.running = {name: threading.Event() for name in PEERS}
         self.changed = threading.Condition()
@@ -44,18 +48,22 @@ class Members:
             self.requests[name] += 1
             self.seqs[name].update(event.seq for event in batch.events)
             self.changed.notify_all()
-        results = [ItemResult(actor=e.actor, seq=e.seq, code="applied") for e in batch.events]
+        results = [
+            ItemResult(actor=e.actor, seq=e.seq, code=self.codes[name]) for e in batch.events
+        ]
         headers = {"x-rs3gw-defer": "1"} if self.agrees and batch.asks_to_defer else {}
         return transport.PeerResponse(200, headers, encode_results(results))
 
-    def write(self, needed=2):
+    def write(self, needed=2, outcome="reached", **more):
         event = ReplicationEvent(
             kind=EventKind.DELETE_OBJECT, bucket="b", key="k", actor=256, seq=next(self._numbers)
         )
-        write = PendingWrite(event, None, [AckTracker(needed=needed, members=["own", *PEERS])])
+        write = PendingWrite(
+            event, None, [AckTracker(needed=needed, members=["own", *PEERS])], **more
+        )
         write.confirm("own")
         self._pusher.push(write, PEERS)
-        assert write.wait(WAIT_SECONDS * patience()) == "reached"
+        assert write.wait(WAIT_SECONDS * patience()) == outcome
         return event.seq
 
     def have(self, seq):
@@ -135,3 +143,23 @@ def test_first_client_waits_for_deferred_events_and_ends_deferrals(monkeypatch):
     assert len(slept) == 1
     now[0] += deferral.WITHOUT_CLIENTS_SECONDS + 1
     assert deferral.grant()
+
+
+@pytest.mark.parametrize(("code", "outcome"), [("applied", "reached"), ("need_body", "impossible")])
+def test_other_member_is_offered_a_body_once_and_only_if_it_asks(
+    members, monkeypatch, code, outcome
+):
+    offered_to = []
+
+    def offer(client, *_, **__):
+        offered_to.append(client.name)
+        members.codes[client.name] = code
+
+    monkeypatch.setattr(body_offers, "send_for_write", offer)
+    members.codes["east-3"] = "need_body"
+    rule = CopyRule(copies=1, needs_two_zones=False)
+    body = BodyCopies(
+        size_bytes=10**5, rule=rule, candidates=["own"], zones={}, asked=set(), stored={"own"}
+    )
+    members.write(needed=3, outcome=outcome, copies={"0" * 64: body})
+    assert offered_to == ["east-3"]
