@@ -23,6 +23,8 @@ SOURCES = {
 }
 # Modules that talk to peers and start threads for other work than a request.
 LONG_RUNNING = {
+    # Its threads call S3 endpoints, which are no peers.
+    "replication/regions/s3_endpoints/parallel_transfers.py",
     "cluster/rpc/peer_threads.py",
     # Copies the whole region, or leaves it.
     "cluster/services/joining.py",

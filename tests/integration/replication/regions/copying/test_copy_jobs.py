@@ -99,6 +99,18 @@ def test_verify_detects_and_repairs_object_lost_at_destination(regions, west, ol
     assert verify(finish).differing == 0
 
 
+def test_verify_repairs_pages_that_it_asked_about_early(regions, west, old, finish, monkeypatch):
+    rule_writes.save_rule(name="out", bucket="photos", region=west)
+    finish("backfill:out")
+    with regions.at(WEST):
+        ObjectVersion.objects.filter(key__in=["k2", "k4"]).delete()
+    monkeypatch.setattr(compare_and_copy, "PAGE_ROWS", 2)
+    job = verify(finish, repairs=True)
+    assert (job.done_objects, job.repaired, job.left) == (5, 2, 0)
+    with regions.at(WEST):
+        assert texts("photos") == ALL
+
+
 def test_repair_deletes_copy_of_object_purged_at_source(regions, west, old, finish):
     rule_writes.save_rule(name="out", bucket="photos", region=west)
     finish("backfill:out")
