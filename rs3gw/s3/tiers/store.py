@@ -10,10 +10,10 @@ from django.db import DatabaseError
 
 from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
+from replication.log.transfers.body_transfers import Paced
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.s3_endpoints import endpoint_connection
 from replication.regions.s3_endpoints.errors import is_unsupported, translate_errors
-from replication.repair.healing.body_requests import Paced
 from rs3gw.common import clock, crowd
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.common.s3_client.listing_times import dated_objects
