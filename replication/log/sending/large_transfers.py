@@ -46,11 +46,11 @@ from rs3gw.storage import commit
 logger = logging.getLogger(__name__)
 TURN_SECONDS = 60.0
 LARGE_EVENTS_MAX = 64
-GATHER_SECONDS = 0.1
+GATHER_SECONDS = 0.2
 MESSAGE_SECONDS = 10.0
 OWED_SECONDS_MAX = 0.5
-# The streams that this process is sending.
-_sending: set[tuple[int, str]] = set()
+# The streams that this process is sending, and whether each has got events since it last looked.
+_sending: dict[tuple[int, str], bool] = {}
 _lock = threading.Lock()
 _VERSION = "SELECT 1 FROM storage_objectversion WHERE actor = %s AND seq = %s"
 _WAITING = (
@@ -111,7 +111,7 @@ def _is_out_of_bandwidth(rule: Rule) -> bool:
 
 
 def defer_to_streams(lane: Lane, parcels: Sequence[tuple[OutgoingEvent, str]]) -> None:
-    """Defer events to their streams, and queue a task for each stream."""
+    """Defer events to their streams, and queue a task for each stream that is not running."""
     now = clock.utcnow()
     rows = [
         Delivery(
@@ -131,7 +131,11 @@ def defer_to_streams(lane: Lane, parcels: Sequence[tuple[OutgoingEvent, str]]) -
         unique_fields=["lane", "event"],
         update_fields=["state", "stream", "next_attempt_at", "attempts"],
     )
-    wake_streams((lane.pk, stream) for stream in dict.fromkeys(stream for _, stream in parcels))
+    keys = {(lane.pk, stream) for _, stream in parcels}
+    with _lock:
+        running = keys & _sending.keys()
+        _sending.update(dict.fromkeys(running, True))
+    wake_streams(sorted(keys - running))
 
 
 def wake_streams(waiting: Iterable[tuple[int, str]]) -> None:
@@ -176,7 +180,7 @@ def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS)
     with _lock:
         if key in _sending:
             return False
-        _sending.add(key)
+        _sending[key] = False
     deadline = clock.monotonic() + seconds_max
     try:
         lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
@@ -184,9 +188,11 @@ def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS)
         rule_name = bandwidth_shares.rule_name_of_stream(stream)
         if lane is None or route is None or throttling.is_paused(lane_id, rule_name):
             return False
-        return _StreamTurn(lane, route, stream, deadline).run()
+        has_more = _StreamTurn(lane, route, stream, deadline).run()
     finally:
-        _sending.discard(key)
+        with _lock:
+            has_grown = _sending.pop(key)
+    return has_more or has_grown
 
 
 def send_all_streams(lane_id: int, *, seconds_max: float) -> None:
@@ -273,14 +279,21 @@ class _StreamTurn:
     def _read_waiting(self, events_max: int) -> Retries:
         """Return the next events of the stream that the destination still gets."""
         while True:
+            _sending[self._lane.pk, self._stream] = False
             rows = Delivery.objects.filter(
                 state=DeliveryState.RETRY,
                 lane=self._lane,
                 stream=self._stream,
                 next_attempt_at__lte=clock.utcnow(),
-            ).exclude(pk__in=self._rows_in_flight)
-            first = rows.order_by("next_attempt_at", "pk").only("event_id", "attempts")[:events_max]
-            by_event = {row.event_id: row for row in first}
+            ).order_by("next_attempt_at", "pk")
+            in_flight = self._rows_in_flight
+            first = rows.values_list("pk", "event_id", "attempts")[: events_max + len(in_flight)]
+            by_event = {
+                event_id: Delivery(pk=pk, event_id=event_id, attempts=attempts)
+                for pk, event_id, attempts in [r for r in first if r[0] not in in_flight][
+                    :events_max
+                ]
+            }
             self._has_read_all = len(by_event) < events_max
             if not by_event:
                 return []
