@@ -5,7 +5,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 
 from replication.log.core.token_bucket import TokenBucket
-from replication.log.sending.throttling import TransferInterrupted
+from replication.log.errors import TransferInterrupted
 from replication.log.transfers.transfer_runs import Pacing
 from rs3gw.common import clock
 

@@ -12,7 +12,7 @@ from django.db.models import Q
 from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job, publish_progress
 from replication.log import job_owners, registers
-from replication.log.sending.throttling import TransferInterrupted
+from replication.log.errors import TransferInterrupted
 from replication.models import CopyJob, Job, JobState
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.errors import Rs3gwError

@@ -33,7 +33,7 @@ from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import Permission
 from replication.log.entry_conversion import event_bodies
-from replication.log.errors import ControlError
+from replication.log.errors import ControlError, TransferInterrupted
 from replication.log.senders import OutgoingEvent, Retries, Route, Select, Send, Sender
 from replication.log.sending import (
     deliveries,
@@ -450,7 +450,7 @@ def _drain_leased(leased: LeasedLane, deadline: float, *, linger: bool) -> bool:
                 return True
             if not pipeline.is_current():
                 pipeline = _connect(leased)
-    except throttling.TransferInterrupted:
+    except TransferInterrupted:
         pass
     except cluster_transport.PeerError as error:
         with contextlib.suppress(link_breakers.RequestNotSent):

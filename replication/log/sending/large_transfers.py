@@ -24,6 +24,7 @@ from replication.log.core import bandwidth_shares, batch_results
 from replication.log.core.bandwidth_shares import Traffic
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.core.circuit_breaker import BreakerState
+from replication.log.errors import TransferInterrupted
 from replication.log.senders import OutgoingEvent, Retries, Route, Sender
 from replication.log.sending import deliveries, lanes, link_breakers, throttling
 from replication.log.sending.batches_in_flight import (
@@ -226,7 +227,7 @@ class _StreamTurn:
             is_probe = link_breakers.get(self._link).state is BreakerState.HALF_OPEN
             with BatchesInFlight(sender, self._link) as in_flight:
                 has_more = self._send_all(sender, in_flight)
-        except throttling.TransferInterrupted:
+        except TransferInterrupted:
             return not stopping.is_stopping()
         except cluster_transport.PeerError as error:
             self._back_off(error)
@@ -244,7 +245,7 @@ class _StreamTurn:
                 limit = throttling.lowest_limit(self._lane, [parcels[0].rule])
                 in_flight.wait_for_room(parcels, limit)
                 if throttling.is_paused(self._lane.pk, rule_name):
-                    raise throttling.TransferInterrupted
+                    raise TransferInterrupted
                 self._start(sender, portion, in_flight)
             elif in_flight.is_empty():
                 return False

@@ -14,6 +14,7 @@ from replication.jobs.turns import Turn
 from replication.log.core.batch_encoding import EVENTS_MAX, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES, UNFINISHED_CODE, plan_transfer
 from replication.log.entry_conversion import OBJECT_KINDS
+from replication.log.errors import TransferInterrupted
 from replication.log.senders import OutgoingEvent, Send, Sender
 from replication.log.sending import link_breakers, throttling
 from replication.log.sending.batches_in_flight import (
@@ -123,7 +124,7 @@ class _Attempt:
                     turn.set_error(f"In {turn.job.region}, {event.key} is {reason}.")
             elif code == UNFINISHED_CODE and turn.is_over():
                 # The next turn goes on with the other parts, however many turns that takes.
-                raise throttling.TransferInterrupted
+                raise TransferInterrupted
             elif code in REFUSED_CODES or self._is_last:
                 failed[event.key] = f"{code} {reason}".strip()
             else:

@@ -14,9 +14,9 @@ from cluster.errors import PeerError
 from replication.core.rules import Rule
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.core.circuit_breaker import Permission
+from replication.log.errors import TransferInterrupted
 from replication.log.senders import OutgoingEvent, Sender
 from replication.log.sending import link_breakers
-from replication.log.sending.throttling import TransferInterrupted
 from replication.regions.copying import job_sender, local_versions, mirror_digests
 from replication.regions.copying.local_versions import Selection
 from replication.regions.sending import region_routes

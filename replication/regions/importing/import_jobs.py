@@ -16,10 +16,10 @@ from replication.log.errors import (
     ControlError,
     DestinationRefused,
     EventRefused,
+    TransferInterrupted,
     WriteIndeterminate,
 )
 from replication.log.sending import link_breakers
-from replication.log.sending.throttling import TransferInterrupted
 from replication.log.writes import bucket_consistency, bucket_writes
 from replication.models import (
     OPEN_STATES,

@@ -20,8 +20,13 @@ from cluster.errors import PeerError, PeerUnreachable
 from replication.core.failure_causes import Cause, reason_text
 from replication.log.core.batch_results import UNFINISHED_CODE
 from replication.log.core.circuit_breaker import Outcome
-from replication.log.errors import DestinationRefused, EventRefused, KeyClaimed, NotStored
-from replication.log.sending.throttling import TransferInterrupted
+from replication.log.errors import (
+    DestinationRefused,
+    EventRefused,
+    KeyClaimed,
+    NotStored,
+    TransferInterrupted,
+)
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.common.s3_client.error_responses import code_of, status_of

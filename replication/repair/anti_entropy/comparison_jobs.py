@@ -9,8 +9,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness, NodeInfo
 from replication.jobs.controls import prune_finished_jobs
 from replication.jobs.turns import Turn, run_jobs
-from replication.log.errors import ControlError
-from replication.log.sending.throttling import TransferInterrupted
+from replication.log.errors import ControlError, TransferInterrupted
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, Comparison, JobState
 from replication.repair.anti_entropy import index_fingerprint

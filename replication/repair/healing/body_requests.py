@@ -15,8 +15,8 @@ from cluster.rpc import call
 from replication.jobs.job_throttling import RateLimiter
 from replication.log.bodies import blob_path
 from replication.log.core.transfer_window import REQUEST_BYTES_MAX
+from replication.log.errors import TransferInterrupted
 from replication.log.member_endpoints import HELD_BODIES, OfferedBodies, WantedBodies
-from replication.log.sending.throttling import TransferInterrupted
 from replication.log.transfers import body_offers
 from replication.log.transfers.body_transfers import Push
 from replication.models import HealingJob

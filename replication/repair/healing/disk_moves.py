@@ -15,7 +15,7 @@ from functools import partial
 from replication.jobs.job_throttling import RateLimiter
 from replication.jobs.turns import POLL_SECONDS, Turn
 from replication.log import bodies
-from replication.log.sending.throttling import TransferInterrupted
+from replication.log.errors import TransferInterrupted
 from replication.log.tiered_bodies import find_tiered_version
 from replication.models import HealingJob, ItemKind, JobKind, JobState, StorageClass
 from replication.repair.healing import body_requests, fetch_and_rebalance

@@ -20,7 +20,7 @@ from replication.jobs.turns import Turn
 from replication.log import bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.log.core.body_placement import may_drop_replica
-from replication.log.sending.throttling import TransferInterrupted
+from replication.log.errors import TransferInterrupted
 from replication.log.transfers import span_streams, transfer_runs
 from replication.log.transfers.body_transfers import Pull, Transfer
 from replication.models import (

@@ -7,7 +7,7 @@ import pytest
 
 from replication.core.rules import PriorityClass
 from replication.log.core.bandwidth_shares import ActiveLimit, Traffic
-from replication.log.errors import ControlError
+from replication.log.errors import ControlError, TransferInterrupted
 from replication.log.sending import throttling
 from replication.log.sending.throttling import Meter
 from replication.log.status import lane_counters
@@ -83,7 +83,7 @@ def test_transfer_throttled_too_long_is_halted(lane, rule, monkeypatch):
     wanted = rule(bandwidth_bytes_per_second=KIB, priority_class=PriorityClass.BULK)
     Clock(monkeypatch)
     throttling.meter.take(throttling.rule_limits(wanted), Traffic.BULK, 100 * KIB)
-    with pytest.raises(throttling.TransferInterrupted):
+    with pytest.raises(TransferInterrupted):
         seconds_for(lane, wanted, KIB)
 
 
@@ -113,7 +113,7 @@ def test_rule_with_invalid_schedule_is_rejected(rule):
 def test_pausing_lane_interrupts_its_transfers_but_not_copy_jobs(lane, monkeypatch):
     Lane.objects.update(state=LaneState.PAUSED)
     monkeypatch.setattr(lane_counters, "is_flush_due", lambda _: True)
-    with pytest.raises(throttling.TransferInterrupted):
+    with pytest.raises(TransferInterrupted):
         seconds_for(lane, None, KIB)
 
     def send(_):
