@@ -208,8 +208,8 @@ class Connection:
         finally:
             self._channel.transfer = None
             if transfer.is_aside:
-                if slots:
-                    slots.end_transfer(self.client)
+                if admission:
+                    admission.end_transfer(self.client)
                 transfer.end()
             elif slots and (waiter := slots.release(self.client)):
                 listener.ready.put(waiter)
@@ -223,6 +223,8 @@ class Connection:
     def _step_aside(self, listener: ListenerState, slots: Admission | None) -> None:
         if slots and (waiter := slots.release(self.client, steps_aside=True)):
             listener.ready.put(waiter)
+        elif not slots and listener.admission:
+            listener.admission.begin_transfer(self.client)
         listener.leave_pool()
 
     def _receive_piece(self, request: Request, timeout_seconds: float) -> memoryview:

@@ -119,6 +119,7 @@ class Listener(ListenerState):
         shortest = min(shortest, limits.closing_seconds * 4)
         if config.admission is not None:
             config.admission.connections_share = self._connections_share
+            config.admission.is_behind = self.transfers.is_behind
             shortest = min(shortest, config.admission.config.wait_seconds)
         self._sweep_seconds = min(SWEEP_SECONDS_MAX, max(POLL_SECONDS, shortest / 4))
 

@@ -69,11 +69,13 @@ class Admission:
 
     Attributes:
         connections_share: Returns how many connections one client may keep busy at the moment.
+        is_behind: Returns whether a client's finished uploads wait too long to be committed.
     """
 
     def __init__(self, config: AdmissionConfig) -> None:
         self.config = config
         self.connections_share: Callable[[], float] = lambda: math.inf
+        self.is_behind: Callable[[str], bool] = lambda _: False
         self.running_count = self.waiting_count = 0
         self._running: dict[str, int] = {}
         self._aside: dict[str, int] = {}
@@ -90,10 +92,13 @@ class Admission:
         """Decide about a request; after WAIT, the caller must call `queue`."""
         if not self.config.is_limited(request):
             waiter.client = EXEMPT_CLIENT
-            return Outcome.EXEMPT
+            is_over = not request.is_complete and self._has_its_share(EXEMPT_CLIENT)
+            return self._shed() if is_over else Outcome.EXEMPT
         waiter.client = self.config.client_of(request)
         with self._lock:
             outcome, waiter.outcome = waiter.outcome, None
+            if not (outcome or request.is_complete) and self.is_behind(waiter.client):
+                return self._shed()
             return outcome or self._decide(waiter.client)
 
     def queue(self, waiter: Waiter) -> bool:
@@ -120,6 +125,11 @@ class Admission:
             if steps_aside:
                 self._aside[client] = self._aside.get(client, 0) + 1
             return self._start_next() if self._waiting else None
+
+    def begin_transfer(self, client: str) -> None:
+        """Count a request that had no slot and steps aside, until `end_transfer`."""
+        with self._lock:
+            self._aside[client] = self._aside.get(client, 0) + 1
 
     def end_transfer(self, client: str) -> None:
         with self._lock:
@@ -165,12 +175,18 @@ class Admission:
 
     def _decide(self, client: str) -> Outcome:
         queued = len(self._waiting.get(client, ()))
-        kept = queued + self._aside.get(client, 0)
-        if not kept or kept < self.connections_share():
+        if not self._has_its_share(client, queued):
             if self._take_slot(client):
                 return Outcome.RUN
             if self._may_queue(queued):
                 return Outcome.WAIT
+        return self._shed()
+
+    def _has_its_share(self, client: str, queued: int = 0) -> bool:
+        kept = queued + self._aside.get(client, 0)
+        return kept > 0 and kept >= self.connections_share()
+
+    def _shed(self) -> Outcome:
         self.config.on_shed("full")
         return Outcome.SHED
 

@@ -17,6 +17,7 @@ from rs3gw.server.transfer_turns import Turns
 PATIENCE_SECONDS, PATIENCE_IN_CROWD_SECONDS = 0.05, 0.002
 TURN_SECONDS = 0.005
 TURN_WAIT_SECONDS_MAX = 60.0
+BEHIND_SECONDS = 5.0
 MOVING_LIMITS = {0.02: 2, 1.0: 64}
 # The first turns have a queue of their own, so a small body does not wait behind large ones.
 FIRST_TURNS = 4
@@ -40,6 +41,7 @@ class Transfers:
         finishing: Turns to do the work that follows a complete body.
         release: Gives back what the calling thread does not need while it waits.
         held_bytes: The memory of the waiting transfers that hold much.
+        finished_at: Client and time of the complete bodies that wait for a turn, the oldest first.
     """
 
     def __init__(self, finishing_max: int, release: Callable[[], None]) -> None:
@@ -47,6 +49,16 @@ class Transfers:
         self.finishing = Turns({math.inf: finishing_max})
         self.release = release
         self.held_bytes: dict[Transfer, int] = {}
+        self.finished_at: dict[Transfer, tuple[str, float]] = {}
+
+    def is_behind(self, client: str) -> bool:
+        """Return whether the upload that has waited longest is this client's, and is overdue."""
+        oldest = next(iter(self.finished_at.copy().values()), None)
+        return (
+            oldest is not None
+            and oldest[0] == client
+            and clock.monotonic() - oldest[1] > BEHIND_SECONDS
+        )
 
 
 class Transfer:
@@ -120,7 +132,11 @@ class Transfer:
         self._began_at = None
         if self.is_aside:
             self.pause()
-            self._take(self._port.finishing)
+            self._port.finished_at[self] = self._client, clock.monotonic()
+            try:
+                self._take(self._port.finishing)
+            finally:
+                del self._port.finished_at[self]
 
     def end(self) -> None:
         """Call it after the response, if it has stepped aside."""

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse, HttpResponsePermanentRedirect, JsonResponse
 from django.middleware.common import CommonMiddleware
 
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.common.logs import request_ids, request_log
 from rs3gw.common.units import parse_count
 from rs3gw.common.web import proxy_headers
@@ -90,6 +90,8 @@ def request_limits(get_response: Respond) -> Respond:
         if "\0" in request.path_info or "%00" in request.META.get("QUERY_STRING", ""):
             message = "The address contains a NUL character."
             return _error_response(HTTPStatus.BAD_REQUEST, "BadRequest", message)
+        if not _UPLOAD.fullmatch(request.path_info):
+            crowd.report_kept(request.META.get("wsgi.input"), length)
         return get_response(request)
 
     return respond

@@ -1,13 +1,14 @@
 """How clients share slots, the queue and the turns of transfers."""
 
 import math
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from rs3gw.server.app import access_key_of
 from rs3gw.server.http_limits import Request
-from rs3gw.server.request_admission import Admission, AdmissionConfig, Outcome
+from rs3gw.server.request_admission import EXEMPT_CLIENT, Admission, AdmissionConfig, Outcome
 from rs3gw.server.transfer_turns import Turns
 
 
@@ -82,3 +83,18 @@ def test_wait_for_a_turn_ends_at_its_timeout():
 def test_turn_that_hangs_does_not_stop_the_others():
     turns = Turns({0.02: 1})
     assert all(turns.take(holder, "", 600) for holder in range(3))
+
+
+def test_client_whose_uploads_wait_to_be_committed_cannot_begin_more():
+    admission = flooded(reserve=1)
+    admission.is_behind = lambda client: client == "behind"
+    assert [ask(admission, name) for name in ("behind", "other")] == [Outcome.SHED, Outcome.RUN]
+
+
+def test_slow_forms_of_the_admin_get_only_a_share_of_the_connections():
+    admission = Admission(replace(flooded().config, is_limited=lambda _: False))
+    admission.connections_share = lambda: 1
+    assert ask(admission, "") is Outcome.EXEMPT
+    admission.begin_transfer(EXEMPT_CLIENT)
+    assert ask(admission, "") is Outcome.SHED
+    assert admission.admit(SimpleNamespace(), Request(is_complete=True)) is Outcome.EXEMPT
