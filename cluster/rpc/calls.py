@@ -22,7 +22,7 @@ from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, Pe
 from cluster.rpc import recent_failures
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.endpoint import Endpoint
-from cluster.rpc.peer_threads import threads
+from cluster.rpc.peer_threads import release_database, threads
 from rs3gw.common import clock
 
 logger = logging.getLogger(__name__)
@@ -130,6 +130,7 @@ class PendingCalls(Generic[Answer]):
     ) -> Replies[Answer]:
         """Return the results when all are there, `until` is true, or the time is up."""
         replies, left_seconds = self._replies, self.deadline - clock.monotonic()
+        release_database()
         with self._changed:
             is_done = self._changed.wait_for(
                 lambda: not self._pending or (until is not None and until(replies.answers)),

@@ -141,10 +141,10 @@ def open_body(
     """
     wanted = entry.size_bytes - start if length is None else length
     chunks = _open_bodies(entry, start, wanted, _data_key(entry, key))
-    return _prepend_chunk(next(chunks, b""), chunks)
+    return prepend_chunk(next(chunks, b""), chunks)
 
 
-def _prepend_chunk(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
+def prepend_chunk(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
     if first:
         yield first
     # The rest may take long to send.

@@ -206,6 +206,21 @@ class Batch:
     is_last: bool
 
 
+class _LaneFlow(throttling.Flow):
+    """The flow of one batch. It renews the lease, which its bodies may outlast on a narrow line."""
+
+    def __init__(self, lane: Lane) -> None:
+        super().__init__(lane, None, stopping.is_stopping, is_small=True)
+        self._renewed_at = clock.monotonic()
+
+    def _checkpoint(self) -> None:
+        super()._checkpoint()
+        if clock.monotonic() - self._renewed_at > lanes.LEASE_SECONDS / 4:
+            self._renewed_at = clock.monotonic()
+            if not _save_progress(self.lane, {}):
+                raise TransferInterrupted
+
+
 class BatchPipeline:
     """Sends batches over a leased lane."""
 
@@ -376,7 +391,7 @@ class BatchPipeline:
         return not (in_flight.is_empty() and self._must_wait_for_limits())
 
     def _new_flow(self) -> throttling.Flow:
-        return throttling.Flow(self._lane, None, stopping.is_stopping, is_small=True)
+        return _LaneFlow(self._lane)
 
     def _record_outcome(
         self, batch: Batch, started: float, sent_bytes: int, results: Sequence[ItemResult]

@@ -17,6 +17,7 @@ from django.conf import settings
 
 from cluster.errors import PeerError
 from replication.log import job_owners
+from replication.log.bodies import prepend_chunk
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import EventRefused, KeyClaimed
 from replication.log.sending import link_breakers
@@ -194,12 +195,7 @@ def open_at_source(bucket: Bucket, entry: Entry, start: int, length: int) -> Ite
             raise SourceUnavailable
         chunks = source.read(head.listed, start, length)
         first = next(chunks, b"")
-    return _prepend_chunk(first, chunks)
-
-
-def _prepend_chunk(first: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:
-    yield first
-    yield from rest
+    return prepend_chunk(first, chunks)
 
 
 @contextmanager

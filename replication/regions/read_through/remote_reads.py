@@ -3,13 +3,13 @@
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from itertools import chain
 
 from prometheus_client import Counter
 
 from cluster.errors import PeerError
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion
+from replication.log.bodies import prepend_chunk
 from replication.log.errors import ReadRefused
 from replication.log.status.selectors import applied_ranges
 from replication.regions import pairing_keys
@@ -136,7 +136,7 @@ def open_body(
         return data
 
     pieces = map(read, range(span[0], end, piece_bytes))
-    return chain([next(pieces)], pieces)
+    return prepend_chunk(next(pieces), pieces)
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from botocore.exceptions import ClientError
 
+from cluster.rpc.peer_threads import release_database
 from replication.regions.s3_endpoints.errors import ignoring, is_refusal, is_unsupported
 from replication.regions.s3_endpoints.reader import md5_of
 from rs3gw.common import clock, process_state
@@ -193,6 +194,7 @@ class KnownCapabilities:
         self._endpoint = endpoint
         self.known: Capabilities = endpoint_features.read(endpoint)
         self._has_md5_tags: set[tuple[str, str]] = set()
+        self._testing_etags = threading.Lock()
 
     def learn(self, **detected: Any) -> None:
         """Store capabilities that a response has revealed."""
@@ -226,6 +228,11 @@ class KnownCapabilities:
 
     def has_opaque_etags(self, bucket: str, encryption: str = "") -> bool:
         """Return whether the ETags in a bucket are not MD5 sums; test that if it is unknown."""
+        release_database()
+        with self._testing_etags:
+            return self._test_etags_once(bucket, encryption)
+
+    def _test_etags_once(self, bucket: str, encryption: str) -> bool:
         if bucket in self.known.opaque_tag_buckets:
             return True
         if (bucket, encryption) in self._has_md5_tags:

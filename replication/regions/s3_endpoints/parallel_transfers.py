@@ -5,6 +5,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
@@ -21,6 +22,8 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 PARTS_AT_ONCE_MAX = 8
 POLL_SECONDS = 1.0
+# The parts of an object share the connections with the other objects of its batch.
+_objects_in_flight: ContextVar[Callable[[], int]] = ContextVar("in_flight", default=lambda: 1)
 _windows: defaultdict[tuple[str, bool], EndpointWindow] = process_state.resettable(
     defaultdict(EndpointWindow)
 )
@@ -53,8 +56,9 @@ class ParallelTransfers:
         threads_max = settings.RS3GW_S3_REGION_CONNECTIONS
         if are_parts:
             # An interrupted part is lost, so under a low limit each should end before the next.
+            share = max(1, threads_max // _objects_in_flight.get()())
             for_limit = 1 + self.limit / 2**20
-            threads_max = int(min(threads_max, PARTS_AT_ONCE_MAX, for_limit))
+            threads_max = int(min(share, PARTS_AT_ONCE_MAX, for_limit))
         if threads_max == 1 or len(items) <= (0 if self.poll else 1):
             return [transfer(item) for item in items]
         run = _Run(self, transfer, items, [counted_bytes(size_of(item)) for item in items])
@@ -94,6 +98,7 @@ class _Run(Generic[Item, Result]):
         self.errors: list[BaseException] = []
 
     def work(self) -> None:
+        _objects_in_flight.set(lambda: max(self._in_flight, min(TRANSFERS_MIN, len(self._items))))
         try:
             while (index := self._begin_next()) is not None:
                 self._carry_out(index)
