@@ -121,28 +121,33 @@ def _endpoint(line, manage, options):
         near.api("POST", "/api/regions/", region | keys)
         # The worker loads its S3 client now.
         warm_up = Load(1, KIB)
-        _copy(near, far, warm_up, START_SECONDS, is_first=True)
+        _copy(line, near, far, warm_up, START_SECONDS, is_first=True)
         for row in (row for row in GROUPS[_endpoint] if row in options.rows):
             for number, round_trip_ms in enumerate((0, options.round_trip)):
                 line.shape(round_trip_ms)
                 load = Load(*(ONE if row.endswith("large") else MANY), bucket=f"{row}-{number}")
                 if is_import := row.startswith("import"):
-                    yield row, _import(near, far, load, options.seconds)
+                    yield row, _import(line, near, far, load, options.seconds)
                 else:
-                    yield row, _copy(near, far, load, options.seconds, is_first=row == "s3-first")
+                    yield (
+                        row,
+                        _copy(line, near, far, load, options.seconds, is_first=row == "s3-first"),
+                    )
                 line.shape(0)
                 load.watch(near if is_import else far, time.monotonic(), START_SECONDS)
 
 
-def _copy(near, far, load, seconds_max, *, is_first):
+def _copy(line, near, far, load, seconds_max, *, is_first):
+    _wait_until_quiet(near)
     for site in (near, far):
         create_bucket(site, load.bucket)
     if is_first:
         load.write(near)
+    before = line.counts()
     near.api(
         "POST", "/api/rules/", {"name": load.bucket, "bucket": load.bucket, "region": ENDPOINT}
     )
-    started = _job_started(near, load.bucket)
+    started = _first_request(line, before)
     if not is_first:
         wait_until(near.jobs_are_done, START_SECONDS, "the empty bucket is copied")
         with near.paused():
@@ -151,23 +156,33 @@ def _copy(near, far, load, seconds_max, *, is_first):
     return load.watch(far, started, seconds_max)
 
 
-def _import(near, far, load, seconds_max):
+def _import(line, near, far, load, seconds_max):
+    _wait_until_quiet(near)
     create_bucket(far, load.bucket)
     load.write(far)
     order = {"bucket": load.bucket, "region": ENDPOINT, "reads_through": False}
+    before = line.counts()
     near.api("POST", "/api/imports/", order)
-    return load.watch(near, _job_started(near, load.bucket), seconds_max)
+    return load.watch(near, _first_request(line, before), seconds_max)
 
 
-def _job_started(site, bucket):
-    """Wait until the worker has taken up the job of a bucket, and return the time."""
+def _wait_until_quiet(site):
+    """Keep what is left of one row out of the next."""
+
+    def is_quiet():
+        jobs = site.api("GET", "/api/jobs/?kind=backfill&state=running")["results"]
+        stats = site.api("GET", "/api/cluster/replication")["stats"]
+        return not jobs and not stats["events_pending"]
+
+    wait_until(is_quiet, START_SECONDS, "nothing is being copied")
+
+
+def _first_request(line, before):
+    """Wait until the worker has begun to use the line, and return the time."""
     deadline = time.monotonic() + START_SECONDS
-    while time.monotonic() < deadline:
-        jobs = site.api("GET", f"/api/jobs/?bucket={bucket}")["results"]
-        if any(job["state"] != "waiting" for job in jobs):
-            return time.monotonic()
-        time.sleep(POLL_SECONDS)
-    raise TimeoutError(f"no job has started for {bucket}")
+    while line.counts() == before and time.monotonic() < deadline:
+        time.sleep(POLL_SECONDS / 5)
+    return time.monotonic()
 
 
 GROUPS = {
