@@ -8,7 +8,8 @@ import math
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from dataclasses import dataclass
+from contextvars import Context, copy_context
+from dataclasses import dataclass, field
 from types import TracebackType
 from typing import Self
 
@@ -90,6 +91,11 @@ class _Batch:
     answer: Future[tuple[int, list[ItemResult]]]
     on_answer: OnAnswer
     started_at: float
+    # An answer is logged during a later batch, but with the request id of its own.
+    context: Context = field(default_factory=copy_context)
+
+    def pass_on(self) -> None:
+        self.context.run(self.on_answer, *self.answer.result())
 
 
 class BatchesInFlight:
@@ -121,7 +127,7 @@ class BatchesInFlight:
             self.has_failed = bool(left)
             for batch in left:
                 if batch.answer.exception() is None and not self._is_ordered:
-                    batch.on_answer(*batch.answer.result())
+                    batch.pass_on()
 
     def is_empty(self) -> bool:
         return not self._batches
@@ -168,7 +174,7 @@ class BatchesInFlight:
             self._batches.remove(batch)
             step = 2 if clock.monotonic() - batch.started_at < SLOW_SECONDS else -1
             self._allowed = min(BATCHES_MAX, max(BATCHES_MIN, self._allowed + step))
-            batch.on_answer(*batch.answer.result())
+            batch.pass_on()
 
     def _has_room(self, contents: _Contents, limit: float) -> bool:
         client, others = client_for_overlap(self._sender), [b.contents for b in self._batches]

@@ -18,7 +18,6 @@ import random
 import threading
 from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextvars import copy_context
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
@@ -213,8 +212,8 @@ class _LaneFlow(throttling.Flow):
         super().__init__(lane, None, stopping.is_stopping, is_small=True)
         self._renewed_at = clock.monotonic()
 
-    def _checkpoint(self) -> None:
-        super()._checkpoint()
+    def checkpoint(self) -> None:
+        super().checkpoint()
         if clock.monotonic() - self._renewed_at > lanes.LEASE_SECONDS / 4:
             self._renewed_at = clock.monotonic()
             if not _save_progress(self.lane, {}):
@@ -384,8 +383,7 @@ class BatchPipeline:
         in_flight.start(
             batch.parcels,
             partial(self._new_flow().send, batch.send) if batch.parcels else lambda: (0, []),
-            # The outcome may be logged during a later batch, but with the request id of this one.
-            partial(copy_context().run, self._record_outcome, batch, clock.monotonic()),
+            partial(self._record_outcome, batch, clock.monotonic()),
             is_last=batch.is_last,
         )
         return not (in_flight.is_empty() and self._must_wait_for_limits())

@@ -9,7 +9,6 @@ import logging
 import random
 import threading
 from collections.abc import Collection, Iterable, Sequence
-from contextvars import copy_context
 from datetime import timedelta
 from functools import partial
 from itertools import takewhile
@@ -331,7 +330,7 @@ class _StreamTurn:
             is_small=self._stream.startswith(bandwidth_shares.SMALL),
         )
         request_ids.begin_batch()
-        record = partial(copy_context().run, self._record, needed, clock.monotonic())
+        record = partial(self._record, needed, clock.monotonic())
         flow.wait_for_budget()
         self._rows_in_flight.update(row.pk for row, _ in needed)
 

@@ -248,7 +248,7 @@ class Flow:
                     self._paced_bytes += len(piece)
                 lane_counters.count_sent(self.lane.pk, len(piece), waited_seconds)
                 start += len(piece)
-                self._checkpoint()
+                self.checkpoint()
 
     def send(self, send: Callable[[], tuple[int, T]]) -> tuple[int, T]:
         """Run a function that sends for this flow and returns its bytes and its results."""
@@ -300,7 +300,7 @@ class Flow:
             bounds = active_limits(self.lane, self._rule)
         return clock.monotonic() - began
 
-    def _checkpoint(self) -> None:
+    def checkpoint(self) -> None:
         """Once a second, save the progress and stop if an operator has paused the transfer."""
         if lane_counters.is_flush_due(self.lane.pk):
             # A large body may take hours, but the destination is answering.
