@@ -29,11 +29,15 @@ from replication.log.sending.link_breakers import LinkKey
 from replication.log.transfers import peer_versions, transfer_runs
 from rs3gw.common import clock
 
-BATCHES_MAX = 6
-# The bytes of so many full batches are allowed at first, and while answers are slow.
-BATCHES_MIN = 2
+BATCHES_MAX = 8
+# Batches that leave together would also be applied together, with the line empty meanwhile. So a
+# lane sends them a little faster than they are answered, and at first with this gap.
+FIRST_GAP_SECONDS = 0.15
+# The bytes of so many full batches are allowed at first; slow answers lower that to one.
+FIRST_BATCHES = 3
+POLL_SECONDS = 1.0
 SLOW_SECONDS = 3.0
-ROUND_TRIP_SECONDS_PER_BATCH = 0.015
+ROUND_TRIP_SECONDS_PER_BATCH = 0.012
 BATCH_BYTES = 4 * 2**20
 # Gets the bytes that were sent, and the results.
 OnAnswer = Callable[[int, list[ItemResult]], None]
@@ -91,6 +95,7 @@ class _Batch:
     answer: Future[tuple[int, list[ItemResult]]]
     on_answer: OnAnswer
     started_at: float
+    others_at_start: int
     # An answer is logged during a later batch, but with the request id of its own.
     context: Context = field(default_factory=copy_context)
 
@@ -105,12 +110,22 @@ class BatchesInFlight:
 
     Args:
         is_ordered: Answers are passed on in the order of their batches, and none after an error.
+        on_wait: Called every second while it waits.
     """
 
-    def __init__(self, sender: Sender, link: LinkKey, *, is_ordered: bool = False) -> None:
+    def __init__(
+        self,
+        sender: Sender,
+        link: LinkKey,
+        *,
+        is_ordered: bool = False,
+        on_wait: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._on_wait = on_wait
         self._sender, self._link, self._is_ordered = sender, link, is_ordered
         self._batches: list[_Batch] = []
-        self._allowed = BATCHES_MIN
+        self._allowed = FIRST_BATCHES
+        self._gap_seconds = FIRST_GAP_SECONDS
         self.has_failed = False
 
     def __enter__(self) -> Self:
@@ -139,6 +154,11 @@ class BatchesInFlight:
             contents = _Contents.of(parcels)
             while self._batches and not self._has_room(contents, limit):
                 self.wait_for_any()
+        while self._batches and self._is_ordered:
+            due_at = self._batches[-1].started_at + self._gap_seconds
+            if clock.monotonic() >= due_at:
+                break
+            self.wait_for_any(due_at - clock.monotonic())
 
     def start(
         self,
@@ -157,7 +177,9 @@ class BatchesInFlight:
         # Each caller has threads of its own, so small changes never queue behind large bodies.
         key = client.address, EVENTS.method, f"{EVENTS.path} {threading.get_ident()}"
         answer = peer_threads.start(key, send)
-        self._batches.append(_Batch(_Contents.of(parcels), answer, on_answer, clock.monotonic()))
+        self._batches.append(
+            _Batch(_Contents.of(parcels), answer, on_answer, clock.monotonic(), len(self._batches))
+        )
         if is_last:
             self.wait_for_all()
 
@@ -165,15 +187,18 @@ class BatchesInFlight:
         while self._batches:
             self.wait_for_any()
 
-    def wait_for_any(self, seconds_max: float | None = None) -> None:
-        """Pass on the answers that come next. The timeouts of the requests bound this wait."""
+    def wait_for_any(self, seconds_max: float = POLL_SECONDS) -> None:
+        """Pass on the answers that come next, if any come in this time."""
         awaited = self._batches[:1] if self._is_ordered else list(self._batches)
         if awaited:
             wait([batch.answer for batch in awaited], seconds_max, FIRST_COMPLETED)
+            self._on_wait()
         for batch in (batch for batch in awaited if batch.answer.done()):
             self._batches.remove(batch)
-            step = 2 if clock.monotonic() - batch.started_at < SLOW_SECONDS else -1
-            self._allowed = min(BATCHES_MAX, max(BATCHES_MIN, self._allowed + step))
+            seconds = clock.monotonic() - batch.started_at
+            self._gap_seconds = seconds / (max(batch.others_at_start, len(self._batches)) + 2)
+            step = 2 if seconds < SLOW_SECONDS else -1
+            self._allowed = min(BATCHES_MAX, max(1, self._allowed + step))
             batch.pass_on()
 
     def _has_room(self, contents: _Contents, limit: float) -> bool:

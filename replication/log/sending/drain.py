@@ -122,6 +122,13 @@ class LeasedLane:
         if self._is_changed and not _save_progress(self.lane, self._take_progress()):
             raise link_breakers.RequestNotSent(LEASE_LOST)
 
+    def keep_lease(self) -> None:
+        """Renew the lease during a slow batch; raise `TransferInterrupted` if it was lost."""
+        if clock.monotonic() - self._saved_at > lanes.LEASE_SECONDS / 4:
+            self._saved_at = clock.monotonic()
+            if not _save_progress(self.lane, {}):
+                raise TransferInterrupted
+
     def _finish_writing(self) -> None:
         """Wait for the save under way, so that an older cursor never replaces a newer one."""
         writing, self._writing = self._writing, None
@@ -208,16 +215,13 @@ class Batch:
 class _LaneFlow(throttling.Flow):
     """The flow of one batch. It renews the lease, which its bodies may outlast on a narrow line."""
 
-    def __init__(self, lane: Lane) -> None:
-        super().__init__(lane, None, stopping.is_stopping, is_small=True)
-        self._renewed_at = clock.monotonic()
+    def __init__(self, leased: LeasedLane) -> None:
+        super().__init__(leased.lane, None, stopping.is_stopping, is_small=True)
+        self._leased = leased
 
     def checkpoint(self) -> None:
         super().checkpoint()
-        if clock.monotonic() - self._renewed_at > lanes.LEASE_SECONDS / 4:
-            self._renewed_at = clock.monotonic()
-            if not _save_progress(self.lane, {}):
-                raise TransferInterrupted
+        self._leased.keep_lease()
 
 
 class BatchPipeline:
@@ -227,7 +231,9 @@ class BatchPipeline:
         self._leased, self._lane = leased, leased.lane
         self._route, self._sender = route, sender
         self._is_to_region = leased.lane.destination_kind == DestinationKind.REGION
-        self._in_flight = BatchesInFlight(sender, leased.link, is_ordered=True)
+        self._in_flight = BatchesInFlight(
+            sender, leased.link, is_ordered=True, on_wait=leased.keep_lease
+        )
         self._retries_in_flight: set[int] = set()
 
     def is_current(self) -> bool:
@@ -389,7 +395,7 @@ class BatchPipeline:
         return not (in_flight.is_empty() and self._must_wait_for_limits())
 
     def _new_flow(self) -> throttling.Flow:
-        return _LaneFlow(self._lane)
+        return _LaneFlow(self._leased)
 
     def _record_outcome(
         self, batch: Batch, started: float, sent_bytes: int, results: Sequence[ItemResult]

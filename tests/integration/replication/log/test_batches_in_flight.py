@@ -54,11 +54,11 @@ def test_changes_of_different_keys_overlap_and_are_recorded_in_order(in_flight):
 
 @pytest.mark.parametrize("events", [(DELETE_A, DELETE_A), (CREATE, DELETE_A), (DELETE_A, CREATE)])
 def test_changes_of_one_key_or_of_a_bucket_keep_their_order(in_flight, events):
-    assert not send_two(in_flight, events, [], seconds=0.1)
+    assert not send_two(in_flight, events, [], seconds=0.4)
 
 
 def test_batches_do_not_overlap_beyond_a_bandwidth_limit(in_flight):
-    assert not send_two(in_flight, (DELETE_A, DELETE_B), [], seconds=0.1, limit=600)
+    assert not send_two(in_flight, (DELETE_A, DELETE_B), [], seconds=0.4, limit=600)
 
 
 def test_lane_does_not_pass_a_batch_that_failed(in_flight):
