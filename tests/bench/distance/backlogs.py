@@ -14,10 +14,10 @@ LINE_BYTES_PER_SECOND = MBIT * 125_000
 # Title, then objects and their size: on a line without a limit, and on one of `MBIT`.
 ROWS = {
     "4k": ("4 KiB", (10_000, 4 * KIB), (10_000, 4 * KIB)),
-    "100k": ("100 KiB", (1200, 100 * KIB), (600, 100 * KIB)),
-    "500k": ("500 KiB", (500, 500 * KIB), (120, 500 * KIB)),
-    "3m": ("3 MiB", (100, 3 * MIB), (20, 3 * MIB)),
-    "large": ("one large object", (1, 384 * MIB), (1, 64 * MIB)),
+    "100k": ("100 KiB", (4000, 100 * KIB), (600, 100 * KIB)),
+    "500k": ("500 KiB", (2000, 500 * KIB), (120, 500 * KIB)),
+    "3m": ("3 MiB", (400, 3 * MIB), (20, 3 * MIB)),
+    "large": ("one large object", (1, 1024 * MIB), (1, 64 * MIB)),
 }
 PACKET_ROWS = ("100k", "3m", "large")
 FARTHEST_MS = 200

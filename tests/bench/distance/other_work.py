@@ -31,6 +31,7 @@ ROWS = {
     "import-large": "the same, one object of 256 MiB",
 }
 MANY, ONE = (600, 100 * KIB), (1, 256 * MIB)
+OF_MEMBERS = (4000, 100 * KIB)
 COMPARED = (10_000, 1)
 ENDPOINT = "archive"
 
@@ -58,9 +59,12 @@ def _members(line, manage, options):
         near, far = rs3gw_sites(line, manage=manage)
         far.env |= {name: near.env[name] for name in ("RS3GW_REGION", "RS3GW_CLUSTER_SECRET")}
         far.env["RS3GW_CLUSTER_SEED_NODES"] = near.address
+        far.env["RS3GW_HEAL_INTERVAL"] = "2s"
+        # As with old objects, no lane sends them beside the job.
+        near.env |= {"RS3GW_EVENT_RETENTION": "0s", "RS3GW_TRIM_INTERVAL": "1s"}
         with running([near]):
             create_bucket(near, BUCKET)
-            load = Load(*MANY)
+            load = Load(*OF_MEMBERS)
             load.write(near)
             with far:
                 for row in (
