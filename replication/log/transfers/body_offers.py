@@ -1,6 +1,7 @@
 """Asks a peer which bodies it needs, and sends those."""
 
 import contextlib
+import math
 from collections.abc import Collection, Iterator, Sequence
 
 from cluster import selectors as cluster_selectors
@@ -11,7 +12,7 @@ from replication.log import bodies
 from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
 from replication.log.errors import TransferInterrupted
 from replication.log.member_endpoints import EVENTS, WANTED_BODIES, OfferedBodies, WantedBodies
-from replication.log.transfers import transfer_runs
+from replication.log.transfers import bodies_under_way, transfer_runs
 from replication.log.transfers.body_transfers import Push, SentBytes
 from replication.log.transfers.stream_encoding import StreamEncoding
 from replication.log.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
@@ -25,7 +26,6 @@ OFFERED_MAX = 1000
 NEW_SECONDS = 2.0
 # Each lock is an open file.
 LOCKS_MAX = 32
-REGION_LOCK_BYTES_MIN = 32 * 2**20
 # While another transfer of a body is under way: how often to ask the member, and the lowest
 # rate that is waited for.
 MEMBER_POLL_SECONDS = 1.0
@@ -63,9 +63,23 @@ def send_bodies(
 def _push(
     client: PeerClient, offered: Sequence[Body], pacing: Pacing, coding: StreamEncoding | None
 ) -> SentBytes:
-    if not offered:
-        return SentBytes()
-    peer_threads.release_database()
+    # What has no limit does not wait for what has one.
+    peer, sent = (client.address, pacing.bytes_per_second() < math.inf), SentBytes()
+    while offered:
+        peer_threads.release_database()
+        with bodies_under_way.claim(peer, offered) as ours:
+            if ours:
+                sent = sent.plus(_offer_and_push(client, ours, pacing, coding))
+            elif pacing.must_end():
+                raise TransferInterrupted
+        done = set(ours)
+        offered = [body for body in offered if body not in done]
+    return sent
+
+
+def _offer_and_push(
+    client: PeerClient, offered: Sequence[Body], pacing: Pacing, coding: StreamEncoding | None
+) -> SentBytes:
     # The question may wait behind bodies on a slow line.
     answer = offer(client, offered, timeout_seconds=EVENTS.timeout_seconds)
     wanted = set(answer["wanted"])
@@ -141,10 +155,7 @@ def _groups(offered: Sequence[Body], count_max: int) -> list[Sequence[Body]]:
 
 
 def _needs_lock(client: PeerClient, body: Body) -> bool:
-    """A member gets a body from its write and from the lane; a region, only under several keys."""
-    return body[1] >= REGION_LOCK_BYTES_MIN or (
-        body[1] >= LARGE_BODY_BYTES_MIN and cluster_selectors.member(client.name) is not None
-    )
+    return body[1] >= LARGE_BODY_BYTES_MIN and cluster_selectors.member(client.name) is not None
 
 
 def _try_lock(client: PeerClient, body: Body, locks: contextlib.ExitStack) -> bool:
@@ -155,7 +166,7 @@ def _try_lock(client: PeerClient, body: Body, locks: contextlib.ExitStack) -> bo
 
 @contextlib.contextmanager
 def _sole_transfer(client: PeerClient, body: Body, pacing: Pacing) -> Iterator[bool]:
-    """Wait for this node's other transfer of a body to a peer; yield if it is still missing."""
+    """Wait for this node's other transfer of a body to a member; yield if it is still missing."""
     if not _needs_lock(client, body):
         yield True
         return

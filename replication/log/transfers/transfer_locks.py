@@ -1,4 +1,4 @@
-"""Keeps the processes of a node from sending one body to one peer twice at once."""
+"""Keeps the processes of a node from sending one body to one member twice at once."""
 
 from rs3gw.common.named_locks import NamedLock
 
@@ -8,7 +8,7 @@ LARGE_BODY_BYTES_MIN = 4 * 2**20
 
 
 class TransferLock(NamedLock):
-    """The lock for sending a body to a peer."""
+    """The lock for sending a body to a member."""
 
     def __init__(self, node_id: str, sha256: str) -> None:
         super().__init__(FILE_NAME, f"{node_id} {sha256}")

@@ -158,6 +158,19 @@ def test_lost_and_damaged_bodies_do_not_hold_up_others(line, size_bytes):
     assert not blobs.has_file(lost[0]) and not blobs.has_file(damaged[0])
 
 
+def test_body_that_is_under_way_is_not_sent_by_a_second_sender(line):
+    shared, other = line.add(50_000), line.add(50_000)
+
+    def meanwhile(chunks, _):
+        with pytest.raises(TransferInterrupted):
+            send_bodies(line, [shared, other], Pacing(must_end=lambda: line.has_arrived(other)))
+        return chunks
+
+    send_bodies(line, [shared], Pacing(paced=meanwhile))
+
+    assert line.has_arrived(shared) and line.has_arrived(other) and line.sent_bytes < 101_000
+
+
 def test_old_node_behind_a_balancer_gets_bodies_one_by_one(line):
     photo, line.has_old_node = line.add(50_000), True
     with pytest.raises(PeerRefused):
