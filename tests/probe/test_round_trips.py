@@ -60,7 +60,7 @@ def test_backlog_of_200_objects_shares_connections_and_round_trips(line, sites):
 
     # A busy machine makes requests smaller, and lets more probes pass meanwhile.
     assert used.connections <= OBJECTS / 4
-    assert used.round_trips <= OBJECTS * 3 / 4
+    assert used.round_trips < OBJECTS
     assert OBJECTS * SIZE_BYTES < used.size_bytes < 1.5 * OBJECTS * SIZE_BYTES
     assert differing(far, BUCKET, bodies) == []
 

@@ -9,7 +9,7 @@ requests come near their timeout.
 from dataclasses import dataclass
 
 KIB, MIB = 2**10, 2**20
-START_BYTES = 2 * MIB
+START_BYTES = MIB
 BYTES_MIN = 16 * KIB
 BYTES_MAX = 128 * MIB
 CONNECTIONS_MIN = 4
