@@ -159,7 +159,7 @@ def test_decompression_bomb_batch_is_rejected():
         wire(header(), b"more than it says"),
         wire(header(bodies=[["a", 9]]), b"less"),
         wire(header(through={"1": float("inf")})),
-        b"\x02\x00" + wire(header())[2:],
+        b"\x7f\x00" + wire(header())[2:],
         b"\x01\x00" + struct.pack(">I", 200_000) + b"[" * 200_000,
     ],
     ids=["events", "tail", "short", "infinite", "format", "nesting"],
