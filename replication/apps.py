@@ -9,7 +9,7 @@ class ReplicationConfig(AppConfig):
     verbose_name = "Replication"
 
     def ready(self) -> None:
-        from replication.regions import rule_owners
+        from replication.regions.agreed import rule_owners
         from replication.regions.grants import earlier_rules
         from replication.repair.anti_entropy import database_triggers
 

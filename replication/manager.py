@@ -13,7 +13,7 @@ from replication.log.writes import bandwidth_limits
 from replication.log.writes.bandwidth_limits import NodeBandwidth
 from replication.models import BucketReplicationConfig as Rule
 from replication.models import ReplicationRegion
-from replication.regions import reserved_destinations
+from replication.regions.agreed import reserved_destinations
 from replication.regions.conflicts import resolving
 from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes

@@ -7,12 +7,12 @@ from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
-from replication.regions import share_comparison
 from replication.regions.copying import mirror_digests
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission_queries
 from replication.regions.mirrors import missed_deletions, progress, region_catch_up, state_exchange
 from replication.regions.read_through import allowed_buckets, read_answers
+from replication.regions.sharing import share_comparison
 from replication.regions.sync_status import freshness, region_watch
 from replication.repair import peer_views as repair
 from replication.repair.anti_entropy import index_fingerprint

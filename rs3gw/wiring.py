@@ -32,15 +32,14 @@ from replication.log.receiving import applier, copy_on_join
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.models import Comparison, CopyKind, JobKind
-from replication.regions import (
-    applied_registers,
+from replication.regions import applied_registers
+from replication.regions.agreed import (
     bucket_copies,
     grant_rows,
     mirror_terms,
     own_people,
     pairing_keys,
     rule_owners,
-    share_agreements,
 )
 from replication.regions.conflicts import dismissals
 from replication.regions.connections import pairing
@@ -62,6 +61,7 @@ from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
 from replication.regions.rules import rule_draft
 from replication.regions.sending import region_routes
+from replication.regions.sharing import share_agreements
 from replication.regions.standby import held_changes, outgoing_settings
 from replication.regions.sync_status import region_watch, version_status
 from replication.repair import eviction, index_repair, returned_members, writer_ids

@@ -3,10 +3,10 @@
 from typing import Any
 
 from replication.log.writes.register_writes import put_register
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.failover import main_sites
 from replication.regions.failover.core import Decision, Phase
-from replication.regions.mirror_terms import Mirror
 from rs3gw.common import clock
 
 

@@ -6,7 +6,7 @@ from replication.log import bucket_state, registers, write_holds
 from replication.log.sending import throttling
 from replication.log.writes.bandwidth_limits import BANDWIDTH_SCOPE
 from replication.models import BandwidthLimit, RegionPairing
-from replication.regions import pairing_keys, region_rows, shared_rows
+from replication.regions.agreed import pairing_keys, region_rows, shared_rows
 from replication.regions.core.shares import (
     REGION_SCOPE,
     RULE_SCOPE,

@@ -11,7 +11,6 @@ from cluster.services import disk_space
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import CANARY, CANARY_PROBE_BYTES
 from replication.log.peer_views import UnknownBucket
-from replication.regions import share_agreements
 from replication.regions.connections import pairing
 from replication.regions.copying import copy_answers
 from replication.regions.mirrors import mirror_steps
@@ -34,6 +33,7 @@ from replication.regions.region_endpoints import (
     SealedKey,
     StrategyQuery,
 )
+from replication.regions.sharing import share_agreements
 from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace

@@ -4,7 +4,7 @@ from django.conf import settings
 
 from replication.log.status import link_samples
 from replication.models import UnconfirmedKey
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
 from replication.regions.conflicts import kept_bodies
 from replication.regions.copying import job_scheduler, resending, unchanged_copies
 from replication.regions.grants import late_claims

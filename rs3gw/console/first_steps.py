@@ -10,7 +10,7 @@ from django.views.decorators.http import require_POST
 
 from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.mirrors.api import PERMISSION as MIRROR_PERMISSION
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.buttons import Button

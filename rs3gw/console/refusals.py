@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from urllib.parse import urlencode
 
 from replication.models import RefusedBucket
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.openings import selectors
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.console.core.headline_and_findings import Finding

@@ -8,7 +8,7 @@ from django.conf import settings
 
 from replication.log.status.link_reports import LinkReport
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.sync_status.core.region_contact import ContactState
 from replication.regions.sync_status.region_watch import WatchReport
 from rs3gw.common import clock

@@ -20,7 +20,7 @@ from django.db import DatabaseError
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import entry_conversion
 from replication.log.notification_hooks import NOTIFY
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.standby.notifying_region import should_notify_locally
 from rs3gw.common import clock, database, hlc, identity, process_state
 from rs3gw.common.logs import request_ids

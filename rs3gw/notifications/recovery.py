@@ -15,7 +15,7 @@ from replication.log import bucket_state, entry_conversion, event_log
 from replication.log.status import member_progress
 from replication.log.writes import bucket_writes
 from replication.models import RegisterRevision, ReplicationEventRecord
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.standby.notifying_region import should_notify_locally
 from rs3gw.common import clock, hlc, identity, stopping
 from rs3gw.notifications import capture, queue

@@ -9,7 +9,7 @@ from django.conf import settings
 from replication.core.failure_causes import Cause
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
 from replication.regions.core.shares import TARGET_SCOPE, Share
 from replication.regions.gate.core.refusal import Refusal
 from rs3gw.common.crypto import secretbox

@@ -12,7 +12,7 @@ from django.http.response import HttpResponseBase
 
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_writes
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import (

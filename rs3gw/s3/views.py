@@ -12,7 +12,7 @@ from django.http.response import HttpResponseBase
 from replication.log.core.backpressure import decide_backpressure
 from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused, WritesHeld
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.repair import catch_up, index_repair
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError

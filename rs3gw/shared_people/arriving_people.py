@@ -15,7 +15,7 @@ from django.contrib.auth.models import User
 from replication.core.failure_causes import Cause
 from replication.log import registers
 from replication.models import AppliedActor, Register
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.shared_settings import NAME_TAKEN
 from rs3gw.people import services

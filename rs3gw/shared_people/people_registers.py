@@ -22,7 +22,7 @@ from cluster import selectors as cluster
 from replication.core.events import ReplicationEvent
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
 from replication.regions.core.shares import PERSON_SCOPE, Share
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox

@@ -18,7 +18,7 @@ from replication.core.events import ReplicationEvent
 from replication.log import registers
 from replication.log.writes import write_modes
 from replication.log.writes.register_writes import put_register
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
 from replication.regions.core.shares import FEATURE, TOKEN_SCOPE, Share
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail

@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 
 from replication.log.writes import bucket_writes
 from replication.models import SiteReport
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.connections import region_writes
 from replication.regions.failover import report_exchange
 from replication.regions.failover.core import BucketReport, RegionSummary

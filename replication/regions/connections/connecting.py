@@ -17,7 +17,8 @@ from cluster.rpc.membership_endpoints import PING
 from replication.core.rules import sort_by_priority
 from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, RegionKind, RegionTest, ReplicationRegion
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
+from replication.regions.agreed.region_rows import CREDENTIALS
 from replication.regions.connections import pairing
 from replication.regions.connections.region_writes import (
     S3Options,
@@ -27,7 +28,6 @@ from replication.regions.connections.region_writes import (
 from replication.regions.core.pairing_tokens import PairingToken
 from replication.regions.core.region_checks import Check, Verdict, clock_check, worst_verdict
 from replication.regions.region_endpoints import CHECK_INVITATION, INVITE_SCOPE
-from replication.regions.region_rows import CREDENTIALS
 from replication.regions.rules import destination_checks
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox

@@ -14,7 +14,7 @@ from cluster.rpc import call
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
 from replication.models import PairingInvite, ReplicationRegion
-from replication.regions import pairing_keys, share_agreements
+from replication.regions.agreed import pairing_keys
 from replication.regions.connections import region_writes
 from replication.regions.core.pairing_tokens import (
     ENDPOINTS_MAX,
@@ -31,6 +31,7 @@ from replication.regions.region_endpoints import (
     SealedKey,
 )
 from replication.regions.sending import region_routes
+from replication.regions.sharing import share_agreements
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError

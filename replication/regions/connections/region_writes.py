@@ -21,7 +21,8 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions import grant_rows, mirror_terms, share_agreements
+from replication.regions.agreed import grant_rows, mirror_terms
+from replication.regions.agreed.region_rows import CREDENTIALS, credentials_of, delete_waiting_work
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
 from replication.regions.core.shares import (
@@ -35,8 +36,8 @@ from replication.regions.core.shares import (
 from replication.regions.openings import services as openings
 from replication.regions.pauses import region_pauses
 from replication.regions.refusals import services as refusals
-from replication.regions.region_rows import CREDENTIALS, credentials_of, delete_waiting_work
 from replication.regions.rules.rule_writes import bucket_status, delete_rule
+from replication.regions.sharing import share_agreements
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 

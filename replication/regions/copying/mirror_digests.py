@@ -14,7 +14,7 @@ from replication.jobs.turns import Turn
 from replication.log.sending import event_transport
 from replication.log.writes.bucket_writes import setting_scope
 from replication.models import CopyJob, RefusedBucket, Register, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.copying.local_versions import Selection
 from replication.regions.region_endpoints import BUCKET_DIGESTS, BucketDigests, EqualBuckets
 from replication.regions.sending import region_routes

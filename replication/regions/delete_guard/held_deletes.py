@@ -34,7 +34,7 @@ from replication.models import (
     HeldDelete,
     HoldState,
 )
-from replication.regions import own_people
+from replication.regions.agreed import own_people
 from replication.regions.delete_guard import core, delete_counts
 from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
 from replication.regions.kept_back import bucket_past, marking

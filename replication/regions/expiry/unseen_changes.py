@@ -14,7 +14,7 @@ from cluster.rpc import call_many
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
 from replication.log.status import member_progress, selectors
 from replication.models import ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.failover import main_sites
 from replication.regions.failover.core import Phase
 from replication.regions.read_through import region_requests

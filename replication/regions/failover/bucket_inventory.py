@@ -19,9 +19,9 @@ from replication.models import (
     RegisterRevision,
 )
 from replication.models import BucketReplicationConfig as RuleRow
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.mirror_terms import Mirror
 from replication.regions.mirrors.mirror_rules import RulesTo, served_buckets
 from replication.regions.sync_status import remote_copies
 from rs3gw.common import cache, clock, commit_detection, process_state

@@ -26,7 +26,7 @@ from replication.models import (
     CopyKind,
     JobState,
 )
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.copying.coverage import is_relocating_copies
 from replication.regions.failover import (
     backlog_counts,

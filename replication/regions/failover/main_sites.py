@@ -16,7 +16,7 @@ from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log import bucket_owners, registers, write_holds
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions import mirror_terms, pairing_keys
+from replication.regions.agreed import mirror_terms, pairing_keys
 from replication.regions.core.shares import Share
 from replication.regions.failover.core import BucketReport, Decision, Phase, is_mirror_name, parse
 from replication.regions.read_through import allowed_buckets

@@ -8,7 +8,8 @@ from django.conf import settings
 
 from replication.log.status import selectors
 from replication.models import SiteReport
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
 from replication.regions.failover import bucket_inventory, main_sites
 from replication.regions.failover.backlog_counts import BacklogCounts
 from replication.regions.failover.bucket_inventory import Inventory
@@ -21,7 +22,6 @@ from replication.regions.failover.core import (
     parse,
     sum_reports,
 )
-from replication.regions.mirror_terms import WRITES_BOTH, Mirror
 from rs3gw.common import clock
 
 

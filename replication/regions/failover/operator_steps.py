@@ -9,7 +9,7 @@ from django.db import transaction
 from cluster import selectors as cluster
 from cluster.errors import PeerError
 from replication.log.errors import ControlError
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import lag_reports, main_sites, report_exchange, takeover_plan
 from replication.regions.failover.core import (

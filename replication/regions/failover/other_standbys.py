@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from django.conf import settings
 
 from replication.models import SiteReport
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.failover.core import RegionSummary, parse
-from replication.regions.mirror_terms import Mirror
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from django.conf import settings
 
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.failover.takeover_plan import FailoverBucket, FailoverPlan
 
 BUSY_BUCKETS_SHOWN = 10

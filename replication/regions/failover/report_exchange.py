@@ -17,7 +17,7 @@ from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport, link_breakers
 from replication.models import ReplicationRegion, SiteReport
-from replication.regions import mirror_terms, pairing_keys
+from replication.regions.agreed import mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.shares import Share
 from replication.regions.failover import bucket_inventory, lag_reports, main_sites, mirror_reports

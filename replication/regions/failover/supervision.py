@@ -18,7 +18,8 @@ from django.db import transaction
 from cluster.errors import PeerError
 from replication.log import registers, write_holds
 from replication.log.status import member_progress
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying.job_scheduler import is_assigned_to_this_node
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.failover import (
@@ -31,7 +32,6 @@ from replication.regions.failover import (
 )
 from replication.regions.failover.core import BucketReport, Decision, Phase, advance_failover
 from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
-from replication.regions.mirror_terms import Mirror
 from replication.regions.region_endpoints import DRILL, DrillStep
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.background_tasks import run_records

@@ -10,7 +10,8 @@ from django.conf import settings
 from django.db.models import Count
 
 from replication.models import DeleteHold, HoldState, SiteReport
-from replication.regions import mirror_terms, pairing_keys
+from replication.regions.agreed import mirror_terms, pairing_keys
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.shares import Share
 from replication.regions.failover import (
@@ -30,7 +31,6 @@ from replication.regions.failover.core import (
     is_mirror_name,
     parse,
 )
-from replication.regions.mirror_terms import Mirror
 from replication.repair.healing import body_health
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration

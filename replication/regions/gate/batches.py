@@ -16,7 +16,7 @@ from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.receiving import stand_ins
 from replication.models import RefusalCause
-from replication.regions import mirror_terms, pairing_keys, secrets_between_regions
+from replication.regions.agreed import mirror_terms, pairing_keys, secrets_between_regions
 from replication.regions.delete_guard import delete_counts
 from replication.regions.gate import (
     change_rights,

@@ -7,7 +7,7 @@ from django.conf import settings
 from replication.log import bucket_state
 from replication.log.writes import bucket_writes
 from replication.models import AppliedActor, Register
-from replication.regions import mirror_terms, pairing_keys
+from replication.regions.agreed import mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.core.shares import Share
 from replication.regions.gate import s3_rules

@@ -14,13 +14,13 @@ from replication.log import bucket_state, entry_conversion
 from replication.log.notification_hooks import NOTIFY
 from replication.log.writes import bucket_writes
 from replication.models import AppliedActor
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
 from replication.regions.delete_guard import delete_counts
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core import weakening
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
-from replication.regions.mirror_terms import WRITES_BOTH, Mirror
 from replication.regions.standby import held_changes
 from replication.regions.transforms.copy_policies import changed_setting_name
 from rs3gw.common import hlc

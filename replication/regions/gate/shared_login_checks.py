@@ -1,7 +1,7 @@
 """Refuses a shared login the changes of a copy that would be held if its region had sent them."""
 
 from replication.core.setting_table import SETTINGS, Standby
-from replication.regions import own_people
+from replication.regions.agreed import own_people
 from replication.regions.gate import mirror_changes
 from replication.regions.standby import held_changes
 from rs3gw.people.current_login import OwnPersonNeeded

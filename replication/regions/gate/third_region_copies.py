@@ -9,10 +9,10 @@ from django.conf import settings
 from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import THIRD_COPY_SCOPE, Mirror
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.gate.core.bucket_admission import Source
-from replication.regions.mirror_terms import THIRD_COPY_SCOPE, Mirror
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 

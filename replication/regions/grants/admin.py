@@ -5,7 +5,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from replication.models import ReplicationGrant
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
 from replication.regions.grants import services
 from rs3gw.common.web.admin import table, truncated_cell
 

@@ -7,7 +7,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.models import ReplicationGrant
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
 from replication.regions.grants import services
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation

@@ -19,7 +19,7 @@ from replication.models import (
     ReplicationGrant,
     Unsent,
 )
-from replication.regions import grant_rows, reserved_destinations
+from replication.regions.agreed import grant_rows, reserved_destinations
 from replication.regions.core.shares import Share, register_key
 from replication.regions.grants.core import ROOT
 from rs3gw.common import clock

@@ -21,7 +21,8 @@ from replication.models import (
     ReplicationRegion,
     Unsent,
 )
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
+from replication.regions.agreed.reserved_destinations import endpoint_aliases
 from replication.regions.grants.core import (
     ROOT,
     Usage,
@@ -31,7 +32,6 @@ from replication.regions.grants.core import (
     reserves_bucket,
 )
 from replication.regions.importing.core.import_plan import Options
-from replication.regions.reserved_destinations import endpoint_aliases
 from rs3gw.common import shared_state
 from rs3gw.common.errors import Rs3gwError
 

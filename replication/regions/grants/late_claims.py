@@ -9,7 +9,7 @@ from django.db.models import Exists, OuterRef
 
 from cluster import selectors as cluster
 from replication.models import ClaimedBucket, Unsent
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
 from replication.regions.grants import endpoint_buckets, services
 from rs3gw.common import clock, hlc
 

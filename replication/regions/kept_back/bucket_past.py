@@ -9,7 +9,7 @@ from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS
 from replication.log import bucket_state, registers
 from replication.log.writes.bucket_writes import setting_scope
 from replication.models import RegisterRevision
-from replication.regions import held_change_values
+from replication.regions.agreed import held_change_values
 from rs3gw.common import cache, process_state
 from rs3gw.storage.models import Bucket
 

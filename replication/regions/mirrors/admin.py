@@ -15,8 +15,8 @@ from django.urls import reverse
 from cluster.errors import PeerError
 from replication.log import registers
 from replication.models import PairingInvite
+from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
-from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.mirrors import (
     core,
     mirror_states,

@@ -7,9 +7,9 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.connections.api.pairing import InviteSerializer, PairingTokenSerializer
 from replication.regions.core.share_differences import Difference
-from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.mirrors import mirror_steps, progress, setting_checks
 from replication.regions.mirrors.progress import MirrorStatus
 from rs3gw.common.rest.api_access import Access

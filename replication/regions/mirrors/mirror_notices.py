@@ -6,7 +6,7 @@ from enum import StrEnum
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
 from replication.models import Register
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from rs3gw.storage import commit
 
 SCOPE = "mirror-notice"

@@ -16,11 +16,11 @@ from replication.core.rules import OnDeselect, Rule
 from replication.log.status import rule_index
 from replication.log.writes.register_writes import delete_register
 from replication.models import BucketReplicationConfig, ReplicationEventRecord, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import small_buckets
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror, new_rule_name
 from replication.regions.core.shares import RULE_SCOPE
-from replication.regions.mirror_terms import Mirror
 from replication.regions.mirrors import core
 from replication.regions.rules import rule_writes
 from replication.regions.rules.rule_writes import MirrorMark

@@ -7,11 +7,12 @@ from django.conf import settings
 from replication.log import registers
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.log.writes.write_modes import wait_for_members
-from replication.regions import mirror_terms, share_agreements
+from replication.regions.agreed import mirror_terms
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.shares import MIRROR_SHARES
 from replication.regions.gate import third_region_copies
 from replication.regions.mirrors.core import Offer, State, with_announced_standbys
+from replication.regions.sharing import share_agreements
 from rs3gw.common import clock
 from rs3gw.common.commit_detection import cached_while_quiet
 

@@ -9,9 +9,9 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
 from replication.regions.copying import local_versions
-from replication.regions.mirror_terms import WRITES_BOTH, Mirror
 from replication.regions.sending import region_routes
 from replication.regions.standby import held_changes, outgoing_settings
 from rs3gw.common import clock, hlc

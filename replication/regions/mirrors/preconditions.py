@@ -4,7 +4,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from rs3gw.common.commit_detection import cached_while_quiet
 
 FEATURE = "mirror"

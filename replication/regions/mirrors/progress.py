@@ -16,10 +16,10 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.log.sending import event_transport
 from replication.models import Refusal, RefusalCause, RefusedBucket, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.mirror_terms import Mirror
 from replication.regions.mirrors import (
     core,
     mirror_notices,

@@ -20,12 +20,13 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
-from replication.regions import mirror_terms, share_comparison
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import local_versions
-from replication.regions.mirror_terms import Mirror
 from replication.regions.mirrors import mirror_notices, missed_deletions
 from replication.regions.mirrors.mirror_notices import Kind, Notice
 from replication.regions.sending import region_routes
+from replication.regions.sharing import share_comparison
 from replication.regions.standby import unmirrored_deletes
 from rs3gw.common import clock, hlc, process_state
 from rs3gw.storage.models import ObjectVersion

@@ -3,9 +3,10 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from replication.regions import mirror_terms, share_comparison
+from replication.regions.agreed import mirror_terms
 from replication.regions.core.share_differences import Difference
 from replication.regions.mirrors.progress import NoSuchMirror
+from replication.regions.sharing import share_comparison
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,12 +12,12 @@ from cluster.rpc import JSON_OBJECT, Endpoint, call, json_of
 from cluster.rpc.membership_endpoints import PING
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
-from replication.regions import share_agreements
 from replication.regions.core.shares import MIRROR_SHARES
 from replication.regions.mirrors import core, mirror_notices, mirror_states, preconditions
 from replication.regions.mirrors.core import State
 from replication.regions.mirrors.mirror_notices import Kind, Notice
 from replication.regions.sending import region_routes
+from replication.regions.sharing import share_agreements
 from rs3gw.audit import services as audit
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError

@@ -3,7 +3,7 @@
 import logging
 
 from replication.log.status import member_progress
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.copying import job_scheduler
 from replication.regions.mirrors import (
     lasting_differences,

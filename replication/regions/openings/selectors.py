@@ -6,7 +6,7 @@ from datetime import datetime
 
 from replication.log.bucket_owners import current_owners
 from replication.models import BucketOpening, Refusal, RefusalCause, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.openings.services import has_bucket_owner_changed
 from replication.regions.refusals import services as refusals
 from replication.regions.refusals.core import (

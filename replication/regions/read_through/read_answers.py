@@ -14,7 +14,8 @@ from replication.core.events import ReplicationEvent
 from replication.core.rules import Rule, choose_rule, sort_by_priority
 from replication.log import bodies, entry_conversion
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
+from replication.regions.agreed.secrets_between_regions import seal_for_region
 from replication.regions.read_through.region_requests import serve_encrypted
 from replication.regions.region_endpoints import (
     READ_ENTRY,
@@ -23,7 +24,6 @@ from replication.regions.region_endpoints import (
     EntryRequest,
     PieceRequest,
 )
-from replication.regions.secrets_between_regions import seal_for_region
 from replication.regions.transforms.core import event_rewriting
 from replication.repair import read_repair
 from rs3gw.storage import selectors

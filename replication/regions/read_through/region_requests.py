@@ -13,7 +13,7 @@ from replication.log.core import encrypted_streams
 from replication.log.sending import event_transport
 from replication.log.transfers.stream_encoding import StreamEncoding
 from replication.models import ReplicationRegion
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
 from replication.regions.sending import region_routes
 
 # An unreachable address is skipped for this long, so that not every client waits for it.

@@ -12,7 +12,8 @@ from replication.log import entry_conversion
 from replication.log.bodies import prepend_chunk
 from replication.log.errors import ReadRefused
 from replication.log.status.selectors import applied_ranges
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
+from replication.regions.agreed.secrets_between_regions import unseal_from_region
 from replication.regions.gate import change_rights, destination_buckets
 from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.read_through import region_requests
@@ -24,7 +25,6 @@ from replication.regions.region_endpoints import (
     EntryRequest,
     PieceRequest,
 )
-from replication.regions.secrets_between_regions import unseal_from_region
 from rs3gw.common import clock, crowd
 from rs3gw.storage import key_heads, selectors
 from rs3gw.storage.core.objects import NULL_VERSION, Entry

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from replication.core.rules import Rule
 from replication.log import bucket_owners
 from replication.log.errors import ControlError
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.core.mirror_rule_checks import (
     describe_copy_changes,
     exclusion_hint,

@@ -11,7 +11,7 @@ from replication.core.rules import OnDeselect, Rule
 from replication.log import bucket_owners
 from replication.log.errors import ControlError, StaleEdit
 from replication.models import BucketReplicationConfig, RegisterRevision, ReplicationRegion
-from replication.regions import rule_owners
+from replication.regions.agreed import rule_owners
 from replication.regions.core.shares import Share, register_key
 from replication.regions.rules.core.rule_wording import (
     SINCE,

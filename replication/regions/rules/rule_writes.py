@@ -21,7 +21,7 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions import reserved_destinations, rule_owners, shared_rows
+from replication.regions.agreed import reserved_destinations, rule_owners, shared_rows
 from replication.regions.copying.copy_removal import serialize_rule
 from replication.regions.core.shares import RULE_SCOPE, Share, register_key
 from replication.regions.read_through import allowed_buckets

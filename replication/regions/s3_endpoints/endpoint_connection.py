@@ -16,7 +16,7 @@ from replication.log.core.circuit_breaker import Outcome
 from replication.log.errors import DestinationRefused, EventRefused
 from replication.log.sending import throttling
 from replication.models import ReplicationRegion
-from replication.regions import pairing_keys, region_rows
+from replication.regions.agreed import pairing_keys, region_rows
 from replication.regions.core.shares import Share
 from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, first_reachable
 from replication.regions.s3_endpoints.errors import headers_of, ignoring, is_bucket_missing

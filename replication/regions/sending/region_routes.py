@@ -14,7 +14,7 @@ from replication.log.senders import OutgoingEvent, Route, Select, Sender
 from replication.log.sending import event_transport
 from replication.log.status import rule_index
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.kept_back.delete_notices import choose_notice

@@ -19,9 +19,9 @@ from replication.log.sending import event_transport
 from replication.log.sending.event_transport import PeerSender, send_bodies_and_batch
 from replication.log.status import member_progress
 from replication.log.transfers.stream_encoding import encoding_for
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.secrets_between_regions import seal_for_region
 from replication.regions.refusals import refused_buckets
-from replication.regions.secrets_between_regions import seal_for_region
 from replication.regions.transforms import body_transforms, copy_policies
 from replication.regions.transforms.core import event_rewriting
 from rs3gw.common import database

@@ -8,7 +8,7 @@ from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.writes import bucket_writes, write_modes
-from replication.regions import own_people
+from replication.regions.agreed import own_people
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import (
     APPROVED,

@@ -15,8 +15,8 @@ from replication.log import bucket_state, registers, write_holds
 from replication.log.writes.bucket_writes import setting_scope
 from replication.log.writes.register_writes import put_register
 from replication.models import Register
-from replication.regions import held_change_values, mirror_terms
-from replication.regions.held_change_values import any_held_change, register_name
+from replication.regions.agreed import held_change_values, mirror_terms
+from replication.regions.agreed.held_change_values import any_held_change, register_name
 from rs3gw.common import cache, clock, hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket

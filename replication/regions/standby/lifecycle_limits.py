@@ -10,7 +10,7 @@ from typing import NamedTuple
 from django.conf import settings
 
 from replication.models import AppliedActor, DeleteHold, HoldState, Register
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.delete_guard import delete_counts
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import APPROVED, DELETION, LIFECYCLE

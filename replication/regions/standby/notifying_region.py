@@ -2,8 +2,8 @@
 
 from replication.core.events import NOTIFIED, ReplicationEvent
 from replication.log import entry_conversion
-from replication.regions import mirror_terms
-from replication.regions.mirror_terms import WRITES_BOTH
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import WRITES_BOTH
 from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket
 

@@ -12,8 +12,8 @@ from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state, registers
 from replication.log.writes import bucket_writes
 from replication.models import Register, RegisterRevision
-from replication.regions import mirror_terms
-from replication.regions.mirror_terms import WRITES_BOTH, Mirror
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
 from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket
 

@@ -2,7 +2,7 @@
 
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log.writes import bucket_writes
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.standby import held_changes
 from rs3gw.storage.models import Bucket
 

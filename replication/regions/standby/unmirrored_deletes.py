@@ -10,8 +10,8 @@ from typing import NamedTuple
 from django.conf import settings
 
 from replication.log.status import member_progress
-from replication.regions import mirror_terms
-from replication.regions.mirror_terms import Mirror
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
 from rs3gw.common import hlc
 from rs3gw.storage import commit, versions
 from rs3gw.storage.core.copy_wanted import HERE

@@ -24,7 +24,7 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.copying.coverage import incomplete_rules
 from replication.regions.core.drill_names import DRILL_PREFIX
 from rs3gw.common import clock

@@ -12,7 +12,7 @@ from django.conf import settings
 
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config.core.document import BadField, Fields, SectionSchema, coerce_fields
 from rs3gw.config.core.plan import Action, Change

@@ -1,6 +1,6 @@
 """Grants, each named `REGION/ACCOUNT`."""
 
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
 from replication.regions.grants import services
 from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change

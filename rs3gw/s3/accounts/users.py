@@ -15,7 +15,7 @@ from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.writes import register_writes
 from replication.models import Register
-from replication.regions import grant_rows, rule_owners
+from replication.regions.agreed import grant_rows, rule_owners
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets

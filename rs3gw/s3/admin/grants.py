@@ -9,7 +9,7 @@ from django.http import HttpRequest, HttpResponse
 
 from replication.log.errors import ControlError
 from replication.models import ReplicationGrant
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
 from replication.regions.grants import services
 from replication.regions.grants.admin import buckets_text, origin_text
 from replication.regions.grants.core import ROOT

@@ -24,9 +24,9 @@ from cluster import selectors as cluster_selectors
 from replication.log.errors import WriteRefused, WritesHeld
 from replication.log.writes import bucket_consistency, multipart_uploads, object_writes
 from replication.log.writes.object_writes import DeleteRequest
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.held_change_values import DELETION
 from replication.regions.expiry.expiry_waits import ChangesUnseen, ExpiryWaits
-from replication.regions.held_change_values import DELETION
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.regions.standby import held_changes
 from replication.regions.standby.lifecycle_limits import ExpiryLimit

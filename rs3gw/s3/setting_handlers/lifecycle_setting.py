@@ -8,7 +8,7 @@ from typing import Any
 
 from django import forms
 
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.s3.lifecycle.core import expiry_decisions

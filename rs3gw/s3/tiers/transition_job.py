@@ -20,7 +20,7 @@ from replication.log import bodies, tiered_bodies
 from replication.log.core.body_placement import BodyAction
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, HealingJob, JobKind, StorageClass, UnusedCopy
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.importing.import_jobs import is_exact_import_open
 from replication.repair.healing import body_checks, body_requests, fetch_and_rebalance
 from replication.repair.healing.healing_jobs import REGULAR_TRANSITIONS

@@ -9,7 +9,7 @@ from replication.log import bucket_state, write_holds
 from replication.log.errors import WritesHeld
 from replication.log.writes import object_writes
 from replication.log.writes.register_writes import delete_register, put_register
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from rs3gw.common import clock, hlc
 from rs3gw.storage import clock_shards, selectors
 from rs3gw.storage.core.siblings import Stamp

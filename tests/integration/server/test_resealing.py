@@ -17,11 +17,12 @@ from django.core.management import call_command
 from django.db import connection
 
 from replication.models import PairingInvite, Register, ReplicationEventRecord, ReplicationRegion
-from replication.regions import pairing_keys, region_rows, share_agreements
+from replication.regions.agreed import pairing_keys, region_rows
 from replication.regions.connections import pairing, region_writes
 from replication.regions.connections.pairing import invite_secrets
 from replication.regions.connections.region_writes import S3Options, save_s3_region
 from replication.regions.core.pairing_tokens import PairingKeys
+from replication.regions.sharing import share_agreements
 from rs3gw.alerts import alert_registers
 from rs3gw.alerts import services as alerts
 from rs3gw.alerts.models import AlertChannel

@@ -16,7 +16,6 @@ from django.views.decorators.http import require_POST
 from replication.core.region import is_node_address
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
-from replication.regions import share_agreements
 from replication.regions.connections import region_writes
 from replication.regions.connections.admin.connect_page import VERDICTS
 from replication.regions.connections.connecting import overall_verdict, run_region_test
@@ -32,6 +31,7 @@ from replication.regions.core.shares import (
 )
 from replication.regions.grants.admin import grants_table
 from replication.regions.openings.admin import incoming_context
+from replication.regions.sharing import share_agreements
 from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page, table, truncated_cell
 from rs3gw.storage.models import EndpointCapabilities

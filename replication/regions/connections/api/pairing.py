@@ -8,12 +8,12 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.models import ReplicationRegion
-from replication.regions import share_agreements
 from replication.regions.connections import pairing
 from replication.regions.connections.api.regions import RegionSerializer
 from replication.regions.connections.pairing import EXPIRES_SECONDS, EXPIRES_SECONDS_MAX
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
 from replication.regions.core.shares import HOMED, MEANINGS, OfferDecision, OfferStatus, Share
+from replication.regions.sharing import share_agreements
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
 

@@ -4,8 +4,8 @@ import argparse
 from dataclasses import asdict, replace
 from typing import Any
 
+from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.connections.pairing import EXPIRES_SECONDS
-from replication.regions.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.mirrors import mirror_steps, progress, setting_checks
 from replication.regions.mirrors.api import MirrorSerializer
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, read_secret

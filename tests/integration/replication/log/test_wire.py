@@ -20,7 +20,7 @@ from replication.log.transfers.body_offers import send_bodies
 from replication.log.transfers.stream_encoding import StreamEncoding, encoding_for
 from replication.log.transfers.transfer_runs import Pacing
 from replication.models import ReplicationRegion
-from replication.regions import pairing_keys
+from replication.regions.agreed import pairing_keys
 from replication.regions.connections import region_writes
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import blobs

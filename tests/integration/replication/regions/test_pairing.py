@@ -11,11 +11,12 @@ from replication.log.errors import ControlError
 from replication.log.event_log import read_after
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.models import PairingInvite, RegionPairing, Register, ReplicationRegion
-from replication.regions import pairing_keys, secrets_between_regions, share_agreements
+from replication.regions.agreed import pairing_keys, secrets_between_regions
 from replication.regions.connections import connecting, pairing
 from replication.regions.core.pairing_tokens import PairingToken
 from replication.regions.region_endpoints import SHARES
 from replication.regions.sending import region_routes
+from replication.regions.sharing import share_agreements
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.models import AccessKey

@@ -13,13 +13,14 @@ from replication.log.sending import event_transport
 from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import CONTROL_SHARD
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
-from replication.regions import pairing_keys, secrets_between_regions, share_agreements
+from replication.regions.agreed import pairing_keys, secrets_between_regions
+from replication.regions.agreed.region_rows import credentials_of
 from replication.regions.connections import region_writes
 from replication.regions.connections.region_writes import S3Options, save_s3_region
 from replication.regions.copying import job_scheduler
-from replication.regions.region_rows import credentials_of
 from replication.regions.rules import rule_writes
 from replication.regions.sending import region_routes
+from replication.regions.sharing import share_agreements
 from rs3gw.common import clock, hlc
 from rs3gw.common.crypto import secretbox
 

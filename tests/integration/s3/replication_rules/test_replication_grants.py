@@ -20,7 +20,7 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
 from replication.regions.connections import region_writes
 from replication.regions.grants import earlier_rules, services
 from replication.regions.rules import rule_writes

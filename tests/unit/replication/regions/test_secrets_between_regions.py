@@ -3,7 +3,7 @@
 import pytest
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.regions import secrets_between_regions
+from replication.regions.agreed import secrets_between_regions
 from rs3gw.common.crypto import keyring
 from rs3gw.common.errors import SealError
 

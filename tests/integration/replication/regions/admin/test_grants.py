@@ -6,7 +6,7 @@ from django.urls import reverse
 
 from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig
-from replication.regions import grant_rows
+from replication.regions.agreed import grant_rows
 from replication.regions.connections import region_writes
 from replication.regions.grants import services
 from replication.regions.rules import rule_writes

@@ -18,7 +18,6 @@ from replication.models import (
     ReplicationEventRecord,
     ReplicationRegion,
 )
-from replication.regions import share_agreements
 from replication.regions.failover import (
     drill_buckets,
     drills,
@@ -32,6 +31,7 @@ from replication.regions.failover.core import Decision, Phase
 from replication.regions.failover.drill_run import DrillRun
 from replication.regions.region_endpoints import FAILOVER
 from replication.regions.rules import rule_writes
+from replication.regions.sharing import share_agreements
 from rs3gw.alerts import measuring
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock

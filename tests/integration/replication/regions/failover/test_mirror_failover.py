@@ -8,7 +8,7 @@ from replication.jobs import turns
 from replication.log.errors import ControlError, CreationRefused
 from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationRegion, SiteReport
-from replication.regions import mirror_terms, share_agreements
+from replication.regions.agreed import mirror_terms
 from replication.regions.failover import (
     main_sites,
     mirror_reports,
@@ -20,6 +20,7 @@ from replication.regions.failover import (
 from replication.regions.failover.core import Phase
 from replication.regions.region_endpoints import COPIES
 from replication.regions.rules import rule_writes
+from replication.regions.sharing import share_agreements
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.storage import selectors

@@ -17,7 +17,7 @@ from replication.log.status import selectors
 from replication.log.writes import bandwidth_limits, bucket_writes, object_writes
 from replication.log.writes.register_writes import put_register
 from replication.models import BucketReplicationConfig, DeleteHold, ReplicationRegion
-from replication.regions import rule_owners
+from replication.regions.agreed import rule_owners
 from replication.regions.connections import region_writes
 from replication.regions.delete_guard import delete_counts, held_deletes
 from replication.regions.read_through import (

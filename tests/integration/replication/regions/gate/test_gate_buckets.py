@@ -12,11 +12,11 @@ from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes, object_writes
 from replication.models import Refusal, ReplicationRegion
-from replication.regions import share_agreements
 from replication.regions.connections import region_writes
 from replication.regions.gate import permission_queries
 from replication.regions.openings import services as openings
 from replication.regions.rules import rule_writes
+from replication.regions.sharing import share_agreements
 from rs3gw.s3.core.policies import acl
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders

@@ -9,7 +9,7 @@ from replication.core.events import MIRRORED
 from replication.log.writes import bucket_writes, history_period, object_writes
 from replication.log.writes.register_writes import delete_register
 from replication.models import CopyJob, ReplicationEventRecord, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.copying.job_scheduler import start_resync
 from replication.regions.delete_guard.held_deletes import put_delete_guard
 from replication.regions.rules.rule_writes import save_rule

@@ -7,7 +7,7 @@ import pytest
 from replication.log.member_endpoints import DIGEST, READ_REGISTERS
 from replication.log.receiving import copy_on_join
 from replication.models import Comparison, Register, RegisterRevision
-from replication.regions import own_people
+from replication.regions.agreed import own_people
 from replication.repair.anti_entropy import index_comparison, index_queries
 from rs3gw.people import services as people
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work

@@ -18,8 +18,8 @@ from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import CONTROL_SHARD, put_register
 from replication.models import Lane, ReplicationRegion
-from replication.regions import share_agreements, share_comparison
 from replication.regions.gate import shared_settings
+from replication.regions.sharing import share_agreements, share_comparison
 from rs3gw.common.crypto import secretbox
 from rs3gw.notifications import status, targets
 from rs3gw.people import services

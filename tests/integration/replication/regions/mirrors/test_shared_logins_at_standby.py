@@ -5,7 +5,7 @@ from django.contrib.auth.models import User
 from django.test import Client
 from django.urls import reverse
 
-from replication.regions import own_people
+from replication.regions.agreed import own_people
 from replication.repair import log_and_tombstone_cleanup
 from rs3gw.people import services as people
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work

@@ -22,7 +22,7 @@ from replication.models import (
     StorageClass,
     UnconfirmedKey,
 )
-from replication.regions import grant_rows, rule_owners
+from replication.regions.agreed import grant_rows, rule_owners
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared

@@ -10,7 +10,7 @@ from django.db.models import Q
 
 from replication.log import registers
 from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
-from replication.regions import pairing_keys, region_rows
+from replication.regions.agreed import pairing_keys, region_rows
 from replication.regions.core import shares
 from replication.regions.core.shares import HOMED, SHARED_SCOPE, Offer, OfferDecision, Share
 

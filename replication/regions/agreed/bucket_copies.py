@@ -12,7 +12,7 @@ from django.db.models import Q
 
 from replication.log import registers
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover.core import Decision, parse
 from rs3gw.storage import selectors, usage

@@ -8,7 +8,8 @@ from typing import Any
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
 from replication.models import Register, StorageClass
-from replication.regions import mirror_terms, pairing_keys, share_agreements
+from replication.regions.agreed import mirror_terms, pairing_keys
+from replication.regions.agreed.secrets_between_regions import convert_secrets
 from replication.regions.core import share_differences, shares
 from replication.regions.core.share_differences import CLASS_SCOPE, KINDS, Difference, Summary
 from replication.regions.core.shares import PERSON_SCOPE, TARGET_SCOPE, TOKEN_SCOPE
@@ -19,7 +20,7 @@ from replication.regions.region_endpoints import (
     SettingNames,
     SettingSummaries,
 )
-from replication.regions.secrets_between_regions import convert_secrets
+from replication.regions.sharing import share_agreements
 from rs3gw.common.crypto import secretbox
 
 __all__ = ["Difference"]

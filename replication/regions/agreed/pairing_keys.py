@@ -13,7 +13,7 @@ from django.conf import settings
 from replication.core.events import REGISTER_KINDS, ReplicationEvent
 from replication.log import registers
 from replication.models import RegionPairing, ReplicationRegion
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from replication.regions.core import shares
 from replication.regions.core.pairing_tokens import PairingKeys
 from replication.regions.core.shares import Share

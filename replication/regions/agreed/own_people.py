@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from django.conf import settings
 
-from replication.regions import mirror_terms
+from replication.regions.agreed import mirror_terms
 from rs3gw.common import clock
 from rs3gw.people import current_login
 from rs3gw.storage.models import Bucket

@@ -27,7 +27,7 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
-from replication.regions import mirror_terms, pairing_keys, shared_rows
+from replication.regions.agreed import mirror_terms, pairing_keys, shared_rows
 from replication.regions.core import shares as core
 from replication.regions.core.pairing_tokens import PairingKeys
 from replication.regions.core.shares import HOMED, SHARED_SCOPE, OfferDecision, Share, Shares

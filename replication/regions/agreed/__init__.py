@@ -1,0 +1,1 @@
+"""What this region has agreed with others, as the features above read it."""

@@ -1,0 +1,1 @@
+"""Agrees with paired regions on shared accounts and settings, and compares them."""
