@@ -36,6 +36,7 @@ from replication.regions import applied_registers
 from replication.regions.agreed import (
     bucket_copies,
     grant_rows,
+    mirror_notices,
     mirror_terms,
     own_people,
     pairing_keys,
@@ -54,7 +55,7 @@ from replication.regions.failover import drills, main_sites, report_exchange
 from replication.regions.gate import s3_rules, shared_login_checks, shared_settings
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
-from replication.regions.mirrors import mirror_notices, mirror_states
+from replication.regions.mirrors import mirror_states
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
@@ -169,6 +170,7 @@ def _connect_log() -> None:
     region_hooks.start_resync.connect(partial(start_resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
     region_hooks.mirror_holds.connect(held_changes.write_hold_lookup)
+    region_hooks.mirror_reasons.connect(mirror_terms.reason_lookup)
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)
     report_exchange.count_unreturned_writes.connect(bucket_copies.counts_missing_at_source)
     region_hooks.gate.connect(Gate)

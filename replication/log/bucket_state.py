@@ -31,7 +31,7 @@ from replication.log.core.bucket_names import (
 from replication.log.status import selectors
 from replication.models import AppliedActor
 from rs3gw.common import clock, hlc
-from rs3gw.common.database import execute, fetch_all, fetch_one
+from rs3gw.common.database import fetch_all, fetch_one
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import bucket_rows, commit
 from rs3gw.storage import selectors as storage_selectors
@@ -54,7 +54,6 @@ _IS_NAME_USED = (
     "UNION ALL SELECT 1 FROM replication_register WHERE scope = %s"
 )
 _LOCK_NAME = "SELECT pg_advisory_xact_lock(hashtext('bucket'), hashtext(%s))"
-_SET_HOLD = "UPDATE storage_bucket SET writes_held_for = %s WHERE id = %s"
 _UNKNOWN = Stamp(0, 0, 0)
 SHARD_MASK = 0xFF
 _SERVED = frozenset({FamilyState.LIVE, FamilyState.DELETE_CONFLICT})
@@ -127,9 +126,7 @@ def _insert_first_generation(
     bucket = bucket_rows.insert_bucket(
         name=name, incarnation=UUID(incarnation), owner=owner, region=region, stamp=stamp
     )
-    if hold := write_holds.effective_hold_region(bucket, owner):
-        bucket.writes_held_for = hold
-        execute(_SET_HOLD, (hold, bucket.pk))
+    write_holds.update_bucket(bucket, owner)
     return bucket
 
 
@@ -369,11 +366,11 @@ def _save_family_rows(family: BucketFamily, rows: Mapping[str, Bucket], name: st
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
-        writes_held_for=write_holds.effective_hold_region(shown, family.owner),
         **registers.bucket_row_columns(
             [f"bucket:{generation}" for generation in undeleted or [family.home]]
         ),
     )
+    write_holds.update_bucket(shown, family.owner)
 
 
 def _generation_from_row(row: Bucket, name: str) -> BucketGeneration:

@@ -46,6 +46,8 @@ start_resync: Slot[[str], object] = Slot()
 accepted_secrets: Slot[[str], Sequence[str]] = Slot()
 # Returns a function of a bucket and its own write hold, which gives the hold that is in effect.
 mirror_holds: Slot[[], Callable[[Bucket, str], str]] = Slot()
+# Returns a function that decides the `mirror_reasons` of a bucket.
+mirror_reasons: Slot[[], Callable[[Bucket], str]] = Slot()
 # Raises an error if a bucket of this name must be created in another region.
 check_new_bucket: Slot[[str], None] = Slot()
 gate: Slot[[Batch, str], Gate] = Slot()

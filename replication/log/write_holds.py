@@ -2,12 +2,12 @@
 
 A hold is a register under the bucket's name, and applies to the buckets of the account that had the
 name then. The buckets of a mirror need none: their hold follows from the mirror. Every write needs
-the result, so the bucket's row has it: `Bucket.writes_held_for`. Changes that arrive from other
-regions are not refused.
+the result, so the bucket's row has it: `writes_held_for`, beside its `mirror_reasons`. Changes that
+arrive from other regions are not refused.
 """
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from replication.log import bucket_owners, region_hooks, registers
 from rs3gw.common import cache, database
@@ -17,9 +17,9 @@ from rs3gw.storage.models import Bucket
 SCOPE = "write-hold"
 HoldOf = Callable[[Bucket, str], str]
 UPDATE_ROWS = 900
-_SET_HOLD = (
-    "UPDATE storage_bucket SET writes_held_for = %s, settings_revision = settings_revision + 1 "
-    "WHERE id IN ({})"
+_UPDATE = (
+    "UPDATE storage_bucket SET mirror_reasons = %s, writes_held_for = %s, "
+    "settings_revision = settings_revision + 1 WHERE id IN ({})"
 )
 
 
@@ -43,30 +43,37 @@ def _region_from_register(
     return region if owner is None or held_owner in ("", owner) else ""
 
 
-def effective_hold_region(bucket: Bucket, owner: str) -> str:
-    """Return the region that accepts a bucket's writes instead of this one; "" if none does."""
-    return region_hooks.mirror_holds()(bucket, region_named_by_hold(bucket.name, owner))
+def update_bucket(bucket: Bucket, owner: str) -> None:
+    """Bring a bucket that was made, merged or renamed up to date, and its row."""
+    _update([(bucket, region_named_by_hold(bucket.name, owner))])
 
 
 def apply_hold(bucket_name: str, value: registers.Value) -> None:
-    own_hold, hold_of = _region_from_register(value, bucket_name), region_hooks.mirror_holds()
-    for bucket in Bucket.objects.filter(name=bucket_name):
-        _set_write_hold([bucket.pk], hold_of(bucket, own_hold))
+    own_hold = _region_from_register(value, bucket_name)
+    _update((bucket, own_hold) for bucket in Bucket.objects.filter(name=bucket_name))
 
 
 def update_buckets() -> None:
     """Bring the rows of all buckets up to date; this writes only those that change."""
-    hold_of, own_holds = region_hooks.mirror_holds(), registers.read_all([SCOPE])
-    changed: dict[str, list[int]] = defaultdict(list)
-    for bucket in selectors.primary_buckets():
-        own_hold = _region_from_register(own_holds.get(bucket.name), bucket.name, bucket.owner)
-        if (region := hold_of(bucket, own_hold)) != bucket.writes_held_for:
-            changed[region].append(bucket.pk)
-    for region, keys in changed.items():
+    own_holds = registers.read_all([SCOPE])
+    _update(
+        (one, _region_from_register(own_holds.get(one.name), one.name, one.owner))
+        for one in selectors.primary_buckets()
+    )
+
+
+def _update(with_own_holds: Iterable[tuple[Bucket, str]]) -> None:
+    reasons_of, hold_of = region_hooks.mirror_reasons(), region_hooks.mirror_holds()
+    changed: dict[tuple[str, str], list[int]] = defaultdict(list)
+    for bucket, own_hold in with_own_holds:
+        before = bucket.mirror_reasons, bucket.writes_held_for
+        # The hold follows from the reasons.
+        bucket.mirror_reasons = reasons_of(bucket)
+        bucket.writes_held_for = hold_of(bucket, own_hold)
+        if (after := (bucket.mirror_reasons, bucket.writes_held_for)) != before:
+            changed[after].append(bucket.pk)
+    for values, keys in changed.items():
         for start in range(0, len(keys), UPDATE_ROWS):
-            _set_write_hold(keys[start : start + UPDATE_ROWS], region)
-
-
-def _set_write_hold(keys: list[int], region: str) -> None:
-    database.execute(_SET_HOLD.format(", ".join(["%s"] * len(keys))), (region, *keys))
-    cache.invalidate()
+            some = keys[start : start + UPDATE_ROWS]
+            database.execute(_UPDATE.format(", ".join(["%s"] * len(some))), (*values, *some))
+        cache.invalidate()

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from django.conf import settings
 
-from replication.regions.mirrors import mirror_notices
-from replication.regions.mirrors.mirror_notices import Kind, Notice
+from replication.regions.agreed import mirror_notices
+from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.mirrors.region_catch_up import LOST_BUCKETS_MAX, LOST_COUNT_MAX
 from rs3gw.common.web.buttons import Button
 from rs3gw.console.core.headline_and_findings import Finding

@@ -43,6 +43,7 @@ class Bucket(HasQuota, models.Model):
     is "" without a limit; see `rs3gw.storage.core.quotas`. `resolution` is the conflict strategy,
     "" for last write wins, and `resolution_in_force` the one that was applied to all conflicts.
     `writes_held_for` is the region that takes its writes instead of this one, or "".
+    `mirror_reasons` says for each mirror why the bucket is part of it, or why not.
     `history` is "" if it is off; see `rs3gw.storage.core.version_at_time`.
     """
 
@@ -60,6 +61,7 @@ class Bucket(HasQuota, models.Model):
     settings_revision = models.BigIntegerField(default=0, editable=False)
     quota = models.TextField(blank=True, default="", db_default="", editable=False)
     writes_held_for = models.TextField(blank=True, default="", db_default="", editable=False)
+    mirror_reasons = models.TextField(blank=True, default="", db_default="", editable=False)
     resolution = models.TextField(blank=True, default="", editable=False)
     history = models.TextField(blank=True, default="", db_default="", editable=False)
     resolution_in_force = models.TextField(blank=True, default="", editable=False)

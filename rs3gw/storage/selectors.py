@@ -39,7 +39,16 @@ _BUCKET_FIELDS = [field.attname for field in Bucket._meta.concrete_fields]
 _BUCKETS = f"SELECT {', '.join(_BUCKET_FIELDS)} FROM storage_bucket b WHERE "  # noqa: S608
 _BUCKET_SQL = _BUCKETS + "name = %s AND state IN ('live', 'delete_conflict')"
 _GENERATION_SQL = _BUCKETS + "incarnation = %s"
-_PRIMARY_FIELDS = ("id", "name", "owner", "region", "created_at", "incarnation", "writes_held_for")
+_PRIMARY_FIELDS = (
+    "id",
+    "name",
+    "owner",
+    "region",
+    "created_at",
+    "incarnation",
+    "writes_held_for",
+    "mirror_reasons",
+)
 _PRIMARY_SQL = f"SELECT {', '.join(_PRIMARY_FIELDS)} FROM storage_bucket WHERE alias_of_id IS NULL"  # noqa: S608
 _IS_ONLY_GENERATION = (
     " AND create_seq > 0 AND alias_of_id IS NULL "

@@ -3,14 +3,15 @@
 Each is a register under the other region's name. `replication.regions.mirrors` writes them.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from functools import partial
 
 from django.conf import settings
 
 from replication.log import registers, write_holds
 from replication.log.errors import CreationRefused
 from replication.models import Register, RegisterRevision
+from replication.regions.agreed import mirror_buckets
 from replication.regions.core.mirror_agreement import (
     MIRROR_DECISION_PREFIX,
     WRITES_BOTH,
@@ -18,6 +19,8 @@ from replication.regions.core.mirror_agreement import (
     Mirror,
     parse_mirror,
 )
+from replication.regions.core.mirror_membership import Reason
+from replication.regions.core.mirror_roles import Roles
 from rs3gw.common import cache, hlc
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import selectors
@@ -27,32 +30,14 @@ __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
 
 SCOPE = "mirror"
 DECISION_SCOPE = "main-site"
-# The copies that a third region has sent to this standby; see `gate.third_region_copies`.
-THIRD_COPY_SCOPE = "third-region-copy"
 _stored_mirrors = prepared(
     Register.objects.filter(scope=SCOPE, is_deleted=False).values_list("name", "value")
 )
 
 
-@dataclass(frozen=True, slots=True)
-class _Roles:
-    """What the latest fail-over of a mirror has decided.
-
-    Attributes:
-        next_main: The region to which a planned fail-over is handing the writes over, or "".
-        is_moving: Whether a fail-over has begun, and the old main region may have more to send.
-        since_ms: When the fail-over that made `main` the main region began; 0 if none is known.
-    """
-
-    main: str
-    next_main: str = ""
-    is_moving: bool = False
-    since_ms: int = 0
-
-
 def define_registers() -> None:
     registers.define(SCOPE, _apply)
-    registers.define(THIRD_COPY_SCOPE, _apply_third_copy)
+    registers.define(mirror_buckets.THIRD_COPY_SCOPE, _apply_third_copy)
     # The protection of copies outlasts a mirror, and ends some days after a fail-over.
     registers.keep_all_revisions(SCOPE)
     registers.keep_all_revisions(DECISION_SCOPE, name_contains=f"/{MIRROR_DECISION_PREFIX}")
@@ -95,12 +80,12 @@ def active_mirror_with(region: str) -> Mirror | None:
 
 def main_region(mirror: Mirror) -> str:
     """Return the mirror's main region: its origin, until a fail-over of the whole mirror."""
-    return _cached_roles(mirror).main
+    return roles(mirror).main
 
 
 def main_since_ms(mirror: Mirror) -> int:
     """Return since when the mirror has had its present main region."""
-    return max(mirror.since_ms, _cached_roles(mirror).since_ms)
+    return max(mirror.since_ms, roles(mirror).since_ms)
 
 
 def counts_since_ms(mirror: Mirror, bucket: Bucket) -> int:
@@ -108,11 +93,11 @@ def counts_since_ms(mirror: Mirror, bucket: Bucket) -> int:
 
     What was done to a copy while the mirror left it out must not reach the original.
     """
-    own, since_ms = settings.RS3GW_REGION, mirror.covered_since_ms(bucket.name)
-    was_main = main_region(mirror) == own and main_since_ms(mirror) <= since_ms
-    is_made_here = bucket.region == own and str(bucket.incarnation) not in mirror.adopted
+    since_ms, here = mirror.covered_since_ms(bucket.name), roles(mirror)
+    was_main = here.is_main and main_since_ms(mirror) <= since_ms
+    is_made_here = mirror_buckets.stored_reason(mirror, bucket) is Reason.MADE_AT_PARTNER
     is_original = was_main or (is_made_here and mirror.writes == WRITES_BOTH)
-    return mirror.since_ms if is_original or mirror.origin == own else since_ms
+    return mirror.since_ms if is_original or here.has_originals else since_ms
 
 
 def last_end_hlc(region: str) -> int:
@@ -171,8 +156,7 @@ def _recorded_as_main_ms(mirror: Mirror, region: str) -> int:
 
 def sends_all_buckets(mirror: Mirror) -> bool:
     """Return whether this region needs a rule for each bucket of a mirror, also for its copies."""
-    roles = _cached_roles(mirror)
-    return mirror.writes == WRITES_BOTH or roles.main == settings.RS3GW_REGION or roles.is_moving
+    return roles(mirror).sends_writes
 
 
 def decision_name(mirror: Mirror) -> str:
@@ -184,7 +168,7 @@ def _register_name(mirror: Mirror) -> str:
     return f"{mirror.region}/{decision_name(mirror)}"
 
 
-def _cached_roles(mirror: Mirror) -> _Roles:
+def roles(mirror: Mirror) -> Roles:
     return _resolve_roles(mirror, _stored_decisions("").get(_register_name(mirror)))
 
 
@@ -195,12 +179,19 @@ def _stored_decisions(_: str) -> dict[str, registers.Value]:
     return dict(rows.values_list("name", "value"))
 
 
-def _resolve_roles(mirror: Mirror, decision: registers.Value) -> _Roles:
+def _resolve_roles(mirror: Mirror, decision: registers.Value) -> Roles:
+    own = settings.RS3GW_REGION
     if decision is None:
-        return _Roles(mirror.origin)
+        return Roles(mirror=mirror, own=own, main=mirror.origin)
     main = str(decision["current_main"]) or mirror.origin
-    since_ms = int(str(decision["at_ms"])) if decision["main"] == main else 0
-    return _Roles(main, str(decision["next_main"]), bool(decision["is_moving"]), since_ms)
+    return Roles(
+        mirror=mirror,
+        own=own,
+        main=main,
+        next_main=str(decision["next_main"]),
+        is_moving=bool(decision["is_moving"]),
+        since_ms=int(str(decision["at_ms"])) if decision["main"] == main else 0,
+    )
 
 
 def _write_refusal_by_mirror() -> list[tuple[Mirror, bool]]:
@@ -210,10 +201,14 @@ def _write_refusal_by_mirror() -> list[tuple[Mirror, bool]]:
     """
     found = []
     for mirror in _read_mirrors():
-        roles = _resolve_roles(mirror, registers.read(DECISION_SCOPE, _register_name(mirror)))
-        is_standby = roles.main == mirror.region and mirror.writes == WRITES_MAIN
-        found.append((mirror, is_standby or roles.next_main == mirror.region))
+        decision = registers.read(DECISION_SCOPE, _register_name(mirror))
+        found.append((mirror, _resolve_roles(mirror, decision).refuses_writes))
     return found
+
+
+def reason_lookup() -> Callable[[Bucket], str]:
+    """Return a function that decides a bucket's `mirror_reasons`, for use in a transaction."""
+    return partial(mirror_buckets.record_for, _read_mirrors())
 
 
 def write_hold_lookup() -> write_holds.HoldOf:
@@ -242,31 +237,12 @@ def check_new_bucket(name: str) -> None:
 
 def includes_bucket(mirror: Mirror, bucket: Bucket) -> bool:
     """Return whether a bucket of this region is part of a mirror, as source or as copy."""
-    is_covered = mirror.has_bucket(
-        bucket.name,
-        own=settings.RS3GW_REGION,
-        made_in=bucket.region,
-        made_at_ms=round(bucket.created_at.timestamp() * 1000),
-        incarnation=str(bucket.incarnation),
-    )
-    return is_covered and not is_third_region_copy(mirror, bucket.region, bucket.name)
-
-
-def is_third_region_copy(mirror: Mirror, made_in: str, name: str) -> bool:
-    """Return whether a region other than the mirror's origin has sent a copy to this standby."""
-    if mirror.origin != mirror.region or made_in in (settings.RS3GW_REGION, mirror.origin):
-        return False
-    record = registers.read(THIRD_COPY_SCOPE, third_copy_register(mirror, made_in, name))
-    return record is not None and not record.get("is_agreed")
-
-
-def third_copy_register(mirror: Mirror, made_in: str, name: str) -> str:
-    return f"{mirror.mirror_id}/{made_in}/{name}"
+    return mirror.covers(bucket.name) and mirror_buckets.stored_reason(mirror, bucket).is_member
 
 
 def origins_with_bucket(incarnation: str) -> list[str]:
     """Return the origin whose mirror has a bucket of this standby, if there is one."""
-    accepted = [mirror for mirror in active_mirrors() if mirror.origin == mirror.region]
+    accepted = [mirror for mirror in active_mirrors() if not roles(mirror).relays]
     bucket = selectors.find_exact_incarnation(incarnation) if accepted else None
     return [one.origin for one in accepted if bucket and includes_bucket(one, bucket)]
 
@@ -278,6 +254,4 @@ def mirrors_with_bucket(bucket: Bucket) -> Sequence[Mirror]:
 
 def is_main_for(bucket: Bucket) -> bool:
     """Return whether this region is the main region of all mirrors that a bucket is part of."""
-    return all(
-        main_region(mirror) == settings.RS3GW_REGION for mirror in mirrors_with_bucket(bucket)
-    )
+    return all(roles(mirror).is_main for mirror in mirrors_with_bucket(bucket))

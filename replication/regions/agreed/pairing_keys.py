@@ -106,7 +106,7 @@ def is_shared_event(event: ReplicationEvent, region_name: str, shared: Collectio
     share = shares.share_needed_to_send(scope, name, value, to=region_name)
     # This region forwards changes of its own regions and rules, regardless of their origin.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in shares.HOMED
-    return share in shared and (is_ours or _is_mirror_origin_for(region_name))
+    return share in shared and (is_ours or _relays_to(region_name))
 
 
 def is_removed_between_mirrors(person: registers.Value) -> bool:
@@ -120,14 +120,14 @@ def is_removed_between_mirrors(person: registers.Value) -> bool:
     return any(
         0 < hlc.physical_ms(mirror_terms.last_end_hlc(one.region)) <= removed_ms < one.since_ms
         for one in mirror_terms.active_mirrors()
-        if one.origin == one.region
+        if mirror_terms.roles(one).keeps_own_people
     )
 
 
-def _is_mirror_origin_for(region_name: str) -> bool:
+def _relays_to(region_name: str) -> bool:
     """Return whether a region mirrors this one, and so gets what third regions change here too."""
     mirror = mirror_terms.active_mirror_with(region_name)
-    return mirror is not None and mirror.origin == settings.RS3GW_REGION
+    return mirror is not None and mirror_terms.roles(mirror).relays
 
 
 def keeps_own_settings(*, is_new: bool) -> bool:
@@ -135,9 +135,10 @@ def keeps_own_settings(*, is_new: bool) -> bool:
 
     That is so in a region that has accepted a mirror, except for those made while it is main.
     """
-    own = settings.RS3GW_REGION
-    accepted = [mirror for mirror in mirror_terms.active_mirrors() if mirror.origin != own]
-    return any(not is_new or mirror_terms.main_region(mirror) != own for mirror in accepted)
+    return any(
+        roles.keeps_own_people and not (is_new and roles.is_main)
+        for roles in map(mirror_terms.roles, mirror_terms.active_mirrors())
+    )
 
 
 def register_refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:

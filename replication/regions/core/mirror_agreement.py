@@ -1,10 +1,10 @@
-"""The terms of a mirror, and which buckets are part of it.
+"""The terms of a mirror, as both regions store and exchange them.
 
-The origin offered the mirror, and its partner accepted it. Both regions store the same terms, so
-both reach the same result for a bucket and its copy.
+The origin offered the mirror, and its partner accepted it. `mirror_membership` decides from the
+terms which buckets are part of it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from itertools import takewhile
@@ -101,22 +101,6 @@ class Mirror(Terms):
         others = (*self.inherited, *(terms.region for terms in self.standbys))
         return region in (self.region, self.origin, *others)
 
-    def has_bucket(
-        self, name: str, *, own: str, made_in: str, made_at_ms: int, incarnation: str
-    ) -> bool:
-        """Return whether a bucket of region `own` is part of the mirror, as source or as copy."""
-        if not self.covers(name):
-            return False
-        if made_in not in (own, self.region):
-            if made_at_ms < self.since_ms:
-                return made_in in self.inherited and incarnation not in self.unrelated
-            of_standby = [terms for terms in self.standbys if terms.region == made_in]
-            return _was_covered(name, made_at_ms, of_standby)
-        if made_in == self.origin or incarnation in self.adopted:
-            return True
-        # The accepting region's buckets from before their name was covered stay its own.
-        return _was_covered(name, made_at_ms, self.revisions or (self,))
-
     def covered_since_ms(self, name: str) -> int:
         """Return since when the terms have covered a bucket's name without a break."""
         covering = list(takewhile(lambda terms: terms.covers(name), reversed(self.revisions)))
@@ -176,11 +160,6 @@ def standby_terms(region: str, terms: Terms) -> StandbyTerms:
 
 def _parse_standby_terms(value: Mapping[str, Any]) -> StandbyTerms:
     return standby_terms(str(value["region"]), parse_terms(value))
-
-
-def _was_covered(name: str, at_ms: int, oldest_first: Sequence[Terms]) -> bool:
-    earlier = [terms for terms in oldest_first if terms.since_ms <= at_ms]
-    return bool(earlier) and earlier[-1].covers(name)
 
 
 def _matches_any_pattern(name: str, patterns: tuple[str, ...]) -> bool:

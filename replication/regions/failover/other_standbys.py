@@ -3,8 +3,6 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from django.conf import settings
-
 from replication.models import SiteReport
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
@@ -21,7 +19,7 @@ class RelayNote:
 def relay_notes() -> Iterator[RelayNote]:
     """Yield what a standby must know about a fail-over that involves another standby."""
     for mirror in mirror_terms.active_mirrors():
-        if mirror.origin == mirror.region and mirror.other_standbys:
+        if not mirror_terms.roles(mirror).relays and mirror.other_standbys:
             reports = SiteReport.objects.filter(region=mirror.origin)
             error, summary = reports.values_list("error", "summary").first() or ("", None)
             note = _relay_note(mirror, parse(RegionSummary, summary or {}), is_silent=bool(error))
@@ -34,7 +32,7 @@ def _relay_note(mirror: Mirror, summary: RegionSummary, *, is_silent: bool) -> R
     advice = (
         f"If {origin} is lost for good, end its mirrors, and offer new ones in the main region."
     )
-    if mirror_terms.main_region(mirror) == settings.RS3GW_REGION:
+    if mirror_terms.roles(mirror).is_main:
         detail = f"They pass only through {origin}, which does not answer. {advice}"
         headline = f"The writes of this region do not reach {others}"
         return RelayNote(headline, detail) if is_silent else None

@@ -7,8 +7,9 @@ from django.conf import settings
 from replication.log import bucket_state
 from replication.log.writes import bucket_writes
 from replication.models import AppliedActor, Register
-from replication.regions.agreed import mirror_terms, pairing_keys
+from replication.regions.agreed import mirror_buckets, mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
+from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.shares import Share
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core import bucket_admission
@@ -54,10 +55,10 @@ class Admitted:
     @property
     def is_adopted(self) -> bool:
         """Whether a mirror has taken in the bucket here as the source's copy."""
-        incarnation = str(self.bucket.incarnation) if self.bucket else ""
         is_fed = self.source.is_mirrored and self.way is AdmissionMode.OWN_BUCKET
         return is_fed and any(
-            incarnation in mirror.adopted for mirror in mirror_terms.active_mirrors()
+            self.bucket and mirror_buckets.stored_reason(mirror, self.bucket) is Reason.ADOPTED
+            for mirror in mirror_terms.active_mirrors()
         )
 
 
@@ -108,7 +109,7 @@ def _is_name_taken(region: str, holder: Bucket, way: AdmissionMode | Refused) ->
     mirror = mirror_terms.active_mirror_with(region)
     if way is AdmissionMode.SAME_BUCKET:
         return bool(
-            mirror and mirror_terms.is_third_region_copy(mirror, holder.region, holder.name)
+            mirror and mirror_buckets.is_third_region_copy(mirror, holder.region, holder.name)
         )
     if way is not AdmissionMode.OWN_BUCKET:
         return True

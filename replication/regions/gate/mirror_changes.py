@@ -15,7 +15,7 @@ from replication.log.notification_hooks import NOTIFY
 from replication.log.writes import bucket_writes
 from replication.models import AppliedActor
 from replication.regions.agreed import mirror_terms
-from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.delete_guard import delete_counts
 from replication.regions.gate import s3_rules
 from replication.regions.gate.core import weakening
@@ -52,9 +52,7 @@ def targets_mirror_bucket(mirror: Mirror, admitted: Admitted) -> bool:
 
 def check_sender(mirror: Mirror | None) -> Refusal | None:
     """Refuse a marked change unless its sender may make it. Either region may learn that late."""
-    if mirror and (
-        mirror.writes == WRITES_BOTH or mirror_terms.main_region(mirror) == mirror.region
-    ):
+    if mirror and mirror_terms.roles(mirror).takes_writes(mirror.region):
         return None
     return Refusal("retry", Cause.NOT_MAIN)
 
@@ -75,7 +73,7 @@ def order_after_local_setting(
     event: ReplicationEvent, bucket: Bucket | None, mirror: Mirror
 ) -> ReplicationEvent:
     """Return a setting of the origin with a time that wins over one set here before the mirror."""
-    if bucket is None or mirror.origin != mirror.region:
+    if bucket is None or mirror_terms.roles(mirror).has_originals:
         return event
     since_hlc = hlc.pack(mirror_terms.counts_since_ms(mirror, bucket))
     if event.hlc >= since_hlc:
@@ -96,7 +94,7 @@ def protecting_mirror(event: ReplicationEvent, admitted: Admitted, region: str) 
     setting = SETTINGS.get(changed_setting_name(event))
     if setting is None or setting.standby is not Standby.SAME_UNLESS_WEAKER:
         return None
-    accepted = (one for one in mirror_terms.active_mirrors() if one.origin == one.region)
+    accepted = (one for one in mirror_terms.active_mirrors() if not mirror_terms.roles(one).relays)
     mirrors = (*mirror_terms.mirror_history_with(region), *accepted)
     return next((one for one in mirrors if targets_mirror_bucket(one, admitted)), None)
 

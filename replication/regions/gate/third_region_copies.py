@@ -9,8 +9,9 @@ from django.conf import settings
 from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
-from replication.regions.agreed import mirror_terms
-from replication.regions.agreed.mirror_terms import THIRD_COPY_SCOPE, Mirror
+from replication.regions.agreed import mirror_buckets, mirror_terms
+from replication.regions.agreed.mirror_buckets import THIRD_COPY_SCOPE
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.gate.core.bucket_admission import Source
 from rs3gw.storage.models import Bucket
@@ -24,7 +25,7 @@ def record_arrival(sender: str, source: Source, *, is_new: bool) -> None:
     """Update the record of a copy before its changes are applied; `is_new` if its name is free."""
     name, made_in = source.name, source.home_region
     for mirror in mirror_terms.active_mirrors():
-        if mirror.origin != mirror.region or made_in in (settings.RS3GW_REGION, mirror.origin):
+        if mirror_terms.roles(mirror).relays or made_in in (settings.RS3GW_REGION, mirror.origin):
             continue
         # An earlier release parks a record. `record_before_claim` covers such a copy later.
         may_record = mirror.may_have_buckets_of(made_in) or not cluster.nodes_without(FEATURE)
@@ -32,7 +33,7 @@ def record_arrival(sender: str, source: Source, *, is_new: bool) -> None:
         if is_confirmed or (is_new and sender == mirror.origin):
             # A standby's bucket may arrive before the origin has named that standby.
             is_early = is_confirmed and may_record and not mirror.may_have_buckets_of(made_in)
-            if is_early or mirror_terms.is_third_region_copy(mirror, made_in, name):
+            if is_early or mirror_buckets.is_third_region_copy(mirror, made_in, name):
                 _record(mirror, made_in, name, is_agreed=True)
         elif is_new and may_record:
             _record(mirror, made_in, name, is_agreed=False)
@@ -44,17 +45,17 @@ def record_before_claim(mirror: Mirror) -> None:
     earlier = [one for one in history if one.mirror_id == mirror.mirror_id]
     copies = Bucket.objects.filter(state__in=SERVED_STATES)
     for bucket in copies.filter(region__in={terms.region for terms in mirror.standbys}):
-        register = mirror_terms.third_copy_register(mirror, bucket.region, bucket.name)
+        register = mirror_buckets.third_copy_register(mirror, bucket.region, bucket.name)
         if (
-            mirror_terms.includes_bucket(mirror, bucket)
-            and not any(mirror_terms.includes_bucket(one, bucket) for one in reversed(earlier))
+            mirror_buckets.would_include(mirror, bucket)
+            and not any(mirror_buckets.would_include(one, bucket) for one in reversed(earlier))
             and registers.read(THIRD_COPY_SCOPE, register) is None
         ):
             _record(mirror, bucket.region, bucket.name, is_agreed=False)
 
 
 def _record(mirror: Mirror, made_in: str, name: str, *, is_agreed: bool) -> None:
-    register = mirror_terms.third_copy_register(mirror, made_in, name)
+    register = mirror_buckets.third_copy_register(mirror, made_in, name)
     value = {"made_in": made_in, "is_agreed": is_agreed}
     if not name.startswith(DRILL_PREFIX) and registers.read(THIRD_COPY_SCOPE, register) != value:
         put_register(scope=THIRD_COPY_SCOPE, name=register, value=value, author=AUTHOR)

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from django.db.models import Count, Max, Sum
 
 from replication.models import Register
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_notices, mirror_terms
+from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.core.share_differences import KINDS
-from replication.regions.mirrors import mirror_notices, missed_deletions, region_catch_up
-from replication.regions.mirrors.mirror_notices import Kind, Notice
+from replication.regions.mirrors import missed_deletions, region_catch_up
 from replication.regions.sharing import share_comparison
 from rs3gw.common import clock, process_state
 from rs3gw.storage.models import Bucket

@@ -16,9 +16,10 @@ from replication.core.rules import OnDeselect, Rule
 from replication.log.status import rule_index
 from replication.log.writes.register_writes import delete_register
 from replication.models import BucketReplicationConfig, ReplicationEventRecord, ReplicationRegion
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_buckets, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import small_buckets
+from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror, new_rule_name
 from replication.regions.core.shares import RULE_SCOPE
 from replication.regions.mirrors import core
@@ -41,7 +42,15 @@ RETRY_SECONDS = 30.0
 CLEANUP_INTERVAL_SECONDS = 3600.0
 # In case a process dies between its commit and the change of the cache's version.
 KEEP_BUCKETS_SECONDS = 60.0
-_BUCKET_COLUMNS = ("name", "owner", "region", "created_at", "incarnation", "writes_held_for")
+_BUCKET_COLUMNS = (
+    "name",
+    "owner",
+    "region",
+    "created_at",
+    "incarnation",
+    "writes_held_for",
+    "mirror_reasons",
+)
 _ROWS = BucketReplicationConfig.objects.select_related("region")
 _RECENT_WRITES = (
     "SELECT DISTINCT bucket FROM replication_replicationeventrecord "
@@ -128,7 +137,8 @@ def _pass_fingerprint() -> object:
 
 
 def _sends_all_buckets(mirror: Mirror) -> bool:
-    return mirror.origin == settings.RS3GW_REGION or mirror_terms.sends_all_buckets(mirror)
+    roles = mirror_terms.roles(mirror)
+    return roles.relays or roles.sends_writes
 
 
 def run_batch(seconds: float | None = None) -> bool:
@@ -190,15 +200,13 @@ def _recently_written_buckets() -> set[str]:
 def _steps_for_buckets(
     mirror: Mirror, buckets: Sequence[Bucket], rules: RulesTo, names: set[str]
 ) -> Iterator[Step]:
-    own, sends_all = settings.RS3GW_REGION, _sends_all_buckets(mirror)
-    # The origin passes the writes of one standby on to the others.
-    forwards, group = mirror.origin == own, list[Bucket]()
+    sends_all, forwards = _sends_all_buckets(mirror), mirror_terms.roles(mirror).relays
+    group = list[Bucket]()
     for bucket in buckets:
-        if not (sends_all or bucket.region == own) or not mirror_terms.includes_bucket(
-            mirror, bucket
-        ):
-            continue
-        if not sends_all and str(bucket.incarnation) in mirror.adopted:
+        is_sent = (
+            sends_all or mirror_buckets.stored_reason(mirror, bucket) is Reason.MADE_AT_PARTNER
+        )
+        if not is_sent or not mirror_terms.includes_bucket(mirror, bucket):
             continue
         if rules.blocking_reason(bucket) or rules.copies_to_other_account(mirror, bucket):
             continue
@@ -226,7 +234,7 @@ def _new_rule(mirror: Mirror, bucket: Bucket, names: set[str]) -> Rule:
         region=mirror.region,
         since_hlc=_oldest_write_hlc(mirror, bucket),
     )
-    return core.widen_to_full_copy(rule, forwards=mirror.origin == settings.RS3GW_REGION)
+    return core.widen_to_full_copy(rule, forwards=mirror_terms.roles(mirror).relays)
 
 
 def _add_first_rules(mirror: Mirror, planned: Sequence[Bucket], names: set[str]) -> None:
@@ -260,7 +268,7 @@ def _oldest_write_hlc(mirror: Mirror, bucket: Bucket) -> int:
     since_ms = mirror_terms.counts_since_ms(mirror, bucket)
     is_older = bucket.created_at < clock.from_ms(since_ms)
     # Deletes in a copy from before the mirror, such as by lifecycle, must not reach the originals.
-    return hlc.pack(since_ms) if is_older and mirror.origin == mirror.region else 0
+    return hlc.pack(since_ms) if is_older and not mirror_terms.roles(mirror).has_originals else 0
 
 
 def _is_rule_obsolete(

@@ -10,7 +10,7 @@ from cluster.rpc import Endpoint, call, json_of
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms
-from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
+from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import local_versions
 from replication.regions.sending import region_routes
 from replication.regions.standby import held_changes, outgoing_settings
@@ -51,7 +51,7 @@ DELETIONS = Endpoint(
 
 def send(mirror: Mirror) -> None:
     """Report the other region's copies whose original was deleted here; raises `PeerError`."""
-    if not _takes_writes(mirror, settings.RS3GW_REGION):
+    if not mirror_terms.roles(mirror).takes_writes(settings.RS3GW_REGION):
         return
     destination = region_routes.region_destination(
         ReplicationRegion.objects.get(name=mirror.region)
@@ -65,10 +65,6 @@ def send(mirror: Mirror) -> None:
         # An earlier release learns of deletions from the log only.
         if error.status != 404:
             raise
-
-
-def _takes_writes(mirror: Mirror, region: str) -> bool:
-    return mirror.writes == WRITES_BOTH or mirror_terms.main_region(mirror) == region
 
 
 def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> dict[str, int]:
@@ -93,7 +89,7 @@ def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> dict[str, int]:
 def handle_deletions(caller: Caller, request: Deletions) -> Copies:
     """Hold the reported deletions for approval, and return the remaining copies."""
     mirror = mirror_terms.active_mirror_with(caller.region)
-    if mirror is None or not _takes_writes(mirror, caller.region):
+    if mirror is None or not mirror_terms.roles(mirror).takes_writes(caller.region):
         return Copies(copies={})
     newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
     details = {

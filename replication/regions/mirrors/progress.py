@@ -16,17 +16,12 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.log.sending import event_transport
 from replication.models import Refusal, RefusalCause, RefusedBucket, ReplicationRegion
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_buckets, mirror_notices, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.mirrors import (
-    core,
-    mirror_notices,
-    mirror_rules,
-    mirror_states,
-    preconditions,
-)
+from replication.regions.core.mirror_membership import Reason
+from replication.regions.mirrors import core, mirror_rules, mirror_states, preconditions
 from replication.regions.mirrors.core import State
 from replication.regions.mirrors.mirror_rules import RulesTo
 from replication.regions.sending import region_routes
@@ -250,7 +245,7 @@ def _copies_taken_in(offered: Mirror, local: Sequence[Bucket]) -> list[str]:
         one.name
         for one in local
         if one.region not in (settings.RS3GW_REGION, offered.origin)
-        and mirror_terms.includes_bucket(offered, one)
+        and mirror_buckets.would_include(offered, one)
         and not (accepted and mirror_terms.includes_bucket(accepted, one))
     ]
 
@@ -276,7 +271,7 @@ def with_local_buckets(mirror: Mirror, origins: Report, local: Sequence[Bucket])
         for one in local
         if one.region in inherited
         and one.name not in names
-        and not mirror_terms.includes_bucket(mirror, one)
+        and not mirror_buckets.would_include(mirror, one)
     )
     mirror = replace(mirror, inherited=inherited, unrelated=_incarnations(unrelated))
     holders = [one for one in _name_conflict_buckets(mirror, origins, local) if one.name in fed]
@@ -302,15 +297,14 @@ def _name_conflict_buckets(
     """Return the buckets here that have the name of one of the origin's, but are not its copy."""
     names = _reported_bucket_names(origins)
     return [
-        one for one in local if one.name in names and not mirror_terms.includes_bucket(mirror, one)
+        one for one in local if one.name in names and not mirror_buckets.would_include(mirror, one)
     ]
 
 
 def _originates_here(mirror: Mirror, bucket: Bucket) -> bool:
     """Return whether this region, rather than the other one, brought a bucket into a mirror."""
-    if mirror.origin != mirror.region:
-        return bucket.region != mirror.region
-    return bucket.region == settings.RS3GW_REGION and str(bucket.incarnation) not in mirror.adopted
+    is_partners = mirror_buckets.stored_reason(mirror, bucket) is Reason.MADE_AT_PARTNER
+    return is_partners != mirror_terms.roles(mirror).has_originals
 
 
 def fetch_report(region: str, *, for_offer: bool) -> Report:
@@ -354,10 +348,12 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
     refusals = RefusedBucket.objects.filter(region=mirror.region)
     refused = dict(refusals.values_list("bucket", "reason"))
     covered = coverage.coverage_by_rule(rules.marked())
+    is_in_effect = mirror in mirror_terms.active_mirrors()
+    includes = mirror_terms.includes_bucket if is_in_effect else mirror_buckets.would_include
     for bucket in local:
         name = bucket.name
-        if not mirror_terms.includes_bucket(mirror, bucket):
-            if mirror.origin != mirror.region and not name.startswith(DRILL_PREFIX):
+        if not includes(mirror, bucket):
+            if mirror_terms.roles(mirror).has_originals and not name.startswith(DRILL_PREFIX):
                 left_out.append(name)
             continue
         if not _originates_here(mirror, bucket):

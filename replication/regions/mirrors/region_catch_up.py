@@ -20,11 +20,11 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_notices, mirror_terms
+from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import local_versions
-from replication.regions.mirrors import mirror_notices, missed_deletions
-from replication.regions.mirrors.mirror_notices import Kind, Notice
+from replication.regions.mirrors import missed_deletions
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_comparison
 from replication.regions.standby import unmirrored_deletes

@@ -12,10 +12,11 @@ from cluster.rpc import JSON_OBJECT, Endpoint, call, json_of
 from cluster.rpc.membership_endpoints import PING
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
+from replication.regions.agreed import mirror_notices
+from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.core.shares import MIRROR_SHARES
-from replication.regions.mirrors import core, mirror_notices, mirror_states, preconditions
+from replication.regions.mirrors import core, mirror_states, preconditions
 from replication.regions.mirrors.core import State
-from replication.regions.mirrors.mirror_notices import Kind, Notice
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
 from rs3gw.audit import services as audit

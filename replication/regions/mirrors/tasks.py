@@ -3,11 +3,10 @@
 import logging
 
 from replication.log.status import member_progress
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_notices, mirror_terms
 from replication.regions.copying import job_scheduler
 from replication.regions.mirrors import (
     lasting_differences,
-    mirror_notices,
     mirror_rules,
     mirror_states,
     region_catch_up,

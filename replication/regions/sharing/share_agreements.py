@@ -177,7 +177,7 @@ def _apply_share_changes(region: str, ours: Shares, theirs: Shares, author: str)
 def _deleted_since_earlier_mirror(region: str) -> list[Register]:
     """Return the accounts, keys and the like that an origin has deleted, but a standby may have."""
     mirror, end_hlc = mirror_terms.active_mirror_with(region), mirror_terms.last_end_hlc(region)
-    if mirror is None or mirror.origin == region or not end_hlc:
+    if mirror is None or not mirror_terms.roles(mirror).has_originals or not end_hlc:
         return []
     scopes = [scope for scope, share in core.SCOPES.items() if share is Share.USERS]
     # A key's deletion may not have been sent before the end. Other names may be in use again.

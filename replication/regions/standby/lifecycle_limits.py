@@ -106,7 +106,9 @@ def _unapproved_rules(bucket: Bucket) -> _Rules | None:
         ):
             return _Rules(row, writer.region, is_for_copy=False)
         accepted = (
-            one for one in mirror_terms.mirrors_with_bucket(bucket) if one.origin == one.region
+            one
+            for one in mirror_terms.mirrors_with_bucket(bucket)
+            if not mirror_terms.roles(one).has_originals
         )
         starts_ms = (mirror_terms.counts_since_ms(one, bucket) for one in accepted)
         if not writer and any(row.hlc < hlc.pack(since_ms) for since_ms in starts_ms):

@@ -3,8 +3,6 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from django.conf import settings
-
 from replication.core.events import MIRRORED, REPLACES, EventKind, ReplicationEvent
 from replication.core.local_only_changes import is_sent_by_mirror
 from replication.core.rules import Rule
@@ -57,7 +55,8 @@ def _replaced_values(event: ReplicationEvent, mirror: Mirror) -> list[list[objec
 
 
 def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
-    if mirror.writes != WRITES_BOTH and mirror_terms.main_region(mirror) != settings.RS3GW_REGION:
+    roles = mirror_terms.roles(mirror)
+    if not roles.takes_writes(roles.own):
         return False
     place = bucket_state.find_known_bucket(event.bucket_incarnation)
     if place is None or not mirror_terms.includes_bucket(mirror, place.bucket):
@@ -70,7 +69,7 @@ def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
         return True
     # The log may reach back further than the mirror. The standby starts with the present state.
     scope, name = f"bucket:{event.bucket_incarnation}", str(event.payload.get("name", ""))
-    if event.kind == EventKind.DELETE_BUCKET or mirror.origin != settings.RS3GW_REGION:
+    if event.kind == EventKind.DELETE_BUCKET or not roles.has_originals:
         # What was set for a copy before the mirror was not meant for its original.
         return False
     return registers.last_write_hlc(scope, name) <= event.hlc
@@ -82,7 +81,7 @@ def is_deletion_sent(mirror: Mirror, deleted: Bucket) -> bool:
     if not mirror_terms.includes_bucket(mirror, deleted):
         return False
     if deleted_ms < mirror_terms.counts_since_ms(mirror, deleted):
-        return mirror.origin == settings.RS3GW_REGION
+        return mirror_terms.roles(mirror).has_originals
     return not _was_standby(mirror, deleted_ms)
 
 
@@ -91,7 +90,7 @@ def _was_standby(mirror: Mirror, at_ms: int) -> bool:
     revisions = [terms for terms in mirror.revisions if terms.since_ms <= at_ms]
     if (revisions[-1] if revisions else mirror).writes == WRITES_BOTH:
         return False
-    is_main = mirror_terms.main_region(mirror) == settings.RS3GW_REGION
+    is_main = mirror_terms.roles(mirror).is_main
     return not is_main or at_ms < mirror_terms.main_since_ms(mirror)
 
 

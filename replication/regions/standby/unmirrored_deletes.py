@@ -29,7 +29,7 @@ class Progress(NamedTuple):
 def forget_some(mirror: Mirror) -> Progress:
     """Remove the next tombstones from before a mirror that this region accepted covered them."""
     own = settings.RS3GW_REGION
-    if mirror.origin == own:
+    if mirror_terms.roles(mirror).has_originals:
         return Progress(0, is_done=True)
     newest_ms = max(terms.since_ms for terms in (mirror, *mirror.revisions))
     tombstones = ObjectVersion.objects.filter(
