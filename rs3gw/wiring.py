@@ -40,6 +40,7 @@ from replication.regions.agreed import (
     mirror_terms,
     own_people,
     pairing_keys,
+    region_identity,
     rule_owners,
 )
 from replication.regions.conflicts import dismissals
@@ -246,6 +247,7 @@ def _define_registers() -> None:
     job_registers.define_registers()
     main_sites.define_registers()
     mirror_terms.define_registers()
+    region_identity.define_registers()
     mirror_states.define_registers()
     mirror_notices.define_registers()
     held_changes.define_registers()

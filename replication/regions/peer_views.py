@@ -74,6 +74,7 @@ def check_invitation(_: Caller, __: None) -> Addresses:
 def pair(caller: Caller, request: PairRequest) -> PairAnswer:
     """Pair with a region that has a token."""
     invite_id = caller.scope.partition(":")[2]
+    mirror_steps.check_before_pairing(invite_id, request["region"], request.get("last_mirror"))
     with reject_parse_errors():
         answer = pairing.accept_region(
             invite_id,
@@ -81,7 +82,7 @@ def pair(caller: Caller, request: PairRequest) -> PairAnswer:
             endpoints=request["endpoints"],
             shares=request.get("shares"),
         )
-    mirror_steps.offer_after_pairing(invite_id, request["region"])
+    mirror_steps.offer_after_pairing(invite_id, request["region"], request.get("last_mirror"))
     return answer
 
 

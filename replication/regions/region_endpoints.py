@@ -23,8 +23,17 @@ class Addresses(TypedDict):
     endpoints: list[str]
 
 
+class LastMirror(TypedDict):
+    """The last mirror that the caller had with the called region; `id` is "" for none."""
+
+    id: str
+    since_ms: int
+    is_active: bool
+
+
 class PairRequest(Addresses):
     region: str
+    last_mirror: NotRequired[LastMirror]
     shares: NotRequired[Any]
 
 

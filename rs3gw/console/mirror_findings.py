@@ -7,6 +7,7 @@ from django.conf import settings
 from replication.regions.agreed import mirror_notices
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.mirrors.region_catch_up import LOST_BUCKETS_MAX, LOST_COUNT_MAX
+from replication.regions.mirrors.returning_regions import refill_advice
 from rs3gw.common.web.buttons import Button
 from rs3gw.console.core.headline_and_findings import Finding
 
@@ -27,7 +28,7 @@ def incomplete_mirror_findings() -> Iterator[Finding]:
                 yield Finding("warn", headline, detail, [OPEN_MIRRORS])
             case Kind.UNKNOWN_THERE:
                 headline = f"{region} does not know its mirror with this region"
-                detail = "It may have lost its data. End the mirror here, and set it up again."
+                detail = f"It may have lost its data. {refill_advice(behind=region, ahead=own)}"
                 yield Finding("bad", headline, detail, [OPEN_MIRRORS])
 
 
@@ -40,15 +41,12 @@ def _catch_up_findings(notice: Notice, *, behind: str, ahead: str) -> Iterator[F
         names = ", ".join(notice.buckets) + " and perhaps others" * is_cut
         where = f" Buckets: {names}." if notice.buckets else ""
         detail = (
-            f"They were written or deleted after the backup from which {behind} was restored, and "
-            f"no rule sends that back.{where} Stop their writers, and repeat later changes of "
-            "buckets and settings. Once the mirror lists a bucket as copied and no change waits, "
-            f"run: rclone sync --metadata {ahead}:BUCKET {behind}:BUCKET. That deletes what "
-            f"{ahead} lacks, so try --dry-run first. To get old versions and locks back too, fail "
-            f"over to {ahead} instead, and mirror it to a new region."
+            f"They were written or deleted after the backup from which {behind} was restored."
+            f"{where} Upgrade all nodes of both regions; {ahead} then sends them back."
         )
         yield Finding("warn", headline, detail, [OPEN_MIRRORS])
     if not notice.is_sent:
-        cause = "was restored from a backup" if notice.is_restored else "had deleted objects"
         detail = f"{ahead} sends what it lacks. Until that is done, its copies may be incomplete."
-        yield Finding("warn", f"{behind} {cause}, and is catching up", detail, [OPEN_MIRRORS])
+        yield Finding(
+            "warn", f"{behind} {notice.cause}, and is catching up", detail, [OPEN_MIRRORS]
+        )

@@ -90,6 +90,8 @@ class CopyLookup:
         """Return whether a read-only copy has sent its writes while it still accepted them."""
         names = [bucket.name]
         if mirror := mirror_terms.active_mirror_with(source):
+            if mirror_terms.roles(mirror).was_refilled:
+                return True
             if any(terms.writes == mirror_terms.WRITES_BOTH for terms in mirror.revisions):
                 return True
             names.append(mirror_terms.decision_name(mirror))

@@ -5,8 +5,10 @@ from enum import StrEnum
 
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
+from replication.log.writes.write_modes import wait_for_members
 from replication.models import Register
 from replication.regions.agreed import mirror_terms
+from rs3gw.common import cache
 from rs3gw.storage import commit
 
 SCOPE = "mirror-notice"
@@ -29,15 +31,19 @@ class Notice:
 
     Attributes:
         since_ms: When the region that is behind noticed it; this identifies the catch-up.
-        is_restored: Whether it is behind because it was restored from a backup.
+        is_restored: Whether it is behind because it has lost data, and not by its own deletes.
+        has_rejoined: Whether it asked by joining the mirror, and not by confirming a restore.
+        is_started: Whether the job that sends it what it lacks was started.
         is_sent: Whether it has been sent everything that can be sent.
         has_paused_rules: Whether the running comparison may have skipped a paused rule.
-        count: Objects whose last change it made itself and has lost, or settings that differ.
-        buckets: The first few of the buckets that have such objects.
+        count: Settings that differ, or lost changes that an earlier release cannot give back.
+        buckets: The first few of the buckets that have such changes.
     """
 
     since_ms: int = 0
     is_restored: bool = False
+    has_rejoined: bool = False
+    is_started: bool = False
     is_sent: bool = False
     has_paused_rules: bool = False
     count: int = 0
@@ -47,9 +53,15 @@ class Notice:
     def is_open(self) -> bool:
         return not self.is_sent or self.count > 0
 
+    @property
+    def cause(self) -> str:
+        if self.has_rejoined:
+            return "has joined the mirror again"
+        return "was restored from a backup" if self.is_restored else "had deleted objects"
+
 
 def define_registers() -> None:
-    registers.define(SCOPE, lambda *_: None)
+    registers.define(SCOPE, lambda *_: cache.invalidate())
 
 
 def _register_name(mirror: mirror_terms.Mirror, kind: Kind) -> str:
@@ -57,7 +69,12 @@ def _register_name(mirror: mirror_terms.Mirror, kind: Kind) -> str:
 
 
 def read(mirror: mirror_terms.Mirror, kind: Kind) -> Notice | None:
-    return _parse(registers.read(SCOPE, _register_name(mirror, kind)))
+    return _read_all("").get(_register_name(mirror, kind))
+
+
+@cache.cached
+def _read_all(_: str) -> dict[str, Notice | None]:
+    return {name: _parse(value) for name, value in registers.read_all([SCOPE]).items()}
 
 
 def _parse(value: registers.Value) -> Notice | None:
@@ -67,6 +84,8 @@ def _parse(value: registers.Value) -> Notice | None:
     return Notice(
         since_ms=int(str(value["since_ms"])),
         is_restored=bool(value["is_restored"]),
+        has_rejoined=bool(value.get("has_rejoined")),
+        is_started=bool(value.get("is_started")),
         is_sent=bool(value["is_sent"]),
         has_paused_rules=bool(value.get("has_paused_rules")),
         count=int(str(value["count"])),
@@ -78,7 +97,8 @@ def save(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice | None) -> None
     """Store or remove a notice if it has changed."""
     if notice != read(mirror, kind):
         value = asdict(notice) if notice else None
-        put_register(scope=SCOPE, name=_register_name(mirror, kind), value=value, author=AUTHOR)
+        name = _register_name(mirror, kind)
+        wait_for_members(put_register(scope=SCOPE, name=name, value=value, author=AUTHOR))
 
 
 def save_locally(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice) -> None:
@@ -94,13 +114,11 @@ def publish_local() -> None:
 
 def open_notices() -> list[tuple[str, Kind, Notice]]:
     """Return the notices of the active mirrors, each with the other region."""
-    mirrors = mirror_terms.active_mirrors()
-    values = registers.read_all([SCOPE]) if mirrors else {}
     return [
         (mirror.region, kind, notice)
-        for mirror in mirrors
+        for mirror in mirror_terms.active_mirrors()
         for kind in Kind
-        if (notice := _parse(values.get(_register_name(mirror, kind)))) and notice.is_open
+        if (notice := read(mirror, kind)) and notice.is_open
     ]
 
 
@@ -109,6 +127,5 @@ def catch_up_problem(region: str) -> str:
     for other, kind, notice in open_notices():
         if other == region and kind in (Kind.BEHIND_HERE, Kind.BEHIND_THERE) and not notice.is_sent:
             behind = region if kind is Kind.BEHIND_THERE else "This region"
-            cause = "was restored from a backup" if notice.is_restored else "had deleted objects"
-            return f"{behind} {cause}. What it lacks is being sent again."
+            return f"{behind} {notice.cause}. What it lacks is being sent again."
     return ""

@@ -23,7 +23,7 @@ from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.mirror_roles import Roles
 from rs3gw.common import cache, hlc
 from rs3gw.common.prepared_query import prepared
-from rs3gw.storage import selectors
+from rs3gw.storage import commit, selectors
 from rs3gw.storage.models import Bucket
 
 __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
@@ -56,6 +56,12 @@ def apply_change() -> None:
     """Follow a change of a mirror or of its main region, in the transaction of that change."""
     cache.invalidate()
     write_holds.update_buckets()
+
+
+def store_missing_reasons() -> None:
+    """Give their `mirror_reasons` to the buckets that an earlier release has made."""
+    if Bucket.objects.filter(alias_of=None, mirror_reasons="").exists():
+        commit.run(write_holds.update_buckets)
 
 
 def active_mirrors() -> Sequence[Mirror]:

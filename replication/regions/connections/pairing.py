@@ -26,6 +26,7 @@ from replication.regions.region_endpoints import (
     INVITE_SCOPE,
     NEXT_KEY,
     PAIR,
+    LastMirror,
     PairAnswer,
     PairRequest,
     SealedKey,
@@ -131,7 +132,9 @@ def inviter_client(token: PairingToken) -> cluster_transport.PeerClient:
     )
 
 
-def join_region(text: str, *, author: str = "") -> ReplicationRegion:
+def join_region(
+    text: str, *, author: str = "", last_mirror: LastMirror | None = None
+) -> ReplicationRegion:
     """Pair this region with the one that made a token; return that region.
 
     Raises:
@@ -140,6 +143,8 @@ def join_region(text: str, *, author: str = "") -> ReplicationRegion:
     token = read_token(text)
     shares = dict(share_agreements.offered_shares(token.region)[0])
     ours = PairRequest(region=settings.RS3GW_REGION, endpoints=local_endpoints(), shares=shares)
+    if last_mirror:
+        ours["last_mirror"] = last_mirror
     try:
         message = call(inviter_client(token), PAIR, ours)
         key = secretbox.unseal_with(token.secret, message["key"], purpose=PURPOSE).decode()

@@ -21,7 +21,7 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions.agreed import grant_rows, mirror_terms
+from replication.regions.agreed import grant_rows, mirror_terms, region_identity
 from replication.regions.agreed.region_rows import CREDENTIALS, credentials_of, delete_waiting_work
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
@@ -94,6 +94,8 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
     if current is None or not current.sealed_pairing_key:
         # A node of an older release may have removed a former region of this name.
         openings.close_all(name, author=author)
+    if not ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exists():
+        region_identity.create()
     value = {
         "label": label,
         "has_same_accounts": had_same_accounts if has_same_accounts is None else has_same_accounts,

@@ -34,6 +34,7 @@ from replication.regions.copying import (
     coverage,
     local_versions,
     mirror_digests,
+    refill_rules,
     remote_index,
     resending,
 )
@@ -145,6 +146,8 @@ def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
     for bucket in served.filter(name=job.bucket) if job.bucket else served.order_by("name"):
         name = bucket.name
         rules = [rule for rule in by_bucket.get(name, ()) if rule.owner in ("", bucket.owner)]
+        if not rules and job.kind == CopyKind.RESYNC:
+            rules = refill_rules.unsaved_rules(job.region, bucket)
         if not rules:
             continue
         if job.rule in {"", *(rule.name for rule in rules)}:

@@ -7,16 +7,19 @@ from dataclasses import dataclass, field, replace
 from django.conf import settings
 
 from cluster import selectors as cluster_selectors
-from replication.core.events import EventKind, ReplicationEvent
+from replication.core.events import MIRRORED, EventKind, ReplicationEvent
 from replication.core.index_digest import Item
+from replication.core.local_only_changes import local_only_reason
 from replication.core.rules import Rule, choose_rule, last_selection_change_hlc
-from replication.log import entry_conversion
+from replication.log import bucket_state, entry_conversion
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
 from replication.log.status.selectors import frontiers
 from replication.models import AppliedActor, Register
+from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.core.copy_comparison import ATTRIBUTE, encode_attribute_change
+from replication.regions.kept_back import bucket_past
 from replication.regions.kept_back.delete_notices import choose_notice
 from replication.regions.standby import outgoing_settings
 from replication.regions.transforms.core.event_rewriting import destination_key, restoration_event
@@ -25,6 +28,7 @@ from rs3gw.common.logs import request_ids
 from rs3gw.storage import clock_shards, rows
 from rs3gw.storage.core.attribute_merging import TAGGING, Attribute
 from rs3gw.storage.core.copy_wanted import HERE
+from rs3gw.storage.core.kept_marks import KeptMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket, ObjectVersion
@@ -144,6 +148,8 @@ def retained_frontiers(written: Mapping[int, int]) -> dict[int, int]:
         for writer in {actor & ~SHARD_MASK for actor in written} - current
         if not ObjectVersion.objects.filter(actor__range=(writer, writer | SHARD_MASK)).exists()
     }
+    # Their versions may be coming back just now.
+    lost |= set(region_identity.load_own().emptied)
     return {actor: seq for actor, seq in written.items() if actor & ~SHARD_MASK not in lost}
 
 
@@ -185,9 +191,18 @@ class Selection:
     def parcel(self, event: ReplicationEvent) -> OutgoingEvent | None:
         """Return an event ready to be sent, or None if no rule selects it now."""
         rule = choose_rule(self.ranked, event, own_region=settings.RS3GW_REGION)
+        rule = rule or self._rule_for_lost_change(event)
         if rule is None or rule.is_paused or self.only_rule not in {"", rule.name}:
             return None
         return to_outgoing_event(entry_conversion.as_copy(event), rule)
+
+    def _rule_for_lost_change(self, event: ReplicationEvent) -> Rule | None:
+        rule = next((one for one in self.ranked if one.is_mirror), None)
+        mirror = rule and mirror_terms.active_mirror_with(rule.region)
+        if not mirror or not lost_changes.is_wanted_by(mirror, event):
+            return None
+        stays_here = MIRRORED not in event.payload and local_only_reason(event.kind, event.payload)
+        return None if stays_here else rule
 
 
 def selected_source_events(selection: Selection, page: Page, through_hlc: int) -> list[Original]:
@@ -204,6 +219,8 @@ def selected_source_events(selection: Selection, page: Page, through_hlc: int) -
 def _source_events_for_entry(selection: Selection, page: Page, entry: Entry) -> Iterator[Original]:
     region = selection.region_of(entry.actor)
     changes = page.changes.get((entry.actor, entry.seq), ())
+    if any(rule.region == region for rule in selection.ranked):
+        entry = _with_mark_of_deleted_bucket(selection.bucket, entry)
     event = entry_conversion.event_from_entry(entry, selection.bucket, origin_region=region)
     if not entry.is_tombstone:
         event = restoration_event(
@@ -220,6 +237,15 @@ def _source_events_for_entry(selection: Selection, page: Page, entry: Entry) -> 
             is_replica=entry.actor in selection.remote,
         )
         yield from _source_event_if_selected(selection, item_from_attribute(entry, change), event)
+
+
+def _with_mark_of_deleted_bucket(bucket: Bucket, entry: Entry) -> Entry:
+    """Mark an object of an earlier bucket of this name, which a rebuilt region knows nothing of."""
+    deleted_hlc = next((at for at in bucket_past.original_deletions(bucket) if at > entry.hlc), 0)
+    if not deleted_hlc or entry.headers.kept or entry.is_tombstone:
+        return entry
+    mark = KeptMark(hlc=deleted_hlc, region=bucket.region, was_older=not entry.is_latest)
+    return replace(entry, headers=replace(entry.headers, kept=mark.to_json()))
 
 
 def delete_notices(selection: Selection, page: Page) -> Iterator[OutgoingEvent]:
@@ -255,7 +281,7 @@ def bucket_setup_events(selection: Selection) -> list[OutgoingEvent]:
         stamp = Stamp(bucket.create_actor, bucket.create_seq, bucket.create_hlc)
         payload = {"owner": bucket.owner, "region": bucket.region}
         events.append(_bucket_event(selection, EventKind.CREATE_BUCKET, stamp, payload))
-    for row in Register.objects.filter(scope=f"bucket:{bucket.incarnation}"):
+    for row in _settings_in_effect(bucket):
         kind = EventKind.DELETE_BUCKET_SETTING if row.is_deleted else EventKind.PUT_BUCKET_SETTING
         payload = {"name": row.name, "author": row.author}
         if row.value is not None:
@@ -263,9 +289,19 @@ def bucket_setup_events(selection: Selection) -> list[OutgoingEvent]:
         event = _bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload)
         # An earlier release passes a change on to its members again only if a rule has placed it.
         events.append(restoration_event(event, last_selection_change_hlc(selection.ranked)))
-    events = [outgoing_settings.marked(event, selection.ranked) for event in events]
+    events = [
+        outgoing_settings.marked(entry_conversion.as_copy(event), selection.ranked)
+        for event in events
+    ]
     parcels = [selection.parcel(event) for event in events if event.origin_region]
     return [parcel for parcel in parcels if parcel is not None]
+
+
+def _settings_in_effect(bucket: Bucket) -> Iterable[Register]:
+    """Return a bucket's settings; a copy has those of each bucket that its original has been."""
+    alive = [one for one in bucket_state.generations(bucket) if one.delete_hlc is None] or [bucket]
+    found = Register.objects.filter(scope__in=[f"bucket:{one.incarnation}" for one in alive])
+    return {row.name: row for row in found.order_by("hlc", "actor", "seq")}.values()
 
 
 def _bucket_event(

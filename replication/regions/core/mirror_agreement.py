@@ -69,9 +69,9 @@ class Mirror(Terms):
         adopted: Incarnations of buckets that the accepting region made itself, and into which a
             rule of the origin already copied.
         foreign: Names that a rule of the origin already copied into another account's bucket.
-        inherited: Third regions whose buckets the origin had when the mirror began, such as a
-            region that it has replaced. Those buckets count as the origin's.
-        unrelated: Incarnations of such regions' buckets that only the accepting region had.
+        inherited: Regions whose buckets the origin had when the mirror began: third ones, and the
+            accepting region if it had lost its data. Those buckets count as the origin's.
+        unrelated: Incarnations of such regions' buckets that stay outside the mirror.
         offer_id: The offer that was accepted last.
         standbys: All terms that the origin has had with other standbys, oldest first, as far as
             the accepting region knows them. Buckets that are made under them count as the origin's.

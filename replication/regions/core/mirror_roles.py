@@ -54,6 +54,11 @@ class Roles:
         return self.mirror.origin == self.own
 
     @property
+    def was_refilled(self) -> bool:
+        """Whether this region joined to get back what it had written and lost."""
+        return self.own in self.mirror.inherited
+
+    @property
     def keeps_own_people(self) -> bool:
         """Whether this region's people and targets are out of the other region's reach."""
         return self.mirror.origin != self.own

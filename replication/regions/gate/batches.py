@@ -16,7 +16,12 @@ from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.receiving import stand_ins
 from replication.models import RefusalCause
-from replication.regions.agreed import mirror_terms, pairing_keys, secrets_between_regions
+from replication.regions.agreed import (
+    lost_changes,
+    mirror_terms,
+    pairing_keys,
+    secrets_between_regions,
+)
 from replication.regions.delete_guard import delete_counts
 from replication.regions.gate import (
     change_rights,
@@ -81,9 +86,12 @@ class Gate:
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
-        passing, held = delete_counts.split_held_deletes(events, self._region)
+        # This region's own deletes come back without a limit.
+        theirs = [event for event in events if event.origin_region != settings.RS3GW_REGION]
+        _, held = delete_counts.split_held_deletes(theirs, self._region)
         self._kept += held
-        return passing, held
+        held_dots = {(event.actor, event.seq) for event in held}
+        return [event for event in events if (event.actor, event.seq) not in held_dots], held
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
         checked = lock_and_history_checks.check_change(event, bucket)
@@ -140,8 +148,8 @@ class Gate:
             code, reason = pairing_keys.register_refusal(event, self._region)
             if code:
                 return Refusal(code, Cause.NOT_SHARED, reason)
-        if event.origin_region == settings.RS3GW_REGION:
-            return Refusal("parked", Cause.WRONG_ORIGIN)
+        if event.origin_region == settings.RS3GW_REGION and (refusal := self._check_return(event)):
+            return refusal
         if event.kind in REGISTER_KINDS:
             return event
         if stand_ins.has_member_only_fields(event):
@@ -154,9 +162,20 @@ class Gate:
             return Refusal("superseded")
         return self._check_key_change(event)
 
+    def _check_return(self, event: ReplicationEvent) -> Refusal | None:
+        """Refuse a change in this region's name, unless the region has asked for it."""
+        mirror = self._mirror
+        if mirror and event.kind not in REGISTER_KINDS and lost_changes.may_return(mirror, event):
+            decision = self._decide(event)
+            if isinstance(decision, Refusal):
+                return decision
+            if mirror_changes.targets_mirror_bucket(mirror, decision):
+                return None
+        return Refusal("parked", Cause.WRONG_ORIGIN)
+
     def _check_bucket_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
         is_marked, mirror = mirror_changes.is_marked_as_mirrored(event), self._mirror
-        if is_marked and (refusal := mirror_changes.check_sender(mirror)):
+        if is_marked and (refusal := mirror_changes.check_sender(mirror, event)):
             return refusal
         is_local_only = bool(local_only_reason(event.kind, event.payload))
         if is_local_only and not is_marked:

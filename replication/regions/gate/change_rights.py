@@ -41,6 +41,9 @@ def check_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEven
     """Return an event as it is applied here, or why it is not."""
     if event.kind in _DELETE_KINDS:
         event = _without_unknown_cause(event)
+    if event.origin_region == settings.RS3GW_REGION and admitted.way is AdmissionMode.SAME_BUCKET:
+        # It was allowed here once, and has come back.
+        return event
     if admitted.is_copy:
         return _with_default_retention(copy_policies.rename_bucket_in_policy(event), admitted)
     event = replace(event, bucket_incarnation=admitted.incarnation)

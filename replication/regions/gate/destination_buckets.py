@@ -6,8 +6,8 @@ from django.conf import settings
 
 from replication.log import bucket_state
 from replication.log.writes import bucket_writes
-from replication.models import AppliedActor, Register
-from replication.regions.agreed import mirror_buckets, mirror_terms, pairing_keys
+from replication.models import Register
+from replication.regions.agreed import lost_changes, mirror_buckets, mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.shares import Share
@@ -19,6 +19,7 @@ from replication.regions.refusals.core import name_taken_message
 from replication.regions.standby import held_changes
 from rs3gw.common import clock, database
 from rs3gw.storage import selectors
+from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 
 _OTHER_ACCOUNTS = (
@@ -95,13 +96,24 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
     if holder is None and not is_known and _may_lose_name_conflict(source):
         return Refused(f"{source.account} must create the bucket {source.name} there first")
     homes = {source.home_region} if holder is None else holder.home_regions
-    is_copy = way is AdmissionMode.SAME_BUCKET and settings.RS3GW_REGION not in homes
+    is_copy = way is AdmissionMode.SAME_BUCKET and (
+        settings.RS3GW_REGION not in homes or _has_come_back(region, bucket)
+    )
     incarnation = source.incarnation if way is AdmissionMode.SAME_BUCKET else holder_incarnation
     gives_retention = way is not AdmissionMode.SAME_BUCKET or (
         is_copy and _has_local_default_retention(bucket)
     )
     extends = bucket is not None and held_changes.keeps_default_retention(bucket)
     return Admitted(source, way, bucket, incarnation, is_copy, gives_retention or extends, extends)
+
+
+def _has_come_back(region: str, bucket: Bucket | None) -> bool:
+    """Return whether a bucket made in this region's name is a copy of the main region's."""
+    mirror = mirror_terms.active_mirror_with(region)
+    if mirror is None or bucket is None or mirror_terms.roles(mirror).is_main:
+        return False
+    is_inherited = mirror_buckets.stored_reason(mirror, bucket) is Reason.INHERITED
+    return is_inherited and mirror.covers(bucket.name)
 
 
 def _is_name_taken(region: str, holder: Bucket, way: AdmissionMode | Refused) -> bool:
@@ -146,10 +158,8 @@ def _has_local_default_retention(copy: Bucket | None) -> bool:
         return False
     scopes = map(bucket_writes.setting_scope, bucket_state.undeleted_generations(copy))
     found = Register.objects.filter(scope__in=list(scopes), name="object_lock")
-    actor = found.order_by("hlc", "actor", "seq").values_list("actor", flat=True).last()
-    return (
-        actor is not None and not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
-    )
+    row = found.order_by("hlc", "actor", "seq").last()
+    return row is not None and lost_changes.was_made_here(Stamp(row.actor, row.seq, row.hlc))
 
 
 def _may_lose_name_conflict(source: Source) -> bool:

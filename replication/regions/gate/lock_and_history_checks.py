@@ -8,7 +8,7 @@ from django.conf import settings
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.log import entry_conversion
-from replication.models import AppliedActor
+from replication.regions.agreed import lost_changes
 from replication.regions.gate.core import locks
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.refusals.core import KEPT_BY_HISTORY
@@ -17,7 +17,7 @@ from rs3gw.storage import key_heads, past_versions, rows, version_attributes, ve
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribute, supersedes
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, join
+from rs3gw.storage.core.siblings import NULL_VERSION, Sibling, Stamp, join
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.version_attributes import VersionDot
 
@@ -201,10 +201,13 @@ def _is_local_lock(entry: Entry, name: str, current: Attribute | None) -> bool:
     value = entry.headers.lock if current is None else current.value
     if value.get(locks.KEPT_BY) == own and (current is not None or name == RETENTION):
         return True
-    actor = entry.actor if current is None else current.stamp.actor
-    if current is None and entry.origin_region:
-        return entry.as_written().origin_region == own
-    return not AppliedActor.objects.filter(actor=actor, is_remote=True).exists()
+    if current is not None:
+        return lost_changes.was_made_here(current.stamp)
+    written = entry.as_written()
+    is_in_own_name = written.origin_region in ("", own)
+    return is_in_own_name and lost_changes.was_made_here(
+        Stamp(written.actor, written.seq, written.hlc)
+    )
 
 
 def _find_attribute(entry: Entry, name: str) -> Attribute | None:

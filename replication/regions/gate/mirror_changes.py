@@ -6,6 +6,8 @@ are held for an admin of this region.
 
 from dataclasses import replace
 
+from django.conf import settings
+
 from replication.core.events import MIRRORED, NOTIFIED, REPLACES, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.local_only_changes import is_sent_by_mirror
@@ -13,8 +15,7 @@ from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state, entry_conversion
 from replication.log.notification_hooks import NOTIFY
 from replication.log.writes import bucket_writes
-from replication.models import AppliedActor
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.delete_guard import delete_counts
 from replication.regions.gate import s3_rules
@@ -24,6 +25,7 @@ from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.standby import held_changes
 from replication.regions.transforms.copy_policies import changed_setting_name
 from rs3gw.common import hlc
+from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 
@@ -46,13 +48,18 @@ def targets_mirror_bucket(mirror: Mirror, admitted: Admitted) -> bool:
         return False
     if admitted.bucket is None:
         source = admitted.source
-        return mirror.covers(source.name) and mirror.may_have_buckets_of(source.home_region)
+        is_returned = source.home_region == settings.RS3GW_REGION and source.is_mirrored
+        is_expected = is_returned or mirror.may_have_buckets_of(source.home_region)
+        return mirror.covers(source.name) and is_expected
     return mirror_terms.includes_bucket(mirror, admitted.bucket)
 
 
-def check_sender(mirror: Mirror | None) -> Refusal | None:
+def check_sender(mirror: Mirror | None, event: ReplicationEvent) -> Refusal | None:
     """Refuse a marked change unless its sender may make it. Either region may learn that late."""
-    if mirror and mirror_terms.roles(mirror).takes_writes(mirror.region):
+    if mirror and (
+        mirror_terms.roles(mirror).takes_writes(mirror.region)
+        or lost_changes.is_part_of_refill(mirror, event)
+    ):
         return None
     return Refusal("retry", Cause.NOT_MAIN)
 
@@ -81,7 +88,7 @@ def order_after_local_setting(
     stored = held_changes.setting_register(bucket, changed_setting_name(event))
     if stored is None or not event.hlc <= stored.hlc < since_hlc:
         return event
-    is_own = not AppliedActor.objects.filter(actor=stored.actor, is_remote=True).exists()
+    is_own = lost_changes.was_made_here(Stamp(stored.actor, stored.seq, stored.hlc))
     return replace(event, hlc=stored.hlc + 1) if is_own else event
 
 

@@ -147,6 +147,24 @@ def new(request: HttpRequest) -> HttpResponse:
     return _form_page(request, form, save, context, "replication/mirror_terms.html")
 
 
+@page("mirrors/refill/", "mirror-refill")
+@admins_only
+def refill(request: HttpRequest) -> HttpResponse:
+    def save(*, author: str) -> HttpResponse:
+        return _token_page(request, mirror_steps.invite(core.make_terms(), author=author))
+
+    context = {
+        "title": "Refill a rebuilt region",
+        "intro": (
+            "Start the lost region under its old name, and enter a token there. It becomes the "
+            f"standby of {settings.RS3GW_REGION}, and gets all buckets, accounts and people of the "
+            "mirror. Nothing changes until the token is used."
+        ),
+        "button": "Make a token",
+    }
+    return _form_page(request, forms.Form(request.POST or None), save, context)
+
+
 def _token_page(request: HttpRequest, invitation: mirror_steps.MirrorInvitation) -> HttpResponse:
     context = {
         "title": "Continue in the other region",
@@ -165,7 +183,7 @@ def _token_page(request: HttpRequest, invitation: mirror_steps.MirrorInvitation)
 def join(request: HttpRequest) -> HttpResponse:
     def save(*, token: str, author: str) -> HttpResponse:
         offer = mirror_steps.pair_for_offer(token, author=author)
-        return redirect("admin:mirror-accept", offer.origin)
+        return redirect("admin:mirror-accept", offer.origin) if offer else redirect("admin:mirrors")
 
     context = {
         "title": "Keep a copy of another region",

@@ -167,11 +167,13 @@ class State:
 
     Attributes:
         ended: IDs of the latest mirrors that ended, and of offers that will never be accepted.
+        last_mirror_ms: In a state that was sent, when the sender's last mirror with us began.
     """
 
     mirror: Mirror | None = None
     offer: Offer | None = None
     ended: tuple[str, ...] = ()
+    last_mirror_ms: int | None = None
 
     @property
     def open_offer(self) -> Offer | None:
@@ -208,6 +210,7 @@ class State:
             mirror=parse_mirror(region, mirror) if mirror else None,
             offer=Offer.from_json(offer) if offer else None,
             ended=tuple(map(str, value.get("ended", ())))[-ENDED_IDS_MAX:],
+            last_mirror_ms=int(value["last_mirror_ms"]) if "last_mirror_ms" in value else None,
         )
 
 
@@ -235,6 +238,19 @@ def accept_offer(state: State, region: str, at_ms: int, found: Mirror | None = N
         unrelated=mirror.unrelated | found.unrelated,
     )
     return replace(state, mirror=mirror, offer=None)
+
+
+def offer_after_pairing(state: State, offer: Offer, their_mirror_id: str) -> State:
+    """Return the state after a region has used a token. A mirror that it has lost starts anew."""
+    mirror = state.mirror
+    if mirror and offer.terms == Terms():
+        # A bucket that was left out must not be sent because the token names no terms.
+        offer = replace(offer, terms=comparable_terms(mirror))
+    if mirror and mirror.mirror_id == their_mirror_id:
+        is_origin = mirror.origin == offer.origin
+        return replace(state.without_offer(), offer=offer) if is_origin else state
+    state = replace(state.without_mirror(), offer=offer)
+    return state.with_ended(their_mirror_id) if _ID.fullmatch(their_mirror_id) else state
 
 
 def merge(ours: State, theirs: State, *, own: str, region: str, now_ms: int) -> State:

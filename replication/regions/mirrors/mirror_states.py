@@ -100,6 +100,10 @@ def save_token_offer(invite_id: str, offer: Offer, *, author: str) -> None:
     put_register(scope=TOKEN_SCOPE, name=invite_id, value=offer.to_json(), author=author)
 
 
+def has_token_offer(invite_id: str) -> bool:
+    return registers.read(TOKEN_SCOPE, invite_id) is not None
+
+
 def take_token_offer(invite_id: str, *, author: str) -> Offer | None:
     """Return the offer that a pairing token carries, and forget it."""
     value = registers.read(TOKEN_SCOPE, invite_id)

@@ -10,6 +10,7 @@ from django.conf import settings
 from cluster.errors import PeerError, PeerRefused
 from replication.log.errors import ControlError, StaleEdit
 from replication.models import ReplicationRegion
+from replication.regions.agreed import mirror_terms, region_identity
 from replication.regions.connections import pairing
 from replication.regions.core.mirror_agreement import WRITES_MAIN, Terms
 from replication.regions.mirrors import (
@@ -18,10 +19,13 @@ from replication.regions.mirrors import (
     mirror_states,
     preconditions,
     progress,
+    region_catch_up,
+    returning_regions,
     state_exchange,
 )
 from replication.regions.mirrors.core import Offer, State
 from replication.regions.mirrors.progress import NoSuchMirror
+from replication.regions.region_endpoints import LastMirror
 from rs3gw.common import clock
 from rs3gw.people import current_login
 
@@ -166,8 +170,12 @@ def accept(region: str, *, offer_id: str = "", author: str) -> str:
     if offer_id not in ("", present.offer_id):
         raise StaleEdit(f"{region} has changed its offer. Check the new terms, and accept again.")
     report = _call_region(region, lambda _: progress.fetch_report(region, for_offer=True))
+    accepted = _build_accepted_state(region, state, report)
+    was_refilled = state.mirror is not None and mirror_terms.roles(state.mirror).was_refilled
+    if accepted.mirror and "returned" in report and not was_refilled:
+        region_catch_up.request_refill(accepted.mirror)
     # This region takes up its role first, so that it is ready for the first change that arrives.
-    return _apply_unilaterally(region, state, _build_accepted_state(region, state, report), author)
+    return _apply_unilaterally(region, state, accepted, author)
 
 
 def _build_accepted_state(region: str, state: State, report: progress.Report) -> State:
@@ -206,8 +214,12 @@ def end(region: str, *, author: str) -> str:
 def invite(
     terms: Terms, *, author: str, expires_seconds: float = pairing.EXPIRES_SECONDS
 ) -> MirrorInvitation:
-    """Return a pairing token that offers a mirror to the region that uses it."""
-    _refuse_if(preconditions.local_refusal_reason("", is_origin=True))
+    """Return a pairing token that offers a mirror to the region that uses it.
+
+    A standby's token serves only its origin, after that was rebuilt.
+    """
+    origins = (one.region for one in mirror_terms.active_mirrors() if one.origin == one.region)
+    _refuse_if(preconditions.local_refusal_reason(next(origins, ""), is_origin=True))
     token = pairing.invite_region(author=author, expires_seconds=expires_seconds)
     mirror_states.save_token_offer(
         pairing.invite_id_from_token(token), _new_offer(terms), author=author
@@ -215,22 +227,52 @@ def invite(
     return MirrorInvitation(token, f"rs3gw mirror join {token}")
 
 
-def offer_after_pairing(invite_id: str, region: str) -> None:
+def check_before_pairing(invite_id: str, region: str, theirs: LastMirror | None) -> None:
+    """Refuse a region for which a token's offer is wrong, while nothing has changed yet."""
+    if not mirror_states.has_token_offer(invite_id):
+        return
+    own, since_ms = settings.RS3GW_REGION, returning_regions.last_mirror_ms(region)
+    state = replace(mirror_states.read(region), last_mirror_ms=since_ms)
+    _refuse_if(preconditions.local_refusal_reason(region, is_origin=True))
+    if theirs and returning_regions.has_forgotten(state, theirs):
+        raise ControlError(returning_regions.wrong_direction(behind=own, ahead=region))
+    is_standby = state.mirror is not None and state.mirror.origin == region
+    if is_standby and (theirs is None or region_identity.older_nodes()):
+        raise ControlError(
+            f"To refill {region}, upgrade all nodes of both regions, and use `rs3gw mirror join`."
+        )
+
+
+def offer_after_pairing(invite_id: str, region: str, theirs: LastMirror | None) -> None:
     """Offer a mirror to a region that has just paired, if its token carries one."""
     author, state = f"region {region}", mirror_states.read(region)
     carried = mirror_states.take_token_offer(invite_id, author=author)
     if carried is None or preconditions.pair_refusal_reason(region, is_origin=True):
         return
-    # A region that pairs again may have lost its data, so its mirror starts anew.
-    offered = replace(state.without_mirror(), offer=replace(carried, offered_ms=clock.now_ms()))
+    their_id = theirs["id"] if theirs and theirs["is_active"] else ""
+    offered = core.offer_after_pairing(state, replace(carried, offered_ms=clock.now_ms()), their_id)
     mirror_states.save(region, state, offered, author=author)
 
 
-def pair_for_offer(token: str, *, author: str) -> Offer:
-    """Pair with the region that made a token, and return the offer that it carries."""
+def pair_for_offer(token: str, *, author: str) -> Offer | None:
+    """Pair with the region that made a token, and return the offer that it carries.
+
+    If both regions still have their mirror, it goes on, and this region asks for what it lacks.
+    There may be no offer then.
+    """
     region = pairing.read_token(token).region
-    _refuse_if(preconditions.local_refusal_reason(region, is_origin=False))
-    pairing.join_region(token, author=author)
+    if mirror_terms.active_mirror_with(region):
+        current_login.require_own_person("join a mirror again")
+    else:
+        _refuse_if(preconditions.local_refusal_reason(region, is_origin=False))
+    last_mirror = returning_regions.describe_last_mirror(region)
+    pairing.join_region(token, author=author, last_mirror=last_mirror)
+    if last_mirror["is_active"]:
+        _call_region(region, lambda row: state_exchange.synchronize(row, author=author))
+    state = mirror_states.read(region)
+    if state.mirror:
+        region_catch_up.request_refill(state.mirror)
+        return fetch_offer(region) if state.mirror.origin == region else None
     if carried := fetch_offer(region):
         return carried
     raise ControlError(
@@ -241,9 +283,9 @@ def pair_for_offer(token: str, *, author: str) -> Offer:
 
 def join(token: str, *, author: str) -> str:
     """Pair with the region that made a token, and accept its offer; return that region's name."""
-    carried = pair_for_offer(token, author=author)
-    accept(carried.origin, offer_id=carried.offer_id, author=author)
-    return carried.origin
+    if carried := pair_for_offer(token, author=author):
+        accept(carried.origin, offer_id=carried.offer_id, author=author)
+    return pairing.read_token(token).region
 
 
 def _apply_unilaterally(region: str, former: State, state: State, author: str) -> str:

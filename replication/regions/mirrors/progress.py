@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from django.conf import settings
 
@@ -16,12 +16,18 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.log.sending import event_transport
 from replication.models import Refusal, RefusalCause, RefusedBucket, ReplicationRegion
-from replication.regions.agreed import mirror_buckets, mirror_notices, mirror_terms
+from replication.regions.agreed import mirror_buckets, mirror_notices, mirror_terms, region_identity
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.mirror_membership import Reason
-from replication.regions.mirrors import core, mirror_rules, mirror_states, preconditions
+from replication.regions.mirrors import (
+    core,
+    mirror_rules,
+    mirror_states,
+    preconditions,
+    returning_regions,
+)
 from replication.regions.mirrors.core import State
 from replication.regions.mirrors.mirror_rules import RulesTo
 from replication.regions.sending import region_routes
@@ -43,6 +49,7 @@ class NoSuchMirror(Rs3gwError):
 
 class ReportQuery(TypedDict):
     for_offer: bool
+    past: NotRequired[returning_regions.Past]
 
 
 class Report(TypedDict):
@@ -50,6 +57,7 @@ class Report(TypedDict):
 
     `fed` has the owners of the covered buckets that an ordinary rule already copies there.
     `inherited` has the third regions in which covered buckets were made.
+    `returned` is in the report of an offer if the asking region has lost data.
     """
 
     copied: list[str]
@@ -60,6 +68,7 @@ class Report(TypedDict):
     inherited: list[str]
     left_out_count: int
     has_mirror: bool
+    returned: NotRequired[returning_regions.MadeThere]
 
 
 MIRROR_REPORT = Endpoint(
@@ -204,10 +213,8 @@ def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets
         theirs = _report_from_copies(mirror, local)
         problem = f"{mirror.region} does not answer, so only the buckets known here are counted."
     if not (for_offer or theirs["has_mirror"]):
-        problem = (
-            f"{mirror.region} does not know this mirror; it may have lost its data. End the "
-            "mirror here, and set it up again."
-        )
+        advice = returning_regions.refill_advice(behind=mirror.region, ahead=settings.RS3GW_REGION)
+        problem = f"{mirror.region} does not know this mirror; it may have lost its data. {advice}"
     adopted = []
     if for_offer and mirror.origin == mirror.region:
         mirror = with_local_buckets(mirror, theirs, local)
@@ -239,12 +246,12 @@ def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets
 
 
 def _copies_taken_in(offered: Mirror, local: Sequence[Bucket]) -> list[str]:
-    """Return the copies from third regions that become part of a mirror if it is accepted."""
+    """Return the buckets, except the origin's, that become part of a mirror if it is accepted."""
     accepted = mirror_terms.active_mirror_with(offered.region)
     return [
         one.name
         for one in local
-        if one.region not in (settings.RS3GW_REGION, offered.origin)
+        if one.region != offered.origin
         and mirror_buckets.would_include(offered, one)
         and not (accepted and mirror_terms.includes_bucket(accepted, one))
     ]
@@ -274,6 +281,8 @@ def with_local_buckets(mirror: Mirror, origins: Report, local: Sequence[Bucket])
         and not mirror_buckets.would_include(mirror, one)
     )
     mirror = replace(mirror, inherited=inherited, unrelated=_incarnations(unrelated))
+    if "returned" in origins:
+        mirror = returning_regions.with_returned_buckets(mirror, origins["returned"], local)
     holders = [one for one in _name_conflict_buckets(mirror, origins, local) if one.name in fed]
     adopted = [one for one in holders if (one.region, one.owner) == (own, fed[one.name])]
     return replace(
@@ -314,7 +323,10 @@ def fetch_report(region: str, *, for_offer: bool) -> Report:
         raise PeerError(f"{region} is not paired.")
     destination = region_routes.region_destination(row)
     peer = event_transport.peer_group(destination, node_timeout_seconds=3.0)
-    return call(peer, MIRROR_REPORT, ReportQuery(for_offer=for_offer))
+    query = ReportQuery(for_offer=for_offer)
+    if for_offer and not region_identity.older_nodes():
+        query["past"] = returning_regions.own_past(region)
+    return call(peer, MIRROR_REPORT, query)
 
 
 @serve(MIRROR_REPORT)
@@ -325,7 +337,14 @@ def handle_report(caller: Caller, query: ReportQuery) -> Report:
     mirror = _current_or_offered_mirror(
         caller.region, state, for_offer=query["for_offer"] and is_offered
     )
+    returned = None
+    if mirror and is_offered and "past" in query and not region_identity.older_nodes():
+        returned = returning_regions.buckets_to_return(mirror, query["past"])
+    if mirror and returned is not None:
+        mirror = replace(mirror, inherited=mirror.inherited | {caller.region})
     report = _own_report(mirror, mirror_rules.served_buckets())[0] if mirror else _empty_report()
+    if returned is not None:
+        report["returned"] = returned
     return {**report, "has_mirror": state.mirror is not None or state.open_offer is not None}
 
 

@@ -1,12 +1,11 @@
-"""Sends a mirror's region again what it had received and has lost, as after a restore.
+"""Sends a mirror's region what it lacks after a restore or a rebuild, whoever wrote it.
 
 The region that is behind reports that until the other one has compared all buckets with it.
 """
 
-from dataclasses import replace
-from typing import NotRequired, TypedDict
+from dataclasses import asdict, replace
+from typing import Any, NotRequired, TypedDict
 
-from cluster.errors import PeerRefused
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.core.job_state import JobSpec
@@ -20,7 +19,7 @@ from replication.models import (
     Register,
     ReplicationRegion,
 )
-from replication.regions.agreed import mirror_notices, mirror_terms
+from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import local_versions
@@ -34,8 +33,6 @@ from rs3gw.storage.models import ObjectVersion
 LOST_COUNT_MAX = 10_000
 LOST_BUCKETS_MAX = 10
 LOST_SHOWN_SECONDS = 7 * 86_400
-# An earlier release finds the missing objects only in its regular comparison.
-OLD_RELEASE_SECONDS = 2 * 3600
 # The catch-up for which the shared settings were sent, by region.
 _resent_for: dict[str, int] = process_state.resettable({})
 # The terms for which this node has forgotten the earlier deletes, by region.
@@ -43,11 +40,16 @@ _refilled: dict[str, Mirror] = process_state.resettable({})
 
 
 class Behind(TypedDict):
-    """`written` has the last change of each of the caller's writers that it still has."""
+    """`written` has the last change of each of the caller's writers that it still has.
+
+    An earlier release sends no `identity`. Its own lost changes are only counted.
+    """
 
     since_ms: int
     is_restored: bool
     written: dict[str, int]
+    identity: NotRequired[dict[str, Any]]
+    has_rejoined: NotRequired[bool]
 
 
 class CatchUp(TypedDict):
@@ -68,9 +70,17 @@ CATCH_UP = Endpoint(
 
 def record_restore() -> None:
     """Note for each mirror that this region was restored, and so lacks later changes."""
+    region_identity.record_restore()
     for mirror in mirror_terms.active_mirrors():
         notice = Notice(since_ms=clock.now_ms(), is_restored=True)
         mirror_notices.save_locally(mirror, Kind.BEHIND_HERE, notice)
+
+
+def request_refill(mirror: Mirror) -> None:
+    """Ask a mirror's other region for everything that this one lacks, on a person's word."""
+    region_identity.ask_for_lost_changes()
+    notice = Notice(since_ms=clock.now_ms(), is_restored=True, has_rejoined=True)
+    mirror_notices.save(mirror, Kind.BEHIND_HERE, notice)
 
 
 def refill_deleted_objects(mirror: Mirror) -> bool:
@@ -107,6 +117,9 @@ def advance(mirror: Mirror) -> bool:
 
 
 def _report_behind(mirror: Mirror, notice: Notice) -> None:
+    if notice.is_restored and not region_identity.load_own().lost_before_hlc:
+        # An earlier release has recorded this restore.
+        region_identity.record_restore()
     if notice.is_restored and _resent_for.get(mirror.region) != notice.since_ms:
         # First, because keys that were deleted since the backup work here until then.
         share_comparison.resend_differing_settings(mirror.region, author="mirror")
@@ -114,15 +127,13 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
     retained = local_versions.retained_frontiers(local_versions.own_frontiers())
     written = {str(actor): seq for actor, seq in retained.items()}
     request = Behind(since_ms=notice.since_ms, is_restored=notice.is_restored, written=written)
+    if not region_identity.older_nodes():
+        request["identity"] = asdict(region_identity.load_own())
+        request["has_rejoined"] = notice.has_rejoined
     destination = region_routes.region_destination(
         ReplicationRegion.objects.get(name=mirror.region)
     )
-    try:
-        answer = call(event_transport.reachable_client(destination), CATCH_UP, request)
-    except PeerRefused as error:
-        if error.status != 404:
-            raise
-        answer = CatchUp(is_sent=_age_seconds(notice) > OLD_RELEASE_SECONDS, lost_count=0)
+    answer = call(event_transport.reachable_client(destination), CATCH_UP, request)
     if mirror_notices.read(mirror, Kind.BEHIND_HERE) == notice:
         buckets = tuple(name[:63] for name in answer.get("lost_buckets", [])[:LOST_BUCKETS_MAX])
         answered = replace(
@@ -143,11 +154,26 @@ def handle_catch_up(caller: Caller, request: Behind) -> CatchUp:
         return CatchUp(is_sent=False, lost_count=0)
     with reject_parse_errors():
         written = {int(actor): int(seq) for actor, seq in request["written"].items()}
+    returns_changes = "identity" in request and not region_identity.older_nodes()
+    if returns_changes:
+        region_identity.remember(caller.region, region_identity.parse(request["identity"]))
     notice = mirror_notices.read(mirror, Kind.BEHIND_THERE)
-    if notice is None or notice.since_ms != request["since_ms"]:
-        notice = Notice(since_ms=request["since_ms"], is_restored=request["is_restored"])
-        _start_resync(mirror)
-    is_counted = notice.is_restored and _age_seconds(notice) < LOST_SHOWN_SECONDS
+    if (
+        notice is None
+        or notice.since_ms != request["since_ms"]
+        or (notice.count and returns_changes)
+    ):
+        notice = Notice(
+            since_ms=request["since_ms"],
+            is_restored=request["is_restored"],
+            has_rejoined=request.get("has_rejoined", False),
+        )
+        # First, because the job decides by it what to send.
+        mirror_notices.save(mirror, Kind.BEHIND_THERE, notice)
+        _send_missing(mirror, notice)
+        notice = mirror_notices.read(mirror, Kind.BEHIND_THERE) or notice
+    is_recent = _age_seconds(notice) < LOST_SHOWN_SECONDS
+    is_counted = notice.is_restored and is_recent and not returns_changes
     lost = _buckets_of_lost_objects(caller.region, written, notice) if is_counted else []
     buckets = sorted(set(lost))[:LOST_BUCKETS_MAX]
     mirror_notices.save(
@@ -185,14 +211,30 @@ def _send_missing(mirror: Mirror, notice: Notice) -> None:
         return
     job = _resync_of(mirror)
     rules = BucketReplicationConfig.objects.filter(region__name=mirror.region, is_mirror=True)
-    if rules.filter(is_paused=True).exists():
-        _update_notice(mirror, notice, replace(notice, has_paused_rules=True))
-    elif job is None or job.state == JobState.CANCELLED or notice.has_paused_rules:
+    has_pauses = rules.filter(is_paused=True).exists()
+    if notice.has_rejoined and _is_first_copy_open(mirror):
+        return
+    is_done = job is not None and job.state == JobState.DONE
+    # A change that was refused may have depended on one that has arrived since.
+    may_help = (
+        job is None or job.state == JobState.CANCELLED or (is_done and job.left and job.repaired)
+    )
+    if not notice.is_started or may_help or (notice.has_paused_rules and not has_pauses):
         _start_resync(mirror)
-        _update_notice(mirror, notice, replace(notice, has_paused_rules=False))
-    elif job.state == JobState.DONE:
+        _update_notice(
+            mirror, notice, replace(notice, is_started=True, has_paused_rules=has_pauses)
+        )
+    elif has_pauses:
+        _update_notice(mirror, notice, replace(notice, has_paused_rules=True))
+    elif is_done:
         missed_deletions.send(mirror)
         _update_notice(mirror, notice, replace(notice, is_sent=True))
+
+
+def _is_first_copy_open(mirror: Mirror) -> bool:
+    """Return whether the jobs of a mirror's new rules are still sending the same objects."""
+    jobs = CopyJob.objects.filter(kind=CopyKind.BACKFILL, state=JobState.RUNNING, last_error="")
+    return jobs.filter(region=mirror.region).exists()
 
 
 def _update_notice(mirror: Mirror, before: Notice, after: Notice) -> None:
@@ -201,7 +243,7 @@ def _update_notice(mirror: Mirror, before: Notice, after: Notice) -> None:
 
 
 def _buckets_of_lost_objects(region: str, written: dict[int, int], notice: Notice) -> list[str]:
-    """Return the bucket of each key whose last change a region has lost; no rule sends it back."""
+    """Return the bucket of each key whose last change a region has lost."""
     current = ObjectVersion.objects.filter(is_latest=True, hlc__lt=hlc.pack(notice.since_ms))
     names: list[str] = []
     for actor in local_versions.region_writer_ids(region):

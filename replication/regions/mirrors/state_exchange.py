@@ -1,7 +1,7 @@
 """Exchanges the state of a mirror with the other region, and completes its shares."""
 
 import logging
-from dataclasses import replace
+from dataclasses import asdict, replace
 from typing import Any, TypedDict
 
 from django.conf import settings
@@ -12,10 +12,10 @@ from cluster.rpc import JSON_OBJECT, Endpoint, call, json_of
 from cluster.rpc.membership_endpoints import PING
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
-from replication.regions.agreed import mirror_notices
+from replication.regions.agreed import mirror_notices, region_identity
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.core.shares import MIRROR_SHARES
-from replication.regions.mirrors import core, mirror_states, preconditions
+from replication.regions.mirrors import core, mirror_states, preconditions, returning_regions
 from replication.regions.mirrors.core import State
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
@@ -41,8 +41,18 @@ class OldRelease(PeerError):
     retryable = False
 
 
-def _parse_answer(answer: StateAnswer) -> tuple[State, str]:
-    return State.from_json("", answer["state"]), answer["refusal"][:REFUSAL_CHARS_MAX]
+def _message(region: str, state: State) -> dict[str, Any]:
+    message = {**state.to_json(), "last_mirror_ms": returning_regions.last_mirror_ms(region)}
+    if region_identity.older_nodes():
+        return message
+    return {**message, "identity": asdict(region_identity.load_own())}
+
+
+def _read_message(region: str, message: dict[str, Any]) -> State:
+    """Return another region's state, and store its identity before anything is sent there."""
+    if "identity" in message:
+        region_identity.remember(region, region_identity.parse(message["identity"]))
+    return State.from_json(region, message)
 
 
 MIRROR_STATE = Endpoint(
@@ -59,9 +69,9 @@ MIRROR_STATE = Endpoint(
 def handle_state(caller: Caller, message: dict[str, Any]) -> StateAnswer:
     """Merge the other region's state, and answer this one's."""
     with reject_parse_errors():
-        theirs = State.from_json(caller.region, message)
+        theirs = _read_message(caller.region, message)
     refusal = merge_state(caller.region, theirs)
-    return {"state": mirror_states.read(caller.region).to_json(), "refusal": refusal}
+    return {"state": _message(caller.region, mirror_states.read(caller.region)), "refusal": refusal}
 
 
 def merge_state(region: str, theirs: State) -> str:
@@ -69,6 +79,8 @@ def merge_state(region: str, theirs: State) -> str:
     own, ours, refusal = settings.RS3GW_REGION, mirror_states.read(region), ""
     if theirs.open_offer and theirs.open_offer.origin == region:
         refusal = preconditions.pair_refusal_reason(region, is_origin=False)
+        if returning_regions.has_forgotten(theirs, returning_regions.describe_last_mirror(region)):
+            refusal = returning_regions.wrong_direction(behind=region, ahead=own)
     heard, kept = replace(theirs, offer=None) if refusal else theirs, ours
     if ours.open_offer and ours.open_offer.origin == own:
         # What was true at the offer may have changed before the accept.
@@ -102,7 +114,7 @@ def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:
     """Return the other region's state, and why it refuses the offer; raises `PeerError`."""
     client = event_transport.reachable_client(region_routes.region_destination(region))
     try:
-        answer = call(client, MIRROR_STATE, ours.to_json())
+        answer = call(client, MIRROR_STATE, _message(region.name, ours))
     except PeerRefused as error:
         if error.status != 404:
             raise
@@ -110,7 +122,7 @@ def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:
         message = f"Upgrade {node} in {region.name} first: its release has no mirrors."
         raise OldRelease(message) from None
     try:
-        return _parse_answer(answer)
+        return _read_message(region.name, answer["state"]), answer["refusal"][:REFUSAL_CHARS_MAX]
     except (KeyError, TypeError, ValueError, AttributeError):
         raise PeerError from None
 
@@ -122,7 +134,8 @@ def synchronize(region: ReplicationRegion, *, author: str) -> None:
     merge_state(region.name, theirs)
     mirror = mirror_states.read(region.name).mirror
     if mirror and clock.now_ms() > mirror.since_ms + KNOWN_AFTER_MS:
-        mirror_notices.save(mirror, Kind.UNKNOWN_THERE, None if theirs.mirror else Notice())
+        is_known = theirs.mirror is not None and theirs.mirror.since_ms >= mirror.since_ms
+        mirror_notices.save(mirror, Kind.UNKNOWN_THERE, None if is_known else Notice())
     ours, their_shares = share_agreements.offered_shares(region.name)
     if mirror is None:
         if before.mirror or not before.open_offer:

@@ -3,7 +3,7 @@
 import logging
 
 from replication.log.status import member_progress
-from replication.regions.agreed import mirror_notices, mirror_terms
+from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
 from replication.regions.copying import job_scheduler
 from replication.regions.mirrors import (
     lasting_differences,
@@ -57,6 +57,8 @@ def synchronize_mirrors(**_: object) -> bool:
 def repair_mirrors(**_: object) -> bool:
     """Send a mirror's region again what it has lost or missed, as after a restore."""
     has_work = False
+    if member_progress.is_active_member():
+        region_identity.publish_local()
     for mirror in mirror_terms.active_mirrors():
         try:
             has_work |= _repair(mirror)
@@ -70,6 +72,7 @@ def _repair(mirror: mirror_terms.Mirror) -> bool:
     if not member_progress.is_active_member():
         return True
     mirror_notices.publish_local()
+    mirror_terms.store_missing_reasons()
     has_work = region_catch_up.refill_deleted_objects(mirror)
     if _is_assigned_to_this_node():
         has_work |= region_catch_up.advance(mirror)

@@ -10,12 +10,13 @@ from typing import NamedTuple
 from django.conf import settings
 
 from replication.models import AppliedActor, DeleteHold, HoldState, Register
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.delete_guard import delete_counts
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import APPROVED, DELETION, LIFECYCLE
 from rs3gw.common import hlc
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -47,7 +48,13 @@ class ExpiryLimit:
         # The copy of a bucket that was created again still has the objects of the deleted one.
         deletion = held_changes.read(bucket, DELETION)
         self._keeps_until_hlc = held_changes.created_hlc(bucket, deletion) if deletion else 0
-        self.is_stopped = held_changes.is_original_deleted(bucket) or self._waits_for_admin()
+        # The rules of a backup may have been removed since.
+        is_outdated = any(
+            map(lost_changes.is_refilling_here, mirror_terms.mirrors_with_bucket(bucket))
+        )
+        self.is_stopped = (
+            is_outdated or held_changes.is_original_deleted(bucket) or self._waits_for_admin()
+        )
 
     def admit(self, entry: Entry) -> bool:
         """Return whether a version may be deleted, and count it."""
@@ -105,6 +112,8 @@ def _unapproved_rules(bucket: Bucket) -> _Rules | None:
             mirror_terms.active_mirrors() or mirror_terms.mirror_history_with(writer.region)
         ):
             return _Rules(row, writer.region, is_for_copy=False)
+        if region_identity.load_own().has_lost(Stamp(row.actor, row.seq, row.hlc)):
+            continue
         accepted = (
             one
             for one in mirror_terms.mirrors_with_bucket(bucket)

@@ -1,5 +1,7 @@
 """Decides which region of a mirror sends the notifications of a change, so that only one does."""
 
+from django.conf import settings
+
 from replication.core.events import NOTIFIED, ReplicationEvent
 from replication.log import entry_conversion
 from replication.regions.agreed import mirror_terms
@@ -18,6 +20,9 @@ def should_notify_locally(
     """
     if not mirror_terms.active_mirrors():
         return True
+    if event.origin_region == settings.RS3GW_REGION and entry_conversion.is_copy(event):
+        # This region reported the change before it lost it.
+        return False
     if not mirror_terms.is_main_for(bucket):
         return not is_late and _was_in_transit_at_failover(event, bucket)
     for mirror in mirror_terms.mirrors_with_bucket(bucket):

@@ -7,10 +7,10 @@ from replication.core.events import MIRRORED, REPLACES, EventKind, ReplicationEv
 from replication.core.local_only_changes import is_sent_by_mirror
 from replication.core.rules import Rule
 from replication.core.setting_table import SETTINGS, Standby
-from replication.log import bucket_state, registers
+from replication.log import bucket_state, entry_conversion, registers
 from replication.log.writes import bucket_writes
 from replication.models import Register, RegisterRevision
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
 from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket
@@ -56,12 +56,19 @@ def _replaced_values(event: ReplicationEvent, mirror: Mirror) -> list[list[objec
 
 def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
     roles = mirror_terms.roles(mirror)
-    if not roles.takes_writes(roles.own):
+    is_copy = entry_conversion.is_copy(event)
+    is_refill = is_copy and lost_changes.is_refilling_there(mirror)
+    if not roles.takes_writes(roles.own) and not is_refill:
         return False
     place = bucket_state.find_known_bucket(event.bucket_incarnation)
     if place is None or not mirror_terms.includes_bucket(mirror, place.bucket):
         return False
+    if is_copy and lost_changes.is_wanted_by(mirror, event):
+        return True
     changed_ms = hlc.physical_ms(event.hlc)
+    if not roles.takes_writes(roles.own) and changed_ms >= mirror_terms.main_since_ms(mirror):
+        # What was set at the standby stays there.
+        return False
     if event.kind == EventKind.DELETE_BUCKET and _was_standby(mirror, changed_ms):
         # An admin has removed a copy, which says nothing about its original.
         return False

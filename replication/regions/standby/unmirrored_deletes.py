@@ -10,7 +10,7 @@ from typing import NamedTuple
 from django.conf import settings
 
 from replication.log.status import member_progress
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_terms, region_identity
 from replication.regions.agreed.mirror_terms import Mirror
 from rs3gw.common import hlc
 from rs3gw.storage import commit, versions
@@ -35,6 +35,9 @@ def forget_some(mirror: Mirror) -> Progress:
     tombstones = ObjectVersion.objects.filter(
         state=ObjectState.TOMBSTONE, hlc__lt=hlc.pack(newest_ms), origin_region=own, placing=HERE
     )
+    if mirror_terms.roles(mirror).was_refilled:
+        # The deletes of its lost nodes have come from the origin.
+        tombstones = tombstones.filter(hlc__gte=region_identity.load_own().lost_before_hlc)
     copies = Bucket.objects.filter(pk__in=tombstones.values("bucket"), state__in=SERVED_STATES)
     removed, is_done = 0, True
     for bucket in copies.exclude(region=own):

@@ -121,9 +121,9 @@ class Site:
         )
         return site
 
-    def back_up(self):
+    def back_up(self, *, has_bodies=True):
         with self.entered():
-            backups.create(file := io.BytesIO(), BACKUP_KEY, has_bodies=True)
+            backups.create(file := io.BytesIO(), BACKUP_KEY, has_bodies=has_bodies)
         return file.getvalue()
 
     def restored(self, backup, directory):

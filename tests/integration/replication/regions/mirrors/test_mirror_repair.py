@@ -7,6 +7,7 @@ import pytest
 
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.writes import bucket_writes
+from replication.regions.agreed import region_identity
 from replication.regions.failover import bucket_inventory
 from replication.regions.gate.batches import Gate
 from replication.regions.mirrors import lasting_differences, state_exchange, tasks
@@ -77,9 +78,9 @@ def test_restored_standby_catches_up_without_a_command(mirrored, network):
     assert "restored" not in findings(us) + findings(eu)
 
 
-@pytest.mark.parametrize(("has_bodies", "lost"), [(True, "2 objects"), (False, "3 objects")])
+@pytest.mark.parametrize("has_bodies", [True, False])
 def test_restored_main_region_deletes_nothing_at_the_standby(
-    mirrored, network, settings, has_bodies, lost
+    mirrored, network, settings, has_bodies
 ):
     us, eu = mirrored
     with us.entered():
@@ -96,18 +97,23 @@ def test_restored_main_region_deletes_nothing_at_the_standby(
     work(us, eu)
     assert [eu.get(f"photos/{key}") for key in ("old", "new", "after")] == ["old", "new", "after"]
     assert (us.get("absent/key", "bob"), held(eu)) == (403, [])
-    assert all(f"us-east-1 has lost the last change of {lost}" in findings(one) for one in (us, eu))
+    assert [us.get(path) for path in ("photos/old", "photos/new", "fresh/a")] == ["old", "new", "a"]
 
 
-def test_delete_that_the_restored_main_region_has_lost_is_counted(mirrored, network):
+def test_lost_changes_are_counted_until_all_nodes_are_upgraded(mirrored, network, monkeypatch):
     us, eu = mirrored
     backup = us.back_up()
     assert us.delete("photos/old") == 204
     work(us, eu)
     us = restore(network, us, backup)
-    repair(us, eu, rounds=2)
+    with monkeypatch.context() as patch:
+        patch.setattr(region_identity, "older_nodes", lambda: ["old-1"])
+        repair(us, eu, rounds=2)
     assert (us.get("photos/old"), eu.get("photos/old")) == ("old", 404)
     assert all("lost the last change of 1 object" in findings(one) for one in (us, eu))
+    repair(us, eu, rounds=3)
+    assert us.get("photos/old") == 404
+    assert "has lost" not in findings(us) + findings(eu)
 
 
 def test_catch_up_waits_for_a_paused_rule(mirrored, network):

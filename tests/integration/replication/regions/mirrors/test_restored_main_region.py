@@ -1,16 +1,21 @@
-"""The documented ways to get back the changes that a restored main region has lost."""
+"""A restored main region gets its later changes back from the standby."""
 
 import pytest
 
+from tests.integration.replication.regions.mirrors.contents import (
+    ALICE,
+    BUCKETS,
+    HOLD,
+    contents,
+    create_buckets,
+    write_objects,
+)
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
-    AP,
     EU,
     US,
-    VERSIONING,
     exchange_reports,
     findings,
     mirror,
-    pair,
     repair,
     restore,
     work,
@@ -19,71 +24,49 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture
-def restored(regions, network):
-    """The main region has lost changes of two accounts, and has taken a write since."""
+@pytest.mark.parametrize("has_bodies", [True, False])
+def test_restored_main_region_gets_its_later_changes_back(regions, network, has_bodies):
     us, eu = regions
-    assert us.put("photos") == us.put("logs", account="bob") == us.put("same") == 200
-    assert us.put("logs", VERSIONING, {"versioning": ""}, "bob") == 200
-    for path in ("photos/changed", "photos/deleted", "same/a"):
-        assert us.put(path, "old") == 200
+    create_buckets(us)
+    write_objects(us, "first")
+    mirror(us, eu)
+    backup = us.back_up(has_bodies=has_bodies)
+    write_objects(us, "later")
+    assert us.delete("plain/first") == 204
+    assert us.put("fresh") == us.put("fresh/a", "new") == 200
+    us.api("PUT", "buckets/fresh/history/", {"days": 9})
+    # These regions have no streams for large objects.
+    us.api("POST", "jobs/", {"kind": "resync", "region": EU})
+    work(us, eu)
+    wanted = contents(us)
+    assert contents(eu) == wanted
+
+    us = restore(network, us, backup)
+    assert "copied" not in us.buckets_of(EU)
+    repair(us, eu, rounds=3)
+    assert contents(us) == wanted == contents(eu)
+    assert us.api("GET", "buckets/fresh/history/")["days"] == 9
+    assert "restored" not in findings(us) + findings(eu)
+    assert us.buckets_of(EU)["copied"] == ["fresh", *BUCKETS]
+    assert (us.put("fresh/a", "newest"), us.delete("plain/later")) == (200, 204)
+    work(us, eu)
+    assert (eu.get("fresh/a"), eu.get("plain/later")) == ("newest", 404)
+
+
+def test_returning_changes_undo_no_newer_write_and_end_no_lock(regions, network):
+    us, eu = regions
+    create_buckets(us)
+    write_objects(us, "first")
     mirror(us, eu)
     backup = us.back_up()
-    assert us.put("photos/changed", "new") == us.put("photos/added", "new") == 200
-    assert us.delete("photos/deleted") == 204
-    assert us.put("logs/a", "first", account="bob") == us.put("logs/a", "new", account="bob") == 200
-    assert us.put("fresh", account="bob") == us.put("fresh/a", "new", account="bob") == 200
-    us.api("PUT", "buckets/fresh/history/", {"days": 9})
+    assert us.put("plain/first", "lost") == 200
+    assert us.put("locked/first", HOLD.format("OFF"), {"legal-hold": ""}) == 200
     work(us, eu)
     us = restore(network, us, backup)
-    assert us.put("photos/after", "new") == 200
-    repair(us, eu, rounds=2)
-    return us, eu
-
-
-def contents(region):
-    alice = [region.get(f"photos/{key}") for key in ("changed", "added", "after", "deleted")]
-    return alice + [region.get(path, "bob") for path in ("logs/a", "fresh/a")]
-
-
-COMPLETE = ["new", "new", "new", 404, "new", "new"]
-
-
-def test_finding_names_the_buckets_and_ends_once_their_objects_are_copied_back(restored):
-    us, eu = restored
-    assert contents(eu) == COMPLETE
-    for text in map(findings, restored):
-        assert "us-east-1 has lost the last change of 5 objects" in text
-        assert "fresh, logs, photos" in text
-        assert "same" not in text
-
-    assert us.put("fresh", account="bob") == 200
-    us.api("PUT", "buckets/fresh/history/", {"days": 9})
-    for path in ("logs/a", "fresh/a"):
-        assert us.put(path, eu.get(path, "bob"), account="bob") == 200
-    for path in ("photos/changed", "photos/added"):
-        assert us.put(path, eu.get(path)) == 200
-    assert us.delete("photos/deleted") == 204
-    repair(us, eu, rounds=2)
-    assert contents(us) == contents(eu) == COMPLETE
-    assert "has lost" not in findings(us) + findings(eu)
-    assert us.buckets_of(EU)["copied"] == ["fresh", "logs", "photos", "same"]
-
-
-def test_replacement_of_the_restored_region_gets_versions_and_settings(
-    restored, network, new_region
-):
-    (us, eu), ap = restored, new_region(AP)
-    eu.api("POST", "failover/promote", {"region": EU, "force": True})
-    work(us, eu)
-    del network.sites[US]
-    eu.api("DELETE", f"mirrors/{US}")
-    pair(eu, ap)
-    mirror(eu, ap)
-    assert contents(ap) == COMPLETE
-    assert ap.version_count("logs", "bob") == 2
-    assert ap.api("GET", "buckets/fresh/history/")["days"] == 9
-    assert "has lost" not in findings(eu)
+    assert us.put("plain/first", "newer") == 200
+    repair(us, eu, rounds=3)
+    assert us.get("plain/first") == eu.get("plain/first") == "newer"
+    assert b"ON" in us.s3(ALICE, "GET", "/locked/first", {"legal-hold": ""}).body
 
 
 def test_restored_standby_that_had_become_main_is_treated_like_the_origin(regions, network):
@@ -97,14 +80,7 @@ def test_restored_standby_that_had_become_main_is_treated_like_the_origin(region
     work(eu, us)
     eu = restore(network, eu, backup)
     repair(eu, us, rounds=2)
-    assert us.get("logs/a", "bob") == "new"
-    assert all(
-        "eu-west-1 has lost the last change of 1 object" in findings(one) for one in (us, eu)
-    )
-
-    assert eu.put("logs/a", "new", account="bob") == 200
-    repair(eu, us, rounds=2)
-    assert "has lost" not in findings(us) + findings(eu)
+    assert us.get("logs/a", "bob") == eu.get("logs/a", "bob") == "new"
 
 
 def test_origin_restored_from_before_a_failover_steps_down_and_catches_up(regions, network):
@@ -146,6 +122,4 @@ def test_standby_restored_from_before_its_takeover_becomes_main_again(regions, n
     repair(eu, us, rounds=3)
     assert [us.get(f"logs/{key}", "bob") for key in ("before", "after")] == ["a", "b"]
     assert (eu.get("logs/before", "bob"), eu.put("logs/new", account="bob")) == ("a", 200)
-    assert all(
-        "eu-west-1 has lost the last change of 1 object" in findings(one) for one in (us, eu)
-    )
+    assert eu.get("logs/after", "bob") == "b"

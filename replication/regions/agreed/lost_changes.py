@@ -1,0 +1,80 @@
+"""Decides which changes go back to the region in whose name they were made.
+
+A region asks for them with its identity, when a person there confirms its restore or joins a
+mirror. The main region may send them at any time, and a standby only during the refill.
+"""
+
+from django.conf import settings
+
+from replication.core.events import ReplicationEvent
+from replication.log import entry_conversion
+from replication.log.bucket_state import SHARD_MASK
+from replication.models import AppliedActor
+from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
+from replication.regions.agreed.mirror_notices import Kind
+from replication.regions.agreed.mirror_terms import Mirror
+from replication.regions.transforms.core.event_rewriting import with_original_dot
+from rs3gw.storage.core.siblings import Stamp
+
+
+def is_refilling_here(mirror: Mirror) -> bool:
+    return _is_refill_open(mirror, Kind.BEHIND_HERE)
+
+
+def is_refilling_there(mirror: Mirror) -> bool:
+    return _is_refill_open(mirror, Kind.BEHIND_THERE)
+
+
+def _is_refill_open(mirror: Mirror, kind: Kind) -> bool:
+    notice = mirror_notices.read(mirror, kind)
+    return notice is not None and notice.is_restored and notice.is_open
+
+
+def is_wanted_by(mirror: Mirror, event: ReplicationEvent) -> bool:
+    """Return whether a mirror's other region gets a change although no rule selects it."""
+    theirs = region_identity.load(mirror.region)
+    if event.hlc >= theirs.lost_before_hlc:
+        return False
+    change = _stamp(with_original_dot(event))
+    if event.written_in == mirror.region:
+        may_send = mirror_terms.roles(mirror).is_main or is_refilling_there(mirror)
+        return may_send and theirs.has_lost(change)
+    # This region has got the others from there.
+    is_own = event.written_in == settings.RS3GW_REGION
+    was_received = not is_own or region_identity.load_own().has_lost(change)
+    return was_received and is_refilling_there(mirror)
+
+
+def may_return(mirror: Mirror, event: ReplicationEvent) -> bool:
+    """Return whether a mirror's other region may send a change in this region's name."""
+    # A copy does not count as applied, so its absence is never taken for a delete.
+    return entry_conversion.is_copy(event) and _is_returning(mirror, _stamp(event))
+
+
+def is_part_of_refill(mirror: Mirror, event: ReplicationEvent) -> bool:
+    """Return whether an arriving change is from before a refill that is under way here."""
+    is_earlier = event.hlc < region_identity.load_own().lost_before_hlc
+    return is_earlier and entry_conversion.is_copy(event) and is_refilling_here(mirror)
+
+
+def is_returning(change: Stamp) -> bool:
+    """Return whether a change in this region's name is one that another region may send."""
+    return any(_is_returning(mirror, change) for mirror in mirror_terms.active_mirrors())
+
+
+def was_made_here(change: Stamp) -> bool:
+    """Return whether this region has a change from its own nodes, and not from another region."""
+    is_remote = AppliedActor.objects.filter(actor=change.actor, is_remote=True).exists()
+    return not is_remote and not is_returning(change)
+
+
+def _is_returning(mirror: Mirror, change: Stamp) -> bool:
+    return (
+        region_identity.load_own().has_lost(change)
+        and (not mirror_terms.roles(mirror).is_main or is_refilling_here(mirror))
+        and change.actor & ~SHARD_MASK not in region_identity.running_writers()
+    )
+
+
+def _stamp(event: ReplicationEvent) -> Stamp:
+    return Stamp(event.actor, event.seq, event.hlc)

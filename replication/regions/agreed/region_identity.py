@@ -1,0 +1,122 @@
+"""Stores the identity of this region, and those that its mirrors' regions have reported."""
+
+import secrets
+from collections.abc import Mapping
+from dataclasses import asdict
+from typing import Any
+
+from django.conf import settings
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.bucket_state import SHARD_MASK
+from replication.log.status.selectors import frontiers
+from replication.log.visibility.promise_table import FEATURE
+from replication.log.writes.register_writes import put_register
+from replication.log.writes.write_modes import wait_for_members
+from replication.models import AppliedActor, Register
+from replication.regions.core.identity import ALL, Identity
+from rs3gw.common import cache, clock, hlc, identity
+from rs3gw.storage import clock_shards, commit
+from rs3gw.storage.models import ObjectVersion
+
+SCOPE = "region-identity"
+AUTHOR = "mirror"
+# Of a region that was paired by an earlier release, until it is restored.
+FIRST = Identity(id="first")
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, lambda *_: cache.invalidate())
+
+
+def own() -> str:
+    """Return an ID that changes when this region is rebuilt or restored."""
+    return load_own().id
+
+
+def of(region: str) -> str:
+    """Return the ID that a region has reported last; "" if it has reported none."""
+    return load(region).id
+
+
+def load_own() -> Identity:
+    stored = load(settings.RS3GW_REGION)
+    return stored if stored.id else FIRST
+
+
+@cache.cached
+def load(region: str) -> Identity:
+    return parse(registers.read(SCOPE, region) or {})
+
+
+def parse(value: Mapping[str, Any]) -> Identity:
+    return Identity(**{**value, "emptied": tuple(value.get("emptied", ()))})
+
+
+def older_nodes() -> list[str]:
+    """Return the members whose release knows no identities, and gives no changes back."""
+    return list(cluster.nodes_without(FEATURE))
+
+
+def remember(region: str, reported: Identity) -> None:
+    if reported != load(region) and not older_nodes():
+        value = asdict(reported)
+        wait_for_members(put_register(scope=SCOPE, name=region, value=value, author=AUTHOR))
+
+
+def create() -> None:
+    """Give this region its identity, before it pairs for the first time."""
+    if load_own() == FIRST:
+        remember(settings.RS3GW_REGION, Identity(id=secrets.token_hex(8)))
+
+
+def ask_for_lost_changes() -> None:
+    """Begin a new life, in which the changes of this region's earlier writers may come back."""
+    remember(settings.RS3GW_REGION, _next_identity(kept_changes(), load_own().emptied))
+
+
+def record_restore() -> None:
+    """Do the same on a restored node, which takes no writes yet; `publish_local` replicates it."""
+    running = identity.load().actor
+    emptied = {*load_own().emptied} | {
+        writer
+        for writer in {actor & ~SHARD_MASK for actor in _own_frontiers()} - {running}
+        if not ObjectVersion.objects.filter(actor__range=(writer, writer | SHARD_MASK)).exists()
+    }
+    value = asdict(_next_identity(_kept_changes({running}, emptied), tuple(sorted(emptied))))
+    commit.run(lambda: registers.write_local(SCOPE, settings.RS3GW_REGION, value, AUTHOR))
+
+
+def publish_local() -> None:
+    for row in Register.objects.filter(scope=SCOPE, actor=0):
+        if not older_nodes():
+            put_register(scope=SCOPE, name=row.name, value=row.value, author=AUTHOR)
+
+
+def _next_identity(kept: dict[str, int], emptied: tuple[int, ...]) -> Identity:
+    # The clocks of the lost nodes may have been ahead.
+    until_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
+    return Identity(
+        id=secrets.token_hex(8), lost_before_hlc=hlc.pack(until_ms), kept=kept, emptied=emptied
+    )
+
+
+def running_writers() -> set[int]:
+    return {identity.load().actor, *(node.actor for node in cluster.routable())}
+
+
+def kept_changes() -> dict[str, int]:
+    """Return the last change that this region has of each of its writers."""
+    return _kept_changes(running_writers(), set(load_own().emptied))
+
+
+def _kept_changes(running: set[int], emptied: set[int]) -> dict[str, int]:
+    kept = {a: seq for a, seq in _own_frontiers().items() if a & ~SHARD_MASK not in emptied}
+    kept |= {writer | n: ALL for writer in running for n in range(clock_shards.shard_count())}
+    return {str(actor): seq for actor, seq in kept.items()}
+
+
+def _own_frontiers() -> dict[int, int]:
+    remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
+    return {actor: seq for actor, seq in frontiers().items() if actor not in remote}

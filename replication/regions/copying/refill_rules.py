@@ -1,0 +1,38 @@
+"""Lets a region refill its mirror's other region with buckets for which it has no rule."""
+
+from replication.core.rules import Rule
+from replication.regions.agreed import lost_changes, mirror_terms, region_identity
+from replication.regions.core.mirror_rule_checks import new_rule_name
+from replication.regions.standby import held_changes
+from rs3gw.common import hlc
+from rs3gw.storage.core.siblings import Stamp
+from rs3gw.storage.models import Bucket
+
+
+def unsaved_rules(region: str, bucket: Bucket) -> list[Rule]:
+    """Return the rule by which a job sends a bucket while a refill is under way, or none."""
+    mirror = mirror_terms.active_mirror_with(region)
+    if not mirror or not lost_changes.is_refilling_there(mirror):
+        return []
+    roles = mirror_terms.roles(mirror)
+    if not mirror_terms.includes_bucket(mirror, bucket) or (
+        not roles.is_main and _was_made_and_deleted_since(region, bucket)
+    ):
+        return []
+    rule = Rule(
+        name=new_rule_name(bucket.name, region, set()),
+        bucket=bucket.name,
+        owner=bucket.owner,
+        region=region,
+        is_mirror=True,
+        encryption=True,
+        since_hlc=0
+        if roles.has_originals
+        else hlc.pack(mirror_terms.counts_since_ms(mirror, bucket)),
+    )
+    return [rule]
+
+
+def _was_made_and_deleted_since(region: str, bucket: Bucket) -> bool:
+    made = Stamp(bucket.create_actor, bucket.create_seq, bucket.create_hlc)
+    return held_changes.is_original_deleted(bucket) and region_identity.load(region).has_lost(made)

@@ -1,0 +1,121 @@
+"""Recognises a region that was rebuilt or restored, when it pairs or accepts a mirror.
+
+Of two regions, only one that remembers their last mirror can be the origin of the next. So an empty
+or older region never becomes the main region of data that it lacks.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import TypedDict
+
+from django.conf import settings
+
+from replication.models import AppliedActor
+from replication.regions.agreed import mirror_buckets, mirror_terms, region_identity
+from replication.regions.agreed.mirror_terms import Mirror
+from replication.regions.mirrors import mirror_rules
+from replication.regions.mirrors.core import State
+from replication.regions.region_endpoints import LastMirror
+from rs3gw.common import clock
+from rs3gw.storage.models import Bucket, ObjectVersion
+
+# The buckets that were made in a region's name, by incarnation: whether its last mirror had them.
+MadeThere = dict[str, bool]
+
+
+class Past(TypedDict):
+    """What a region still has: when its last mirror with the other began, and `kept_changes`."""
+
+    last_mirror_ms: int
+    kept: dict[str, int]
+
+
+def last_mirror_ms(region: str) -> int:
+    last = _last_mirror_with(region)
+    return last.since_ms if last else 0
+
+
+def _last_mirror_with(region: str) -> Mirror | None:
+    if active := mirror_terms.active_mirror_with(region):
+        return active
+    return next(reversed(mirror_terms.mirror_history_with(region)), None)
+
+
+def describe_last_mirror(region: str) -> LastMirror:
+    """Return the last mirror with a region, as long as it is active or its buckets are here."""
+    last, is_active = _last_mirror_with(region), bool(mirror_terms.active_mirror_with(region))
+    buckets = mirror_rules.served_buckets()
+    if last and (is_active or any(mirror_terms.includes_bucket(last, one) for one in buckets)):
+        return LastMirror(id=last.mirror_id, since_ms=last.since_ms, is_active=is_active)
+    return LastMirror(id="", since_ms=0, is_active=False)
+
+
+def has_forgotten(state: State, last: LastMirror) -> bool:
+    """Return whether the region with a state knows neither a mirror nor a later one."""
+    known = (state.mirror and state.mirror.mirror_id, state.offer and state.offer.offer_id)
+    if not last["id"] or last["id"] in (*known, *state.ended):
+        return False
+    # An earlier release does not say when its last mirror began.
+    since_ms = state.last_mirror_ms
+    return last["is_active"] if since_ms is None else since_ms < last["since_ms"]
+
+
+def refill_advice(*, behind: str, ahead: str) -> str:
+    return (
+        f"To refill it, run `rs3gw mirror invite` in {ahead}, and the command that it prints in "
+        f"{behind}."
+    )
+
+
+def wrong_direction(*, behind: str, ahead: str) -> str:
+    return (
+        f"{behind} does not know its last mirror with {ahead}, so it was rebuilt or restored and "
+        f"cannot be the main region yet. {refill_advice(behind=behind, ahead=ahead)}"
+    )
+
+
+def own_past(region: str) -> Past:
+    return Past(last_mirror_ms=last_mirror_ms(region), kept=region_identity.kept_changes())
+
+
+def buckets_to_return(offered: Mirror, theirs: Past) -> MadeThere | None:
+    """Return what was made in the other region's name; None if that region has lost nothing."""
+    region, last = offered.region, _last_mirror_with(offered.region)
+    is_older = last is not None and theirs["last_mirror_ms"] < last.since_ms
+    if not is_older and not _has_later_changes(region, theirs["kept"]):
+        return None
+    return {
+        str(one.incarnation): last is not None and mirror_buckets.decide(last, one).is_member
+        for one in mirror_rules.served_buckets()
+        if one.region == region and offered.covers(one.name)
+    }
+
+
+def _has_later_changes(region: str, kept: Mapping[str, int]) -> bool:
+    """Return whether this region has changes in another's name that the other one lacks."""
+    for writer in AppliedActor.objects.filter(is_remote=True, region=region):
+        seq = kept.get(str(writer.actor), 0)
+        if (
+            ObjectVersion.objects.filter(actor=writer.actor, seq__gt=seq).exists()
+            or Bucket.objects.filter(create_actor=writer.actor, create_seq__gt=seq).exists()
+        ):
+            return True
+    return False
+
+
+def with_returned_buckets(mirror: Mirror, made_here: MadeThere, local: Sequence[Bucket]) -> Mirror:
+    """Return a mirror that takes in this region's earlier buckets; the others stay its own."""
+    own = settings.RS3GW_REGION
+    known = set(map(str, Bucket.objects.filter(region=own).values_list("incarnation", flat=True)))
+    returned = {one for one, was_mirrored in made_here.items() if was_mirrored or one not in known}
+    current = mirror_terms.active_mirror_with(mirror.region)
+    earlier = {
+        str(one.incarnation)
+        for one in local
+        if one.region == own and clock.to_ms(one.created_at) <= mirror.since_ms
+        if not (current and mirror_buckets.stored_reason(current, one).is_member)
+    }
+    unrelated = (earlier | made_here.keys()) - returned
+    return replace(
+        mirror, inherited=mirror.inherited | {own}, unrelated=mirror.unrelated | unrelated
+    )

@@ -1,0 +1,159 @@
+"""A region that is built again under its name gets everything back, and harms nothing."""
+
+import json
+from itertools import count
+
+import pytest
+from django.db import connection
+
+from tests.integration.replication.regions.mirrors.contents import (
+    BUCKETS,
+    contents,
+    create_buckets,
+    write_objects,
+)
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    AP,
+    EU,
+    US,
+    Region,
+    findings,
+    mirror,
+    pair,
+    repair,
+    restore,
+    work,
+)
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def rebuild(network, tmp_path):
+    numbers = count()
+
+    def rebuild(name):
+        folder = tmp_path / f"rebuilt-{next(numbers)}"
+        empty = Region(name, folder / "empty", connection.connection).set_up()
+        network.sites[name] = empty.cloned(folder / "data")
+        return network.sites[name]
+
+    return rebuild
+
+
+def join(survivor, other):
+    token = survivor.api("POST", "mirrors/invite")["token"]
+    return other.rest("POST", "mirrors/join", {"token": token})
+
+
+def refill(survivor, other):
+    joined = join(survivor, other)
+    assert joined.status_code < 300, joined.content
+    repair(other, survivor, rounds=3)
+
+
+def force(region):
+    region.api("POST", "failover/promote", {"region": region.region, "force": True})
+
+
+@pytest.fixture
+def survivor(regions, network):
+    """The standby, after its main region with one object has been lost."""
+    us, eu = regions
+    assert us.put("books") == us.put("books/a", "old") == us.put("tmp") == eu.put("own") == 200
+    mirror(us, eu, exclude=["own"])
+    del network.sites[US]
+    return eu
+
+
+def test_each_region_in_turn_is_rebuilt_and_gets_everything_back(regions, network, rebuild):
+    us, eu = regions
+    create_buckets(us)
+    write_objects(us, "first")
+    us.api("PUT", "buckets/versions/history/", {"days": 9})
+    us.api("POST", "people/", {"username": "ops", "role": "admin", "password": "a long phrase 7"})
+    mirror(us, eu)
+    for lost in (US, EU):
+        del network.sites[lost]
+        (survivor,) = network.sites.values()
+        force(survivor)
+        write_objects(survivor, lost)
+        assert survivor.put(f"after-{lost}") == 200
+        wanted, rebuilt = contents(survivor), rebuild(lost)
+        refill(survivor, rebuilt)
+        assert contents(rebuilt) == wanted == contents(survivor)
+        assert (rebuilt.put("plain/new"), survivor.put("plain/new")) == (503, 200)
+        assert rebuilt.api("GET", "buckets/versions/history/")["days"] == 9
+        assert "ops" in str(rebuilt.api("GET", "people/"))
+        assert set(rebuilt.buckets_of(survivor.region)["copied"]) > set(BUCKETS)
+        assert "catching up" not in findings(rebuilt) + findings(survivor)
+        work(survivor)
+
+
+@pytest.mark.parametrize("is_ended", [False, True])
+def test_empty_region_cannot_become_the_origin_and_is_told_what_to_do(survivor, rebuild, is_ended):
+    if is_ended:
+        survivor.api("DELETE", f"mirrors/{US}")
+    us = rebuild(US)
+    refused = join(us, survivor)
+    assert refused.status_code in (400, 409)
+    assert "`rs3gw mirror invite` in eu-west-1" in refused.json()["message"]
+    pair(us, survivor)
+    assert "was rebuilt" in us.rest("POST", "mirrors/", {"region": EU}).json()["message"]
+
+    refill(survivor, us)
+    assert us.get("books/a") == survivor.get("books/a") == "old"
+    assert (us.put("books/b"), survivor.put("books/b")) == (503, 200)
+    # A mirror that was not ended keeps its terms.
+    assert ("own" in us.buckets_of(EU)["covered"]) == is_ended
+
+
+def test_buckets_made_before_the_join_stay_the_rebuilt_regions_own(survivor, rebuild):
+    us = rebuild(US)
+    assert us.put("books") == us.put("books/a", "other") == us.put("local") == 200
+    refill(survivor, us)
+    assert us.buckets_of(EU)["name_taken"] == ["books"]
+    assert (us.get("books/a"), survivor.get("books/a")) == ("other", "old")
+    assert (us.put("local/a"), us.put("tmp/a")) == (200, 503)
+
+
+def test_token_of_a_standby_serves_only_its_lost_origin(survivor, new_region):
+    ap = new_region(AP)
+    assert "cannot form a chain" in join(survivor, ap).json()["message"]
+    assert ap.api("GET", "regions/")["results"] == []
+
+
+def test_joining_again_leaves_an_intact_mirror_and_its_main_region(regions):
+    us, eu = regions
+    assert us.put("books") == 200
+    mirror(us, eu)
+    assert us.put("books/a", "unsent") == 200
+    refill(eu, us)
+    assert eu.get("books/a") == "unsent"
+    assert (us.put("books/b"), eu.put("books/b")) == (200, 503)
+
+
+def test_region_restored_from_before_the_mirror_is_refilled(regions, network):
+    us, eu = regions
+    assert us.put("books") == us.put("books/a", "old") == us.put("books/gone") == 200
+    backup = us.back_up()
+    mirror(us, eu)
+    assert (us.put("books/a", "new"), us.delete("books/gone")) == (200, 204)
+    work(us, eu)
+    us = restore(network, us, backup)
+    refill(eu, us)
+    assert [one.get(f"books/{key}") for one in (us, eu) for key in ("a", "gone")] == [
+        "new",
+        404,
+    ] * 2
+    assert us.put("books/b") == 503
+
+
+def test_policy_that_denies_everybody_does_not_stop_the_refill(survivor, rebuild):
+    force(survivor)
+    assert survivor.put("books/b", "new") == 200
+    deny = {"Effect": "Deny", "Principal": "*", "NotAction": "s3:GetObject"}
+    policy = {"Version": "2012-10-17", "Statement": [{**deny, "Resource": "arn:aws:s3:::books/*"}]}
+    assert survivor.put("books", json.dumps(policy), {"policy": ""}) == 204
+    refill(survivor, us := rebuild(US))
+    assert [us.get("books/a"), us.get("books/b")] == ["old", "new"]
