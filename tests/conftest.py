@@ -21,7 +21,13 @@ settings.load_profile("same")
 def pytest_sessionstart():
     # Hypothesis must see the objects that the apps froze. Collecting rarely saves as much time.
     gc.unfreeze()
-    gc.set_threshold(20_000, 10, 20)
+    gc.set_threshold(20_000, 10, 2_000)
+
+
+def pytest_runtest_logfinish():
+    # A full collection stops all threads for longer than some timeouts, so it runs between tests.
+    if gc.get_count()[2] > 20:
+        gc.collect()
 
 
 @pytest.fixture(autouse=True, scope="session")

@@ -164,7 +164,8 @@ CATALOGUE: dict[Cause, Advice] = {
     ),
     Cause.WRONG_ORIGIN: Advice(
         "the change names {it} as its own origin",
-        "Two regions may have the same name. Rename one, or skip the change.",
+        "If it was rebuilt, let it join the mirror again. If two regions have the same name, "
+        "rename one.",
     ),
     Cause.DATABASE_BUSY: Advice(
         "the database was busy or full",

@@ -42,16 +42,14 @@ def commands_under(heading):
 class Machine:
     """An empty home directory with `rs3gw` and `aws` on the path, and ports of its own."""
 
-    def __init__(self, region, ports):
+    def __init__(self, region, ports, manage=MANAGE):
         self.home, self._ports = scratch_directory("rs3gw-machine-"), ports
         self._first = self
         self.node = {"region": region, "s3_url": f"http://127.0.0.1:{ports[region]}"}
         self._server = None
         programs = self.home / "bin"
         programs.mkdir()
-        command = shlex.join([sys.executable, str(MANAGE)])
-        (programs / "rs3gw").write_text(f'#!/bin/sh\nexec {command} "$@"\n')
-        (programs / "rs3gw").chmod(0o700)
+        self.install(manage)
         (programs / "aws").symlink_to(Path(sys.executable).with_name("aws"))
         self._env = user_environment() | {
             "HOME": str(self.home),
@@ -60,6 +58,19 @@ class Machine:
             "RS3GW_WEB_PROCESSES": "1",
             "RS3GW_CLUSTER_PORT": str(ports[region] + 1),
         }
+
+    def install(self, manage):
+        program = self.home / "bin" / "rs3gw"
+        program.write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, str(manage)])} "$@"\n')
+        program.chmod(0o700)
+
+    def rebuild(self):
+        """Lose all data and secrets, and take step 1 again."""
+        self.kill()
+        shutil.rmtree(self.home / "node")
+        (self.home / "log").unlink()
+        self.start(dict(commands_under("1."))[self.node["region"]])
+        self.wait_until_ready()
 
     def _on_loopback(self, script):
         for region, host in HOSTS.items():
@@ -170,11 +181,24 @@ class Machine:
         return response.json() if response.content else None
 
 
+def wait_for_level(machine, level, seconds=60):
+    def overview_at_level():
+        overview = machine.api("GET", "/api/overview")
+        seen[:] = [overview["headline"], overview["findings"]]
+        return overview["level"] == level and overview
+
+    seen = []
+    try:
+        return wait_until(overview_at_level, seconds, f"{machine.node['region']} is {level}")
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {seen}") from None
+
+
 @contextmanager
-def new_regions():
+def new_regions(manage=MANAGE):
     """Yield a machine for each region of the page after step 1: running, and not paired."""
     ports = {region: free_base_port(1) for region in HOSTS}
-    machines = {region: Machine(region, ports) for region in HOSTS}
+    machines = {region: Machine(region, ports, manage) for region in HOSTS}
     try:
         for region, script in commands_under("1."):
             machines[region].start(script)

@@ -8,6 +8,7 @@ from tests.probe.cluster import ROOT
 
 # Commits whose data and nodes this release takes over.
 RELEASED = "24eb8f0e9219435a225ed7c871f4217345bb757f"
+FORMAT_3 = "1901a5e790187447cc9fe84342f9c84fc20ddcd8"
 
 
 def code_of(commit, place):

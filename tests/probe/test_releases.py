@@ -13,11 +13,11 @@ from botocore.exceptions import BotoCoreError, ClientError
 from tests.probe.balancer import Balancer
 from tests.probe.cluster import MANAGE, DevCluster, wait_until
 from tests.probe.objects import body_of, list_all, read, wait_for_bodies
-from tests.probe.released_code import RELEASED, code_of
+from tests.probe.released_code import FORMAT_3, RELEASED, code_of
 
 LATER = "c8af0df"
 BEFORE_GRANTS = "319fd02df2d0768f80c777ace35058abfed47761"
-BEFORE_PROMISES = "1901a5e790187447cc9fe84342f9c84fc20ddcd8"
+
 US, EU = "us-east-1", "eu-west-1"
 BUCKET = "shop"
 PART_BYTES = 5 * 2**20
@@ -141,7 +141,7 @@ def fill(region, node, s3):
     return made["access_key_id"], made["secret_key"]
 
 
-@pytest.fixture(params=[RELEASED, BEFORE_PROMISES, pytest.param(LATER, marks=pytest.mark.slow)])
+@pytest.fixture(params=[RELEASED, FORMAT_3, pytest.param(LATER, marks=pytest.mark.slow)])
 def region(request, clusters, tmp_path):
     """Two regions that run a former release; the receiving one is upgraded first."""
     clusters.end()

@@ -8,7 +8,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.probe.cluster import wait_until
-from tests.probe.machines import SERVE, commands_under, new_regions
+from tests.probe.machines import SERVE, commands_under, new_regions, wait_for_level
 from tests.probe.objects import read
 from tests.probe.writers import Writers
 
@@ -47,19 +47,6 @@ def second_nodes(machines):
 def run_step(machines, heading):
     [(region, script)] = commands_under(heading)
     return machines[region].shell(script)
-
-
-def wait_for_level(machine, level, seconds=SECONDS):
-    def overview_at_level():
-        overview = machine.api("GET", "/api/overview")
-        seen[:] = [overview["headline"], overview["findings"]]
-        return overview["level"] == level and overview
-
-    seen = []
-    try:
-        return wait_until(overview_at_level, seconds, f"{machine.node['region']} is {level}")
-    except AssertionError as error:
-        raise AssertionError(f"{error}: {seen}") from None
 
 
 def add_app(machine, name, key, **bucket_settings):
@@ -109,6 +96,36 @@ def test_page_leads_to_a_drill_that_passes(machines):
     assert "passed" in run_step(machines, "4.")
     for machine in machines.values():
         wait_for_level(machine, "ok")
+
+
+def test_page_brings_back_a_site_that_was_lost_for_good(machines):
+    east, west = machines[EAST], machines[WEST]
+    key = east.printed_key
+    east.s3(key).create_bucket(Bucket="books")
+    east.s3(key).put_object(Bucket="books", Key="before", Body=b"x" * 200_000)
+    wait_until(lambda: keys_in(west.s3(key), "books"), SECONDS, "the copy")
+    east.kill()
+    (_, fail_over), _ = commands_under("When the main region is lost")
+    west.shell(f"{fail_over.strip()} --yes")
+    west.s3(key).put_object(Bucket="books", Key="after", Body=b"made in the west")
+
+    east.rebuild()
+    (_, invite), (_, join), (_, fail_back) = commands_under("When a site is lost for good")
+    token = re.search(r"rs3gw mirror join (\S+)", west.shell(invite))[1]
+    east.shell(join.replace("TOKEN", token))
+
+    def is_copied():
+        buckets = east.api("GET", f"/api/mirrors/{WEST}")["buckets"]
+        return buckets["copied"] == buckets["covered"]
+
+    wait_until(is_copied, 2 * SECONDS, "the refill")
+    assert state_of(east, key)["keys"] == state_of(west, key)["keys"]
+    east.shell(f"{fail_back.strip()} --yes")
+    assert read(east.s3(key), "books", "before") == b"x" * 200_000
+    for machine in machines.values():
+        wait_for_level(machine, "ok", 2 * SECONDS)
+    east.s3(key).delete_object(Bucket="books", Key="before")
+    assert_same_state(east, west)
 
 
 def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines, second_nodes):

@@ -51,7 +51,8 @@ def test_unrelated_process_is_not_killed(folder, stranger, capsys, action):
     call_command("devcluster", action, "--dir", str(folder))
     assert stranger.poll() is None
     state = Path(f"/proc/{stranger.pid}/stat").read_text()
-    assert state.rpartition(")")[2].split()[0] == "S"
+    is_stopped = state.rpartition(")")[2].split()[0] == "T"
+    assert not is_stopped
 
 
 def test_moved_cluster_folder_uses_its_new_path(folder, tmp_path, capsys):

@@ -9,6 +9,7 @@ import pytest
 
 from cluster import selectors as cluster_selectors
 from cluster import transport
+from cluster.rpc import peer_threads
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import ItemResult, decode_batch, encode_results
 from replication.log.core.body_copies import BodyCopies
@@ -83,6 +84,7 @@ def members(monkeypatch):
     monkeypatch.setattr(link_breakers, "should_skip_member", lambda _: False)
     monkeypatch.setattr(link_breakers, "record_outcome", lambda *_: False)
     monkeypatch.setattr(quorum_writes, "IDLE_SECONDS", 0.2)
+    monkeypatch.setattr(peer_threads, "IDLE_SECONDS", 0.2)
     monkeypatch.setattr(quorum_writes, "STREAM_PAUSE_SECONDS", WAIT_SECONDS)
     monkeypatch.setattr(quorum_writes, "DEFER_SECONDS", 0.3)
     monkeypatch.setattr(

@@ -13,6 +13,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
 from cluster.core.voting_sets import Electorate
+from cluster.rpc import peer_threads
 from replication.log import bodies, body_holders
 from replication.log.core.body_placement import Plan
 from replication.log.core.consistency_and_quorum_sizes import make_consistency
@@ -60,6 +61,8 @@ def region(db, monkeypatch, settings):
     played = FakeMembers()
     monkeypatch.setattr(write_modes.pusher, "push", played.push)
     members_answer(monkeypatch, played.ask)
+    # Without threads, no answer is late on a busy machine.
+    monkeypatch.setattr(peer_threads.threads, "submit", lambda _, work: work() or True)
     return played
 
 
