@@ -6,6 +6,7 @@ import shutil
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests import background_calls
 from tests.environment import DATA_DIR
 
 # How long an example takes says how busy the machine is, not whether the code is right.
@@ -21,13 +22,13 @@ settings.load_profile("same")
 def pytest_sessionstart():
     # Hypothesis must see the objects that the apps froze. Collecting rarely saves as much time.
     gc.unfreeze()
-    gc.set_threshold(20_000, 10, 2_000)
+    gc.set_threshold(20_000, 10, 20)
+    background_calls.install()
 
 
-def pytest_runtest_logfinish():
-    # A full collection stops all threads for longer than some timeouts, so it runs between tests.
-    if gc.get_count()[2] > 20:
-        gc.collect()
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_teardown():
+    background_calls.wait()
 
 
 @pytest.fixture(autouse=True, scope="session")

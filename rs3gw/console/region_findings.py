@@ -9,6 +9,7 @@ from django.conf import settings
 
 from replication.log.core.link_report_format import ReportedLink
 from replication.log.status.link_reports import LinkReport
+from replication.regions.agreed import mirror_terms
 from replication.regions.failover import main_sites, report_exchange
 from replication.regions.openings import selectors as openings
 from replication.regions.sync_status.canaries import LinkSyncStatus
@@ -77,6 +78,8 @@ def _lost_region_finding(
     waiting = sum(link.waiting for link in links if link.key == ("region", name))
     tail = f": {format_waiting_count(waiting, 'change')} for it" if waiting else ""
     advice, buttons = _failover_advice(name)
+    if mirror_terms.active_mirror_with(name):
+        advice += " If it was built again, refill it: run rs3gw mirror invite here."
     detail = f"{advice} Last attempt: {contact.error}"
     return Finding("bad", f"{name} has not answered since {since}{tail}", detail, buttons)
 
@@ -86,6 +89,8 @@ def _failover_advice(name: str) -> tuple[str, list[Button]]:
     is_main_there = buckets.filter(writes_held_for=name).exists()
     mains = {decision.current_main for decision in main_sites.decisions_for_region(name).values()}
     has_copies = buckets.filter(region=name).exists() and mains != {settings.RS3GW_REGION}
+    if mirror := mirror_terms.active_mirror_with(name):
+        has_copies = not mirror_terms.roles(mirror).is_main
     advice = "This region keeps working. New writes have no copy there until it is back."
     if name not in report_exchange.partners():
         if has_copies:

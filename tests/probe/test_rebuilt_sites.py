@@ -2,10 +2,11 @@
 
 import hashlib
 import os
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from botocore.exceptions import ClientError
 
 from tests.probe.cluster import MANAGE, wait_until
 from tests.probe.machines import SERVE, new_regions, wait_for_level
@@ -58,8 +59,9 @@ def wait_until_equal(machines, key):
     first, *others = (machine.s3(key) for machine in machines)
 
     def are_equal():
-        wanted = contents(first)
-        return all(contents(other) == wanted for other in others)
+        with suppress(ClientError):
+            wanted = contents(first)
+            return all(contents(other) == wanted for other in others)
 
     wait_until(are_equal, SECONDS, "all nodes show the same")
 

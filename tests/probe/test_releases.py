@@ -17,7 +17,6 @@ from tests.probe.released_code import FORMAT_3, RELEASED, code_of
 
 LATER = "c8af0df"
 BEFORE_GRANTS = "319fd02df2d0768f80c777ace35058abfed47761"
-
 US, EU = "us-east-1", "eu-west-1"
 BUCKET = "shop"
 PART_BYTES = 5 * 2**20

@@ -6,6 +6,11 @@ from itertools import count
 import pytest
 from django.db import connection
 
+from replication.core.events import COPIED, EventKind, ReplicationEvent
+from replication.log.core.batch_encoding import Batch
+from replication.log.receiving import applier
+from rs3gw.common import clock, hlc, identity
+from rs3gw.storage import selectors
 from tests.integration.replication.regions.mirrors.contents import (
     BUCKETS,
     contents,
@@ -157,3 +162,52 @@ def test_policy_that_denies_everybody_does_not_stop_the_refill(survivor, rebuild
     assert survivor.put("books", json.dumps(policy), {"policy": ""}) == 204
     refill(survivor, us := rebuild(US))
     assert [us.get("books/a"), us.get("books/b")] == ["old", "new"]
+
+
+def result_of_delete_in_own_name(region, sender, bucket="books", **fields):
+    """Return how a region answers a delete that is said to be from one of its lost nodes."""
+    with region.entered():
+        usual = {"actor": 256, "hlc": hlc.pack(clock.now_ms()), "payload": {COPIED: True}}
+        event = ReplicationEvent(
+            kind=EventKind.DELETE_OBJECT,
+            bucket=bucket,
+            bucket_incarnation=str(selectors.get_bucket(bucket).incarnation),
+            key="a",
+            version_id="null",
+            seq=10**6,
+            origin_region=region.region,
+            **(usual | fields),
+        )
+        batch = Batch(sender_node="n", sender_region=sender, cluster_id="", events=(event,))
+        return applier.apply_batch(batch, applier.Sender(node_id="n", region=sender))[0].code
+
+
+def test_region_accepts_only_the_changes_in_its_name_that_it_asked_for(survivor, rebuild):
+    assert result_of_delete_in_own_name(survivor, US) == "parked"
+    us = rebuild(US)
+    assert us.put("local") == 200
+    refill(survivor, us)
+    with us.entered():
+        running = identity.load().actor
+    for unasked in ({"actor": running}, {"payload": {}}, {"bucket": "local"}):
+        assert result_of_delete_in_own_name(us, EU, **unasked) == "parked"
+    assert result_of_delete_in_own_name(us, AP) == "parked"
+    assert result_of_delete_in_own_name(us, EU) == "applied"
+    force(us)
+    assert result_of_delete_in_own_name(us, EU, actor=512) == "parked"
+
+
+def test_survivor_protects_its_copies_again_after_the_fail_back(regions, network, rebuild):
+    us, eu = regions
+    assert us.put("books") == 200
+    us.api("PUT", "buckets/books/history/", {"days": 9})
+    mirror(us, eu)
+    shared_token = us.token
+    del network.sites[US]
+    force(eu)
+    assert eu.put("later") == 200
+    eu.api("PUT", "buckets/later/history/", {"days": 9})
+    refill(eu, us := rebuild(US))
+    force(us)
+    assert eu.rest("PUT", "buckets/later/history/", {"days": 1}, shared_token).status_code == 403
+    assert eu.rest("PUT", "buckets/later/history/", {"days": 1}).status_code == 200

@@ -1,0 +1,36 @@
+"""Lets a test's background calls to peers end before its stand-ins are removed.
+
+A call that started later would fail, and the next test would find that peer marked as failing.
+"""
+
+import threading
+
+WAIT_SECONDS_MAX = 1.0
+_open = set()
+_changed = threading.Condition()
+
+
+def install():
+    from cluster.rpc.peer_threads import PeerThreads
+
+    submit = PeerThreads.submit
+
+    def submit_and_count(threads, key, work):
+        def run():
+            try:
+                work()
+            finally:
+                with _changed:
+                    _open.discard(run)
+                    _changed.notify_all()
+
+        _open.add(run)
+        return submit(threads, key, run)
+
+    PeerThreads.submit = submit_and_count
+
+
+def wait():
+    with _changed:
+        _changed.wait_for(lambda: not _open, WAIT_SECONDS_MAX)
+        _open.clear()
