@@ -19,6 +19,8 @@ State = TypeVar("State", bound=_Container | _CachedFunction)
 Reset = Callable[[], object]
 Function = TypeVar("Function", bound=Reset)
 _resets: list[Reset] = []
+# For tests that run several nodes in one process, and keep the state of each.
+registered: list[object] = []
 
 
 def resettable(state: State) -> State:
@@ -26,6 +28,7 @@ def resettable(state: State) -> State:
     # Look the method up late: on a proxy of `shared_state` it changes when the process forks.
     name = "cache_clear" if callable(state) else "clear"
     _resets.append(lambda: getattr(state, name)())
+    registered.append(state)
     return state
 
 
