@@ -10,6 +10,7 @@ from replication.core.events import COPIED, EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import Batch
 from replication.log.receiving import applier
 from rs3gw.common import clock, hlc, identity
+from rs3gw.people import services as people
 from rs3gw.storage import selectors
 from tests.integration.replication.regions.mirrors.contents import (
     BUCKETS,
@@ -199,10 +200,10 @@ def test_region_accepts_only_the_changes_in_its_name_that_it_asked_for(survivor,
 
 def test_survivor_protects_its_copies_again_after_the_fail_back(regions, network, rebuild):
     us, eu = regions
-    assert us.put("books") == 200
-    us.api("PUT", "buckets/books/history/", {"days": 9})
+    with us.entered():
+        shared = people.make_person(username="ops", role="admin", password="x")
+        _, shared_token = people.make_token(shared)
     mirror(us, eu)
-    shared_token = us.token
     del network.sites[US]
     force(eu)
     assert eu.put("later") == 200
