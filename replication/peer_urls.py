@@ -13,7 +13,7 @@ from replication.regions.gate import permission_queries
 from replication.regions.mirrors import missed_deletions, progress, region_catch_up, state_exchange
 from replication.regions.read_through import allowed_buckets, read_answers
 from replication.regions.sharing import share_comparison
-from replication.regions.sync_status import freshness, region_watch
+from replication.regions.sync_status import freshness, region_watch, statement_answers
 from replication.repair import peer_views as repair
 from replication.repair.anti_entropy import index_fingerprint
 
@@ -45,5 +45,5 @@ urlpatterns = [
     ),
     *routes(peer_clocks.handle_clock_request),
     *routes(failover.decisions, failover.drill_step, failover.node_reports),
-    *routes(failover.take_over, mirror_digests.handle_digests),
+    *routes(failover.take_over, mirror_digests.handle_digests, statement_answers.handle_statement),
 ]

@@ -40,6 +40,7 @@ from replication.regions.agreed import (
     mirror_terms,
     own_people,
     pairing_keys,
+    receipts,
     region_identity,
     rule_owners,
 )
@@ -250,6 +251,7 @@ def _define_registers() -> None:
     region_identity.define_registers()
     mirror_states.define_registers()
     mirror_notices.define_registers()
+    receipts.define_registers()
     held_changes.define_registers()
     drills.define_registers()
     grant_rows.define_registers()

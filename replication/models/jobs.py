@@ -229,11 +229,11 @@ class CopyJob(DifferingKeys, Job):
     imports. `compared_at` and `is_equal` stay from the last run that was completed.
     """
 
-    # These are also sent to other nodes, so an earlier release must know them.
+    # These are also sent to other nodes, which ignore those that they do not know.
     PROGRESS = (
         *("node", "phase", "cursor_bucket", "cursor_key", "total_objects", "total_bytes"),
         *("done_objects", "done_bytes", "sent_objects", "sent_bytes", "differing", "repaired"),
-        *("left", "causes", "sample", "worked_seconds", "last_error"),
+        *("left", "causes", "sample", "worked_seconds", "last_error", "tally"),
     )
     AMOUNTS = ("done_objects", "total_objects")
 
@@ -262,6 +262,8 @@ class CopyJob(DifferingKeys, Job):
     differing = models.BigIntegerField(default=0)
     repaired = models.BigIntegerField(default=0)
     left = models.BigIntegerField(default=0)
+    # What the region has answered about `cursor_bucket` so far, for its receipt.
+    tally = models.JSONField(default=dict, db_default={}, editable=False)
     started_at = models.DateTimeField()
     compared_at = models.DateTimeField(null=True, blank=True)
     is_equal = models.BooleanField("was equal", default=False)

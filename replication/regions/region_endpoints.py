@@ -193,7 +193,10 @@ class TakeOverRequest(TypedDict):
 
 
 class BucketDigests(TypedDict):
+    """With `bodies`, a bucket is equal only if the region also has the bodies of its objects."""
+
     digests: dict[str, str]
+    bodies: NotRequired[bool]
 
 
 class EqualBuckets(TypedDict):

@@ -9,7 +9,7 @@ from replication.regions.conflicts import kept_bodies
 from replication.regions.copying import job_scheduler, resending, unchanged_copies
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
-from replication.regions.sync_status import canaries, region_watch, topology
+from replication.regions.sync_status import canaries, region_statements, region_watch, topology
 from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 from rs3gw.common.background_tasks.idle import Idle
@@ -38,6 +38,14 @@ def work_on_jobs(**_: object) -> Idle | None:
 def confirm_comparisons(**_: object) -> None:
     """Check whether this region or a paired one has changed since they were compared."""
     unchanged_copies.confirm_comparisons()
+
+
+@background_task("replication.tasks.fetch_statements", Every(5.0, "fetch-statements"))
+def fetch_statements(**_: object) -> bool:
+    """Ask paired regions whether they still have their copies, and can read them."""
+    if not region_watch.contacts():
+        return True
+    return job_scheduler.is_assigned_to_this_node("receipts") and not region_statements.refresh()
 
 
 @background_task("replication.tasks.retry_refused_buckets", Every(5.0, "retry-refused-buckets"))

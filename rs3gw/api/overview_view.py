@@ -79,7 +79,7 @@ class OverviewView(APIView):
         return {
             **_serialize_finding(state.headline),
             "findings": list(map(_serialize_finding, findings)),
-            "buckets_without_remote_copy": state.copies.missing,
+            "buckets_without_remote_copy": state.copies.without_copy,
             "buckets_with_partial_copy": sorted([*state.copies.partial, *state.copies.under_way]),
             "buckets_needing_no_copy": state.copies.not_needed,
             "regions": [

@@ -23,7 +23,7 @@ def collect() -> Iterator[Metric]:
     yield GaugeMetricFamily(
         "rs3gw_buckets_without_remote_copy",
         "Buckets that have no copy in another region, and are not marked as needing none.",
-        value=len(state.copies.missing),
+        value=len(state.copies.without_copy),
     )
     reachable = GaugeMetricFamily(
         "rs3gw_region_reachable",

@@ -210,6 +210,15 @@ def missing_copy_findings(copies: RemoteCopies) -> Iterator[Finding]:
             "mirror, or mark a bucket “needs no copy” on its page."
         )
         yield Finding("warn", copies.describe_missing(), detail, [ADD_RULE, OPEN_BUCKETS])
+    if copies.lacking:
+        headline = f"The other region lacks objects of {abbreviated_list(copies.lacking)}"
+        detail = (
+            "Its overview shows the repair of unreadable objects. "
+            "`rs3gw compare --region NAME --repair` "
+            "sends missing ones, or says why it cannot. To fill a deleted copy again, pause and "
+            "resume its rule."
+        )
+        yield Finding("warn", headline, detail, [OPEN_WORK])
     if copies.under_way:
         headline = f"Existing objects are still being copied: {abbreviated_list(copies.under_way)}"
         yield Finding("info", headline, "Until then, their copies are incomplete.", [OPEN_WORK])

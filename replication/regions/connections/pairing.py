@@ -14,7 +14,7 @@ from cluster.rpc import call
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
 from replication.models import PairingInvite, ReplicationRegion
-from replication.regions.agreed import pairing_keys
+from replication.regions.agreed import pairing_keys, receipts
 from replication.regions.connections import region_writes
 from replication.regions.core.pairing_tokens import (
     ENDPOINTS_MAX,
@@ -103,6 +103,7 @@ def accept_region(
     key = region_writes.new_pairing_key()
     author = PairingInvite.objects.get(pk=invite_id).created_by
     _save_region(region, endpoints[:ENDPOINTS_MAX], PairingKeys(key), author)
+    receipts.reset(region)
     ours = share_agreements.receive_offer(region, {"shares": shares})
     return {
         "shares": ours["shares"],
@@ -155,6 +156,7 @@ def join_region(
     except cluster_transport.PeerError as error:
         raise ControlError(f"{token.region} does not answer: {error.message}") from None
     _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], PairingKeys(key), author)
+    receipts.reset(token.region)
     share_agreements.receive_offer(token.region, {"shares": message.get("shares")})
     return ReplicationRegion.objects.get(name=token.region)
 

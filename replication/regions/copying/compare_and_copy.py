@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from django.conf import settings
 from django.db.models import Count, Sum
 
 from cluster import selectors as cluster_selectors
@@ -29,29 +28,32 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
+from replication.models.jobs import SAMPLE_MAX
 from replication.regions.copying import (
     copy_removal,
     coverage,
     local_versions,
     mirror_digests,
+    receipt_tally,
     refill_rules,
     remote_index,
     resending,
+    unsendable_gaps,
 )
 from replication.regions.copying.job_sender import send_events
 from replication.regions.copying.local_versions import Selection
 from replication.regions.copying.pages_ahead import PageQuestion, PagesAhead
 from replication.regions.core.copy_comparison import (
-    MISPLACED,
-    UNKNOWN_WRITE,
+    ADVICE,
+    RULE_PAUSED,
+    UNREADABLE_THERE,
     ComparisonResponse,
     KeyRange,
     find_differences,
     unknown_writes,
 )
-from replication.regions.transforms.core.event_rewriting import bucket_mapping
 from replication.repair import absent_changes
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -64,17 +66,6 @@ EMPTY_SOURCE_ERROR = (
     "{bucket} is empty here and has {count} objects in {region}. Nothing was deleted there: "
     "this node may have lost its index. Delete the objects there if they are not needed."
 )
-ADVICE = {
-    MISPLACED: (
-        "{region} has objects of {bucket}, such as {key}, only in a former destination. Upgrade "
-        "all its nodes; the next comparison then copies them."
-    ),
-    UNKNOWN_WRITE: (
-        "In {region}, {key} of {bucket} was changed in this region's name by a write that this "
-        "region does not have: a second node with its keys ran, or a lost disk had the change. "
-        "To copy the object again, write it again, for example by copying it onto itself."
-    ),
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,10 +110,12 @@ def copy_or_compare(turn: Turn[CopyJob], sender: Sender) -> None:
     for selection in mirror_digests.buckets_to_compare(turn, selections):
         if job.cursor_bucket != selection.bucket.name:
             job.cursor_bucket, job.cursor_key = selection.bucket.name, ""
+        receipt_tally.begin_or_continue(job, selection)
         if not job.cursor_key and not job.is_dry_run:
             send_events(turn, sender, local_versions.bucket_setup_events(selection))
         if not _compare_bucket(turn, sender, selection):
             return
+        receipt_tally.finish(job)
     turn.finish()
 
 
@@ -179,6 +172,7 @@ def _compare_next_page(
         # The job is started again for this bucket when the refusal ends.
         job.note_difference(Cause.REFUSED, selection.bucket.name, "")
         job.left += 1
+        receipt_tally.note_differing(job, 1)
         turn.set_error(f"{selection.bucket.name} was passed over. {reason}")
         return ""
     result = _compare_page(job, selection, pages, job.cursor_key)
@@ -195,17 +189,45 @@ def _compare_next_page(
     if _is_for_failover(job):
         lasting = [one for one in result.differences if not _is_kept_by_lock(one, failed)]
         result = replace(result, differences=lasting)
-    for difference in result.differences:
-        job.note_difference(difference.cause, selection.bucket.name, difference.key)
-        if advice := ADVICE.get(difference.cause):
-            name, key = selection.bucket.name, difference.key
-            turn.set_error(advice.format(region=job.region, bucket=name, key=key))
+    done = [entry for entry in result.page.entries if not result.until or entry.key <= result.until]
+    page = replace(result.page, entries=done)
+    gaps = unsendable_gaps.find(job, sender, selection, page, result.expected)
+    result = replace(result, differences=[*gaps, *result.differences])
+    _note_differences(turn, selection, result.differences)
+    _add_to_tally(job, result, repaired, failed)
     job.repaired += repaired
     job.left += len(result.differences) - repaired
-    done = [entry for entry in result.page.entries if not result.until or entry.key <= result.until]
     job.done_objects += len(done)
     job.done_bytes += sum(entry.size_bytes for entry in done)
     return result.until
+
+
+def _note_differences(
+    turn: Turn[CopyJob], selection: Selection, differences: Sequence[Difference]
+) -> None:
+    job, name = turn.job, selection.bucket.name
+    for difference in differences:
+        if advice := ADVICE.get(difference.cause):
+            turn.set_error(advice.format(region=job.region, bucket=name, key=difference.key))
+            # Repaired keys must not crowd out the ones that need a person.
+            job.sample = job.sample[: SAMPLE_MAX - 1]
+        job.note_difference(difference.cause, name, difference.key)
+
+
+def _add_to_tally(
+    job: CopyJob, result: _PageComparison, repaired: int, failed: Mapping[str, str]
+) -> None:
+    """Count the keys that stay different, but not those whose cause reports its own end."""
+    found = [one for one in result.differences if one.cause not in (UNREADABLE_THERE, RULE_PAUSED)]
+    if job.is_dry_run and job.kind != CopyKind.VERIFY and receipt_tally.is_confirmed(job):
+        settled = unsendable_gaps.settled_hlc()
+        recent = {one.item for one in result.expected if one.parcel.event.hlc > settled}
+        found = [one for one in found if not (one.only_here and recent.issuperset(one.only_here))]
+    if (count := len(found) - repaired) > 0:
+        left = [
+            one.key for one in found if job.is_dry_run or one.key in failed or not one.only_here
+        ]
+        receipt_tally.note_differing(job, max(count, len(left)), left)
 
 
 def _is_too_little_to_send(result: _PageComparison) -> bool:
@@ -224,7 +246,8 @@ def _is_for_failover(job: CopyJob) -> bool:
 
 def _restores_deleted_copies(job: CopyJob) -> bool:
     """Return whether a job restores a deleted copy; comparisons leave it deleted."""
-    return job.kind == CopyKind.BACKFILL or _is_for_failover(job)
+    is_first_copy = job.kind == CopyKind.BACKFILL and receipt_tally.RECOUNT not in job.options
+    return is_first_copy or _is_for_failover(job)
 
 
 def _is_kept_by_lock(difference: Difference, failed: Mapping[str, str]) -> bool:
@@ -238,9 +261,8 @@ def _read_question(job: CopyJob, selection: Selection, after: str) -> PageQuesti
     # Read this before the page: what was applied by then and is not in the page was deleted.
     written = {a: seq for a, seq in frontiers().items() if a not in selection.remote}
     page = local_versions.read_page(selection.bucket.pk, after, PAGE_ROWS)
-    through = NEWEST
-    if job.kind == CopyKind.VERIFY:
-        through = hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
+    has_margin = job.kind == CopyKind.VERIFY and receipt_tally.is_confirmed(job)
+    through = unsendable_gaps.settled_hlc() if has_margin else NEWEST
     expected = local_versions.selected_source_events(selection, page, through)
     span = KeyRange(
         after=after,
@@ -250,12 +272,7 @@ def _read_question(job: CopyJob, selection: Selection, after: str) -> PageQuesti
         since_hlc=bucket_state.served_since_hlc(selection.bucket),
         refills=_restores_deleted_copies(job),
     )
-    passage = bucket_mapping(selection.ranked[0], settings.RS3GW_REGION)
-    destination = remote_index.Destination(
-        bucket=passage.other_bucket,
-        incarnation=passage.incarnation(str(selection.bucket.incarnation)),
-        account=selection.bucket.owner,
-    )
+    destination = remote_index.destination_of(selection)
     return PageQuestion(
         written=written, page=page, expected=expected, span=span, destination=destination
     )

@@ -14,7 +14,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import GATE_FEATURE
 from replication.core.index_digest import Item
 from replication.log import bucket_state
-from replication.log.status.selectors import bucket_rules
+from replication.log.status.selectors import bucket_rules, frontiers
 from replication.regions.copying import local_versions
 from replication.regions.copying.local_versions import Dot, Page
 from replication.regions.core.copy_comparison import (
@@ -26,6 +26,7 @@ from replication.regions.core.copy_comparison import (
     item_to_json,
 )
 from replication.regions.gate import destination_buckets, lock_and_history_checks
+from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import rows, selectors, version_attributes
@@ -33,7 +34,7 @@ from rs3gw.storage.core.attribute_merging import ACL
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Sibling
-from rs3gw.storage.models import Bucket, BucketState
+from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 from rs3gw.storage.version_attributes import VersionDot
 
 ITEMS_MAX = 5000
@@ -77,7 +78,8 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     )
     total, count = int(str(question["sum"]), 16), int(question["count"])
     items = [item_from_json(values) for values in question.get("items", [])]
-    if len(items) > ITEMS_MAX:
+    with_bodies = [item_from_json(values) for values in question.get("bodies", [])]
+    if len(items) + len(with_bodies) > ITEMS_MAX:
         raise ValueError(f"more than {ITEMS_MAX} items")
     name, incarnation = str(question["bucket"]), str(question["incarnation"])
     account = str(question.get("account", ""))
@@ -105,6 +107,8 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     ]
     shown = {item for item, entry in their_writes.items() if entry.is_latest}
     misplaced = set() if bucket is None else _items_waiting_for_upgrade(lacking)
+    unreadable = _unreadable_items(bucket, with_bodies, asker) if bucket and with_bodies else set()
+    never_applied = _never_applied(lacking) if "bodies" in question else set()
     return {
         "since": span.since_hlc,
         "until": page.until,
@@ -112,7 +116,24 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         "others": [item_to_json(item) for item in others],
         "shown": [index for index, item in enumerate(items) if item in shown],
         "misplaced": [index for index, item in enumerate(items) if item in misplaced],
+        "never_applied": [index for index, item in enumerate(items) if item in never_applied],
+        "unreadable": [index for index, item in enumerate(with_bodies) if item in unreadable],
     }
+
+
+def _never_applied(items: Collection[Item]) -> set[Item]:
+    applied = frontiers() if items else {}
+    return {item for item in items if item.seq > applied.get(item.actor, 0)}
+
+
+def _unreadable_items(bucket: Bucket, items: Sequence[Item], asker: _Requester) -> set[Item]:
+    versions = ObjectVersion.objects.filter(bucket=bucket, key__in={item.key for item in items})
+    wanted = {(item.key, item.version_id) for item in items}
+    found = versions.order_by().values_list("pk", "key", "version_id")
+    ids = [pk for pk, key, version_id in found if (key, version_id) in wanted]
+    entries = rows.intact_entries(rows.read_rows(ids)) if ids else []
+    visible = [entry for entry in entries if asker.shares_bucket or asker.wrote(entry)]
+    return set(map(local_versions.item_from_entry, unreadable_bodies.find_and_queue(visible)))
 
 
 def is_shared_with(region: str, bucket: Bucket, incarnation: str) -> bool:

@@ -1,22 +1,46 @@
-"""Derives from the jobs whether objects older than a rule have reached its destination.
+"""Decides whether the existing objects of a rule are at its destination.
+
+A paired region must have counted them, and must not have reported a loss since. An S3 endpoint
+gives no receipts, so its jobs alone decide.
 
 Saving a rule with another destination restarts its copy job. Only that job, and comparisons that
 began after it, have checked the current destination.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from enum import Enum, auto
 
-from django.db.models import Q, Sum
+from django.conf import settings
+from django.db.models import Max, Q, Sum
 
 from replication.core.index_digest import Cause
 from replication.core.rules import Rule
 from replication.log.status import rule_index
-from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, CopyKind, JobState
+from replication.models import (
+    OPEN_STATES,
+    BucketReplicationConfig,
+    CopyJob,
+    CopyKind,
+    DestinationKind,
+    JobState,
+    Lane,
+    LaneState,
+    RegisterRevision,
+)
+from replication.regions.agreed import mirror_notices, mirror_terms, receipts
+from replication.regions.agreed.mirror_notices import Kind
 from replication.regions.copying.copy_removal import former_rules
+from replication.regions.copying.receipt_tally import RECOUNT
 from replication.regions.core.copy_comparison import MISPLACED
+from replication.regions.core.receipt_values import Receipt, Statement
+from rs3gw.common import cache, clock, process_state
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
 
+# On PostgreSQL, a change may commit after one with a higher number.
+KEEP_SECONDS = 5.0
 _KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY, CopyKind.LEAVE)
 _NOT_SENT = frozenset({MISPLACED, Cause.REFUSED})
 
@@ -26,10 +50,107 @@ class Coverage(Enum):
     # A job has gone through the bucket, and could not send some objects.
     WITH_GAPS = auto()
     NOT_COPIED = auto()
+    # The region reports that it no longer has the bucket, or cannot read some of its objects.
+    LOST = auto()
 
 
-def coverage_by_rule(rules: Iterable[Rule]) -> dict[str, Coverage]:
-    """Return the coverage of each rule, by name."""
+@dataclass(frozen=True, slots=True)
+class RuleReceipt:
+    """A rule with its bucket and last receipt, and whether that is still valid."""
+
+    rule: Rule
+    incarnation: str
+    owner: str
+    receipt: Receipt
+    is_valid: bool
+
+
+@dataclass(frozen=True, slots=True)
+class StoredReceipts:
+    """The enabled rules that need a receipt, and the names of the other receipts."""
+
+    by_rule: Mapping[str, RuleReceipt]
+    unused: frozenset[str] = frozenset()
+
+
+_stored: dict[str, tuple[object, float, StoredReceipts]] = process_state.resettable({})
+
+
+def stored_receipts() -> StoredReceipts:
+    regions, rules = receipts.counting_regions(), rule_index.enabled_rules()
+    if not regions:
+        return StoredReceipts({})
+    version = regions, rules, cache.version(), RegisterRevision.objects.aggregate(Max("pk"))
+    now, known = clock.monotonic(), _stored.get("")
+    if known is None or known[0] != version or now - known[1] > KEEP_SECONDS:
+        known = _stored[""] = version, now, _read_receipts(regions)
+    return known[2]
+
+
+def _read_receipts(regions: Iterable[str]) -> StoredReceipts:
+    stored, by_rule = receipts.read_all(), {}
+    served = Bucket.objects.filter(state__in=SERVED_STATES).order_by()
+    buckets = served.values_list("name", "incarnation", "owner")
+    for region in regions:
+        receiver, rules = receipts.receiver_id(region), rule_index.rules_to_region(region).by_bucket
+        for name, incarnation, owner in buckets if rules else ():
+            for rule in (one for one in rules.get(name, ()) if one.owner in ("", owner)):
+                receipt = stored.get(rule.name) or Receipt()
+                is_valid = receipt.basis == receipts.basis_of(rule, incarnation, receiver)
+                by_rule[rule.name] = RuleReceipt(rule, str(incarnation), owner, receipt, is_valid)
+    return StoredReceipts(by_rule, frozenset(stored.keys() - by_rule.keys()))
+
+
+def has_valid_receipts(region: str) -> bool:
+    known = stored_receipts().by_rule.values()
+    return any(one.is_valid and one.rule.region == region for one in known)
+
+
+def incomplete_rules() -> list[tuple[Rule, Coverage]]:
+    """Return the enabled rules whose coverage is not complete."""
+    found = {rule.name: (rule, covered) for rule, covered in _incomplete_by_jobs()}
+    counted = stored_receipts().by_rule
+    regions = {one.rule.region for one in counted.values()}
+    statements = {name: receipts.current_statement(name) or Statement() for name in regions}
+    behind = set(filter(is_mirror_behind, regions))
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, state=LaneState.RESYNC)
+    stopped = set(lanes.values_list("destination", flat=True)) if regions else set()
+    for name, one in counted.items():
+        rule, by_jobs = found.pop(name, (one.rule, Coverage.COMPLETE))
+        has_missed = rule.region in stopped or (rule.is_mirror and rule.region in behind)
+        if has_missed or not one.is_valid or by_jobs is Coverage.NOT_COPIED:
+            found[name] = rule, Coverage.NOT_COPIED
+        elif one.receipt.differing:
+            found[name] = rule, Coverage.WITH_GAPS
+        elif statements[rule.region].lacks(rule.bucket):
+            found[name] = rule, Coverage.LOST
+    return list(found.values())
+
+
+def is_mirror_behind(region: str) -> bool:
+    """Return whether a mirror's other region has said that it lacks changes, or the mirror."""
+    mirror, kinds = mirror_terms.active_mirror_with(region), (Kind.BEHIND_THERE, Kind.UNKNOWN_THERE)
+    notices = [mirror_notices.read(mirror, kind) for kind in kinds] if mirror else []
+    return any(notice and not notice.is_sent for notice in notices)
+
+
+def unsent_buckets(region: str) -> set[str]:
+    """Return the buckets that a mirror has to copy from here to a region, and has not."""
+    mirror = mirror_terms.active_mirror_with(region)
+    if mirror is None:
+        return set()
+    names = {
+        rule.bucket for rule, _ in incomplete_rules() if rule.is_mirror and rule.region == region
+    }
+    if mirror_terms.roles(mirror).takes_writes(settings.RS3GW_REGION):
+        rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+        served = Bucket.objects.filter(state__in=SERVED_STATES)
+        without_rule = served.exclude(name__in=rules.values("bucket"))
+        names |= {one.name for one in without_rule if mirror_terms.includes_bucket(mirror, one)}
+    return names
+
+
+def _coverage_by_jobs(rules: Iterable[Rule]) -> dict[str, Coverage]:
     # Most rules have only a copy job that left no differences.
     is_over = Q(kind=CopyKind.BACKFILL, state=JobState.DONE, left=0)
     jobs: dict[tuple[str, str], list[CopyJob]] = defaultdict(list)
@@ -41,8 +162,8 @@ def coverage_by_rule(rules: Iterable[Rule]) -> dict[str, Coverage]:
     }
 
 
-def incomplete_rules() -> list[tuple[Rule, Coverage]]:
-    """Return the enabled rules whose coverage is not complete, without reading the others."""
+def _incomplete_by_jobs() -> list[tuple[Rule, Coverage]]:
+    """Return the enabled rules whose jobs are not complete, without reading the others."""
     copying = Q(kind=CopyKind.BACKFILL) & ~Q(state=JobState.DONE, left=0)
     jobs = CopyJob.objects.filter(copying | Q(kind=CopyKind.LEAVE, state__in=OPEN_STATES))
     rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, name__in=jobs.values("rule"))
@@ -50,7 +171,7 @@ def incomplete_rules() -> list[tuple[Rule, Coverage]]:
     enabled = rule_index.enabled_rules() if names else {}
     found = (enabled.get(region, rule_index.NO_RULES).by_name.get(name) for region, name in names)
     rules = [rule for rule in found if rule is not None]
-    covered = coverage_by_rule(rules) if rules else {}
+    covered = _coverage_by_jobs(rules) if rules else {}
     return [(one, covered[one.name]) for one in rules if covered[one.name] is not Coverage.COMPLETE]
 
 
@@ -58,7 +179,7 @@ def _rule_coverage(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:
     if any(_removes_former_copies(job, rule) for job in jobs):
         return Coverage.NOT_COPIED
     first = next((j for j in jobs if j.kind == CopyKind.BACKFILL and j.rule == rule.name), None)
-    if first is None:
+    if first is None or RECOUNT in first.options:
         return Coverage.COMPLETE
     later = [
         job
@@ -80,7 +201,7 @@ def recopied_buckets() -> set[str]:
 
 def rules_with_misplaced_copies(rules: Sequence[Rule]) -> frozenset[str]:
     """Return the rules whose older objects may still be only in a former destination, by name."""
-    covered = coverage_by_rule(rules) if rules else {}
+    covered = _coverage_by_jobs(rules) if rules else {}
     waiting = [rule for rule in rules if covered[rule.name] is Coverage.NOT_COPIED]
     if not waiting:
         return frozenset()

@@ -31,7 +31,8 @@ from replication.models import (
     LaneState,
     ReplicationRegion,
 )
-from replication.regions.copying import copy_removal, unchanged_copies
+from replication.regions.agreed import receipts
+from replication.regions.copying import copy_removal, coverage, recounts, unchanged_copies
 from replication.regions.delete_guard import held_deletes
 from replication.regions.sending import region_routes
 from rs3gw.common import check_hours, clock, identity, process_state, stopping
@@ -41,6 +42,7 @@ from rs3gw.common.background_tasks.steps import run_steps
 
 logger = logging.getLogger(__name__)
 PROBE_INTERVAL_SECONDS = 30.0
+RECOUNT_RETRY_SECONDS = 10.0
 # For each region in one round.
 FAILED_TURNS_MAX = 3
 _probed_at: dict[str, float] = process_state.resettable({})
@@ -50,14 +52,19 @@ def run_job_round() -> bool:
     """Start due jobs and run this node's; return whether the next round should follow at once."""
     if not member_progress.is_active_member():
         return False
-    *_, should_repeat = run_steps(
+    *_, has_more_recounts, _, should_repeat = run_steps(
         held_deletes.apply_decisions,
         start_due_resyncs,
         start_shared_rule_backfills,
+        _start_recounts,
         start_due_comparisons,
         _run_local_jobs,
     )
-    return bool(should_repeat)
+    return bool(should_repeat or has_more_recounts)
+
+
+def _start_recounts() -> bool:
+    return is_assigned_to_this_node("receipts") and recounts.start_due()
 
 
 def _run_local_jobs() -> bool:
@@ -106,6 +113,8 @@ def next_work() -> Idle | None:
     )
     if is_busy:
         return None
+    if recounts.due_by_region():
+        return Idle(RECOUNT_RETRY_SECONDS)
     waits = [seconds for _, seconds in _next_comparisons()]
     return idle.until_check(min(waits)) if waits else Idle()
 
@@ -176,6 +185,9 @@ def start_due_resyncs() -> None:
             _probed_at[name] = now
             if _is_reachable(name):
                 start_resync(name, author="")
+            elif coverage.has_valid_receipts(name):
+                # The other nodes cannot see this node's lanes.
+                receipts.reset(name)
 
 
 def _is_reachable(name: str) -> bool:
@@ -192,6 +204,7 @@ def _is_reachable(name: str) -> bool:
 
 def start_resync(name: str, *, author: str) -> CopyJob:
     """Start to copy what a region missed, and resume this node's lanes to it."""
+    receipts.reset(name)
     order = JobSpec(kind=CopyKind.RESYNC, region=name)
     job = start(order, "more changes were waiting than the log keeps", author=author, restart=True)
     lanes = Lane.objects.filter(

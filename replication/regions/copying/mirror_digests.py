@@ -11,14 +11,18 @@ from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import call
 from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs.turns import Turn
+from replication.log.errors import TransferInterrupted
 from replication.log.sending import event_transport
 from replication.log.writes.bucket_writes import setting_scope
 from replication.models import CopyJob, RefusedBucket, Register, ReplicationRegion
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_terms, receipts
+from replication.regions.copying import local_versions, receipt_tally
 from replication.regions.copying.local_versions import Selection
+from replication.regions.copying.unsendable_gaps import BODIES
 from replication.regions.region_endpoints import BUCKET_DIGESTS, BucketDigests, EqualBuckets
 from replication.regions.sending import region_routes
-from rs3gw.common import database
+from replication.repair.healing import unreadable_bodies
+from rs3gw.common import clock, database
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES
@@ -26,6 +30,8 @@ from rs3gw.storage.selectors import SERVED_STATES
 BUCKETS_MAX = 200
 ROWS_MAX = 10_000
 QUERIES_MAX = 20
+BODY_CHECK_SECONDS = 5.0
+BODY_CHECK_ROWS = 200
 _COPIED_SETTINGS = [name for name, one in SETTINGS.items() if one.standby is not Standby.OWN]
 _ATTRIBUTES = (
     "SELECT v.bucket_id, a.actor, a.seq, a.name, a.set_actor, a.set_seq "
@@ -50,6 +56,8 @@ def buckets_to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> 
         return
     refused = set(RefusedBucket.objects.filter(region=job.region).values_list("bucket", flat=True))
     for start in range(0, len(selections), BUCKETS_MAX):
+        if turn.is_halted():
+            raise TransferInterrupted
         page = selections[start : start + BUCKETS_MAX]
         mirrored = {
             one.bucket.name: one.bucket
@@ -57,23 +65,35 @@ def buckets_to_compare(turn: Turn[CopyJob], selections: Sequence[Selection]) -> 
             if mirror and mirror_terms.includes_bucket(mirror, one.bucket)
             if one.bucket.name not in refused
         }
-        digests, counts = bucket_digests(list(mirrored.values()))
-        equal = fetch_equal_buckets(job.region, digests)
+        buckets, with_bodies = list(mirrored.values()), bool(job.options.get(BODIES))
+        equal = confirm_equal_buckets(job.region, buckets, with_bodies=with_bodies)
         for one in page:
             if one.bucket.name in equal:
-                job.done_objects += counts[one.bucket.name]
+                job.done_objects += equal[one.bucket.name]
             elif one.bucket.name in mirrored or not is_for_mirror:
                 yield one
         turn.save()
 
 
-def fetch_equal_buckets(region: str, digests: dict[str, str]) -> set[str]:
+def confirm_equal_buckets(
+    region: str, buckets: Sequence[Bucket], *, with_bodies: bool = False
+) -> dict[str, int]:
+    """Give receipts to the buckets that are equal in a region; return their numbers of versions."""
+    receiver, (digests, counts) = receipts.receiver_id(region), bucket_digests(buckets)
+    equal = fetch_equal_buckets(region, digests, with_bodies=with_bodies)
+    receipt_tally.record_equal(region, receiver, (one for one in buckets if one.name in equal))
+    return {name: counts[name] for name in equal}
+
+
+def fetch_equal_buckets(
+    region: str, digests: dict[str, str], *, with_bodies: bool = False
+) -> set[str]:
     """Return the buckets that have these digests in a region; raises `PeerError`."""
     if not digests:
         return set()
     destination = region_routes.region_destination(ReplicationRegion.objects.get(name=region))
     client = event_transport.reachable_client(destination)
-    answer = call(client, BUCKET_DIGESTS, BucketDigests(digests=digests))
+    answer = call(client, BUCKET_DIGESTS, BucketDigests(digests=digests, bodies=with_bodies))
     return set(answer["equal"]) & digests.keys()
 
 
@@ -87,7 +107,23 @@ def handle_digests(caller: Caller, request: BucketDigests) -> EqualBuckets:
     ours, _ = bucket_digests(
         [one for one in named if mirror and mirror_terms.includes_bucket(mirror, one)]
     )
-    return {"equal": [name for name, digest in ours.items() if digest == theirs[name]]}
+    equal = [one for one in named if ours.get(one.name) == theirs[one.name]]
+    if request.get("bodies"):
+        deadline = clock.monotonic() + BODY_CHECK_SECONDS
+        equal = [one for one in equal if _has_all_bodies(one, deadline)]
+    return {"equal": [one.name for one in equal]}
+
+
+def _has_all_bodies(bucket: Bucket, deadline: float) -> bool:
+    """Also return False when the time is up: the bucket is then compared key by key."""
+    after = ""
+    while clock.monotonic() < deadline:
+        page = local_versions.read_page(bucket.pk, after, BODY_CHECK_ROWS)
+        if unreadable_bodies.find_and_queue(page.entries):
+            return False
+        if not (after := page.until):
+            return True
+    return False
 
 
 def bucket_digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str, int]]:

@@ -4,7 +4,7 @@ An rs3gw region is compared by sums and dots, an S3 endpoint by listing its keys
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, cast
 
 from django.conf import settings
@@ -14,6 +14,7 @@ from cluster.rpc import call
 from replication.core.index_digest import Item
 from replication.log.senders import Original, Sender
 from replication.log.sending.event_transport import PeerSender
+from replication.regions.copying.local_versions import Selection
 from replication.regions.core.copy_comparison import (
     ATTRIBUTE,
     ComparisonResponse,
@@ -25,11 +26,13 @@ from replication.regions.core.copy_comparison import (
 )
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.region_endpoints import COPIES
+from replication.regions.transforms.core.event_rewriting import bucket_mapping
 
 if TYPE_CHECKING:
     from replication.regions.s3_endpoints.sender import S3Sender
 
 PROBE_PAGES_MAX = 20
+LOOKUP_ITEMS_MAX = 500
 _NO_SUCH_CHANGE = encode_attribute_change("place", (0, 0, 0))
 
 
@@ -40,6 +43,48 @@ class Destination:
     bucket: str
     incarnation: str
     account: str
+
+
+@dataclass(frozen=True, slots=True)
+class Lookup:
+    """A region's answer about single items. An earlier release reports only `lacking`.
+
+    Attributes:
+        never_applied: Lacking items that it cannot have deleted, because it never had them.
+    """
+
+    lacking: set[Item] = field(default_factory=set)
+    never_applied: set[Item] = field(default_factory=set)
+    unreadable: set[Item] = field(default_factory=set)
+
+
+def destination_of(selection: Selection) -> Destination:
+    passage = bucket_mapping(selection.ranked[0], settings.RS3GW_REGION)
+    return Destination(
+        bucket=passage.other_bucket,
+        incarnation=passage.incarnation(str(selection.bucket.incarnation)),
+        account=selection.bucket.owner,
+    )
+
+
+def look_up(
+    sender: Sender, destination: Destination, items: Sequence[Item], with_bodies: Sequence[Item]
+) -> Lookup:
+    """Ask an rs3gw region for some items, and for the bodies of others; raises `PeerError`."""
+    peer = cast("PeerSender", sender.inner if isinstance(sender, GuardedSender) else sender)
+    found = Lookup()
+    question = _question(destination, KeyRange(through_hlc=0, has_same_keys=False), ())
+    for start in range(0, max(len(items), len(with_bodies)), LOOKUP_ITEMS_MAX):
+        some, bodies = (one[start : start + LOOKUP_ITEMS_MAX] for one in (items, with_bodies))
+        named = {"items": list(map(item_to_json, some)), "bodies": list(map(item_to_json, bodies))}
+        reply = _request_comparison(peer, question | named)
+        try:
+            found.lacking.update(some[index] for index in reply["lacking"])
+            found.never_applied.update(some[index] for index in reply.get("never_applied", ()))
+            found.unreadable.update(bodies[index] for index in reply.get("unreadable", ()))
+        except (KeyError, IndexError, TypeError) as error:
+            raise PeerError(f"The region sent an unreadable answer: {error!r}") from None
+    return found
 
 
 def is_rs3gw(sender: Sender) -> bool:
@@ -69,12 +114,9 @@ def compare(
         ) from None
 
 
-def _compare_with_region(
-    sender: PeerSender, destination: Destination, span: KeyRange, expected: Sequence[Original]
-) -> ComparisonResponse:
-    items = [original.item for original in expected]
+def _question(destination: Destination, span: KeyRange, items: Sequence[Item]) -> dict[str, object]:
     total, count = checksum_of(items)
-    question = {
+    return {
         "bucket": destination.bucket,
         "incarnation": destination.incarnation,
         "account": destination.account,
@@ -87,6 +129,13 @@ def _compare_with_region(
         "sum": f"{total:x}",
         "count": count,
     }
+
+
+def _compare_with_region(
+    sender: PeerSender, destination: Destination, span: KeyRange, expected: Sequence[Original]
+) -> ComparisonResponse:
+    items = [original.item for original in expected]
+    question = _question(destination, span, items)
     # Try one sum first. The other region sums up only what this region wrote.
     local = [one.item for one in expected if one.parcel.event.written_in == settings.RS3GW_REGION]
     is_local = len(local) == len(items)

@@ -15,6 +15,30 @@ ATTRIBUTE = "attribute"
 # Causes of differences that sending does not repair.
 MISPLACED = "in_former_destination"
 UNKNOWN_WRITE = "unknown_write"
+LOST_THERE = "lost_there"
+UNREADABLE_THERE = "unreadable_there"
+RULE_PAUSED = "rule_paused"
+ADVICE = {
+    MISPLACED: (
+        "{region} has objects of {bucket}, such as {key}, only in a former destination. Upgrade "
+        "all its nodes; the next comparison then copies them."
+    ),
+    UNKNOWN_WRITE: (
+        "In {region}, {key} of {bucket} was changed in this region's name by a write that this "
+        "region does not have: a second node with its keys ran, or a lost disk had the change. "
+        "To copy the object again, write it again, for example by copying it onto itself."
+    ),
+    LOST_THERE: (
+        "{region} lacks changes that no rule sends there, such as {key} of {bucket}. If it has "
+        "lost data, run `rs3gw mirror invite` in the main region, and the command that it prints "
+        "in {region}. Otherwise write those objects again, or delete them."
+    ),
+    UNREADABLE_THERE: (
+        "{region} has lost the data of some objects, such as {key} of {bucket}. Wait for the "
+        "repair, which its overview shows."
+    ),
+    RULE_PAUSED: "{region} lacks {key} of {bucket}, whose rule is paused. Resume the rule.",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -114,7 +114,8 @@ class BucketReport:
         unfit: Why the bucket cannot fail over at all.
         blocker: Why the region cannot deliver, or cannot count, all that it has.
         compared: State of the last comparison; `compared_for` is the `at_ms` that it was made for.
-        left: Differing keys that it did not repair.
+        left: Differing keys that it did not repair; `left_advice` names one, and what to do.
+        missing: What the new main region would lack, and a fail-over cannot bring.
     """
 
     bucket: str
@@ -138,6 +139,9 @@ class BucketReport:
     compared_ms: int = 0
     differing: int = 0
     left: int = 0
+    left_advice: str = ""
+    compared_percent: int = 0
+    missing: str = ""
     sample: tuple[str, ...] = ()
     # The rule in the other direction gets these options.
     delete_markers: bool = True
@@ -267,6 +271,7 @@ def advance_failover(
     if not is_new_site:
         # A third region has taken the mirror over meanwhile.
         stop = stop or next((r.unfit for r in reports if is_mirror_name(r.bucket)), "")
+    stop = stop or next((r.missing for r in reports if r.missing), "")
     if not stop and (step := _next_phase(slowest, reports, is_new_site=is_new_site)):
         return [replace(one, phase=step, held_ms=one.held_ms or now_ms) for one in going]
     stop = stop or _cancel_reason(slowest, reports, now_ms)
@@ -304,6 +309,10 @@ def _cancel_reason(decision: Decision, reports: Sequence[BucketReport], now_ms: 
         if report.compared == "cancelled":
             return f"The comparison of {report.subject} was cancelled."
         if report.left:
-            return f"Keys of {report.subject} could not be copied: see the comparison job."
+            advice = report.left_advice or "See the comparison job."
+            return (
+                f"Keys of {report.subject} could not be copied. {advice} Then start the fail-over "
+                "again, or force it to accept the loss."
+            )
     is_late = now_ms > decision.at_ms + 1000 * COMPARE_SECONDS_MAX
     return "The comparison did not finish within a day." if is_late else ""

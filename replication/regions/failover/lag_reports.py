@@ -26,13 +26,15 @@ from replication.models import (
     CopyKind,
     JobState,
 )
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.copying.coverage import is_relocating_copies
+from replication.regions.copying.unsendable_gaps import BODIES
 from replication.regions.failover import (
     backlog_counts,
     bucket_inventory,
     main_sites,
     mirror_reports,
+    missing_copies,
 )
 from replication.regions.failover.bucket_inventory import Inventory
 from replication.regions.failover.core import (
@@ -293,7 +295,16 @@ def _with_mirror_job(report: BucketReport, region: str) -> BucketReport:
     return _with_comparison(replace(report, is_copying=is_copying), job)
 
 
+def _is_about_current_copies(job: CopyJob) -> bool:
+    """Return False if a comparison began before its region was rebuilt or restored."""
+    if "receiver" in job.options:
+        return bool(job.options["receiver"] == receipts.receiver_id(job.region))
+    return job.started_at >= clock.from_ms(receipts.receiver_since_ms(job.region))
+
+
 def _with_comparison(report: BucketReport, job: CopyJob) -> BucketReport:
+    if not _is_about_current_copies(job):
+        return report
     return replace(
         report,
         compared=job.state,
@@ -301,6 +312,8 @@ def _with_comparison(report: BucketReport, job: CopyJob) -> BucketReport:
         compared_ms=int(1000 * job.started_at.timestamp()),
         differing=job.differing,
         left=job.left,
+        left_advice=missing_copies.describe_left(job),
+        compared_percent=job.percent,
         sample=tuple(one["key"] for one in job.sample),
     )
 
@@ -313,11 +326,17 @@ def start_comparison(region: str, report: BucketReport, author: str, *, for_ms: 
     # The job needs the rules of all buckets, and must not replace a resync of the whole region.
     if is_mirror and report.is_copying:
         return
+    decision = main_sites.find_decision(region, report.bucket)
+    options = {
+        "failover": for_ms,
+        "receiver": receipts.receiver_id(region),
+        BODIES: not (for_ms and decision and decision.is_forced),
+    }
     order = JobSpec(
         kind=CopyKind.RESYNC,
         region=region,
         bucket="" if is_mirror else report.bucket,
-        options={"failover": for_ms, "mirror": True} if is_mirror else {"failover": for_ms},
+        options={**options, "mirror": True} if is_mirror else options,
         is_dry_run=not for_ms,
     )
     controls.start(order, "comparison for a fail-over", author=author, restart=True)

@@ -8,9 +8,9 @@ from django.conf import settings
 
 from replication.log.status import selectors
 from replication.models import SiteReport
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import mirror_notices, mirror_terms
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
-from replication.regions.failover import bucket_inventory, main_sites
+from replication.regions.failover import bucket_inventory, main_sites, missing_copies
 from replication.regions.failover.backlog_counts import BacklogCounts
 from replication.regions.failover.bucket_inventory import Inventory
 from replication.regions.failover.core import (
@@ -44,7 +44,9 @@ def node_reports(
         total,
         is_sending=is_sending,
         is_held=not needs_hold or (is_held and not inventory.has_outdated_holds),
-        is_copying=_is_initial_copy_pending(inventory, decision),
+        is_copying=_is_initial_copy_pending(inventory, decision)
+        or bool(mirror_notices.catch_up_problem(mirror.region)),
+        missing=missing_copies.describe_uncopied(inventory),
         unfit=unfit,
         blocker=unfit
         or (is_sending and _blocking_reason(mirror, inventory, counts))

@@ -133,7 +133,10 @@ def _check_promotable_buckets(
     if not rows:
         raise ControlError(f"{here} is already the main region.")
     if not force and (blocker := max(row.blocker for row in rows)):
-        raise ControlError(f"{region} cannot hand over without loss now. {blocker}")
+        raise ControlError(
+            f"{region} cannot hand over without loss now. {blocker} "
+            "To accept the loss, force the fail-over."
+        )
     return rows
 
 

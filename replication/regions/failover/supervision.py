@@ -16,8 +16,11 @@ from django.conf import settings
 from django.db import transaction
 
 from cluster.errors import PeerError
+from replication.jobs import controls
 from replication.log import registers, write_holds
+from replication.log.errors import ControlError
 from replication.log.status import member_progress
+from replication.models import OPEN_STATES, CopyJob, CopyKind
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying.job_scheduler import is_assigned_to_this_node
@@ -28,11 +31,13 @@ from replication.regions.failover import (
     drills,
     lag_reports,
     main_sites,
+    missing_copies,
     report_exchange,
 )
 from replication.regions.failover.core import BucketReport, Decision, Phase, advance_failover
 from replication.regions.failover.drill_run import INTERRUPTED, DrillRun
 from replication.regions.region_endpoints import DRILL, DrillStep
+from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock, identity, stopping
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import background_thread
@@ -157,6 +162,7 @@ _reapply_decisions = cached_while_quiet(main_sites.reapply_decisions)
 def advance_failovers(region: str) -> None:
     """Advance each fail-over by this region's next step."""
     _reapply_decisions(region)
+    _stop_cancelled_comparisons(region)
     known = main_sites.decisions_for_region(region).values()
     if all(decision.phase in (Phase.DONE, Phase.CANCELLED) for decision in known):
         return
@@ -172,7 +178,10 @@ def advance_failovers(region: str) -> None:
         if decision.main == region and is_due and (was_forced or decision.phase is Phase.COMPARING):
             lag_reports.start_comparison(region, report, decision.author, for_ms=decision.at_ms)
     for group in groups.values():
-        group_reports = [_backlog_to_drain(region, one, local[one.bucket]) for one in group]
+        group_reports = [
+            _with_own_losses(region, one, _backlog_to_drain(region, one, local[one.bucket]))
+            for one in group
+        ]
         if changed := advance_failover(group, group_reports, settings.RS3GW_REGION, clock.now_ms()):
             with transaction.atomic():
                 main_sites.record_decisions(region, changed)
@@ -181,6 +190,30 @@ def advance_failovers(region: str) -> None:
                     if is_done and main_sites.find_decision(region, new.bucket) == new:
                         main_sites.disable_rules(region, new.bucket)
             report_exchange.exchange_reports(region)
+
+
+@cached_while_quiet
+def _stop_cancelled_comparisons(region: str) -> None:
+    """A comparison that has found a gap goes on, so that all gaps get known and repaired."""
+    known = main_sites.decisions_for_region(region).values()
+    cancelled = {one.at_ms for one in known if one.phase is Phase.CANCELLED}
+    jobs = CopyJob.objects.filter(
+        region=region, kind=CopyKind.RESYNC, state__in=OPEN_STATES, left=0
+    )
+    for job in jobs if cancelled else ():
+        if job.options.get("failover") in cancelled:
+            with suppress(ControlError):
+                controls.cancel(job, author=main_sites.AUTHOR)
+
+
+def _with_own_losses(region: str, decision: Decision, report: BucketReport) -> BucketReport:
+    """In the new main region, only the bodies that it has lost count as missing."""
+    if decision.main == region:
+        return report
+    lost = unreadable_bodies.bucket_names() if decision.phase is Phase.DRAINED else set()
+    mirrored = bucket_inventory.get_inventory(region).mirrored
+    lost &= set(mirrored) if decision.is_of_mirror else {decision.bucket}
+    return replace(report, missing=missing_copies.describe_unreadable(lost))
 
 
 def _backlog_to_drain(region: str, decision: Decision, report: BucketReport) -> BucketReport:

@@ -9,7 +9,7 @@ from datetime import datetime
 from django.conf import settings
 from django.db.models import Count
 
-from replication.models import DeleteHold, HoldState, SiteReport
+from replication.models import DeleteHold, HoldState, JobState, SiteReport
 from replication.regions.agreed import mirror_terms, pairing_keys
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.core.drill_names import DRILL_PREFIX
@@ -19,6 +19,7 @@ from replication.regions.failover import (
     lag_reports,
     main_sites,
     mirror_reports,
+    missing_copies,
     report_exchange,
 )
 from replication.regions.failover.bucket_inventory import Inventory
@@ -31,7 +32,8 @@ from replication.regions.failover.core import (
     is_mirror_name,
     parse,
 )
-from replication.repair.healing import body_health
+from replication.regions.sync_status import remote_copies
+from replication.repair.healing import body_health, unreadable_bodies
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.storage import selectors
@@ -211,6 +213,9 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
             _describe_missing_buckets(region, only_here, len(only_here), inventory.count, ours=True)
         )
     rows = [_add_copy_only_writes(row, region, unreturned, summary.unreturned) for row in rows]
+    lost, copies = unreadable_bodies.bucket_names(), remote_copies.summary(region)
+    rows = [_add_unreadable(row, lost & {row.bucket}) for row in rows]
+    whole = whole and _add_unreadable(whole, lost & inventory.mirrored.keys())
     rows += [row for row in mirrored if not buckets or row.bucket in buckets]
     is_link = summary.admin_url.startswith(("http://", "https://"))
     return FailoverPlan(
@@ -224,10 +229,16 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
         mirror=whole,
         absent_buckets=absent,
         absent_count=absent_count,
-        buckets_without_remote_copy=only_here,
+        buckets_without_remote_copy=sorted({*only_here, *copies.lacking, *copies.under_way}),
         conflicts=mirror_reports.split_brain_warnings(),
         other_page_url=f"{summary.admin_url}failover/" if is_link else "",
     )
+
+
+def _add_unreadable(row: FailoverBucket, names: set[str]) -> FailoverBucket:
+    if row.blocker or row.main_site == settings.RS3GW_REGION:
+        return row
+    return replace(row, blocker=missing_copies.describe_unreadable(names))
 
 
 def _add_copy_only_writes(
@@ -423,6 +434,9 @@ def _row_from_reports(
 ) -> FailoverBucket:
     """Return a row that has only what the two reports say."""
     notes = list(there.notes)
+    for one in (there, here):
+        if one.compared == JobState.RUNNING:
+            notes.append(f"The comparison is {one.compared_percent} % done.")
     if there.is_copying:
         notes.append("A job may still have older objects to copy. They are not counted.")
     return FailoverBucket(
@@ -439,7 +453,7 @@ def _row_from_reports(
         status="",
         unfit="",
         is_left_out=False,
-        blocker=there.blocker,
+        blocker=there.blocker or there.missing,
         notes=notes,
         differences=[
             CopyDifferences(

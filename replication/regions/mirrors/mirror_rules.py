@@ -16,9 +16,9 @@ from replication.core.rules import OnDeselect, Rule
 from replication.log.status import rule_index
 from replication.log.writes.register_writes import delete_register
 from replication.models import BucketReplicationConfig, ReplicationEventRecord, ReplicationRegion
-from replication.regions.agreed import mirror_buckets, mirror_terms
+from replication.regions.agreed import mirror_buckets, mirror_terms, receipts
 from replication.regions.agreed.mirror_terms import Mirror
-from replication.regions.copying import small_buckets
+from replication.regions.copying import receipt_tally, small_buckets
 from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror, new_rule_name
 from replication.regions.core.shares import RULE_SCOPE
@@ -247,6 +247,7 @@ def _add_first_rules(mirror: Mirror, planned: Sequence[Bucket], names: set[str])
     buckets = [current[one.pk] for one in planned if one.pk in current]
     rules = {bucket.name: _new_rule(mirror, bucket, names) for bucket in buckets}
     pairs = [(bucket, rules[bucket.name]) for bucket in buckets]
+    receiver = receipts.receiver_id(mirror.region)
     digests = small_buckets.copy_before_rules(mirror.region, pairs)
     copied = [rule for name, rule in rules.items() if name in digests]
     region, added = ReplicationRegion.objects.get(name=mirror.region), set[str]()
@@ -256,8 +257,12 @@ def _add_first_rules(mirror: Mirror, planned: Sequence[Bucket], names: set[str])
             saved = rule_writes.add_rules_of_copied_buckets(some, region, author=AUTHOR)
             added.update(rule.bucket for rule in saved)
     finally:
-        for name in small_buckets.changed_since([b for b in buckets if b.name in added], digests):
+        changed = small_buckets.changed_since([b for b in buckets if b.name in added], digests)
+        for name in changed:
             rule_writes.start_backfill(None, rules[name], AUTHOR)
+    # The region may not have been asked about its own buckets; `recounts` does that.
+    counted = [b for b in buckets if b.name in added - changed and b.region != mirror.region]
+    receipt_tally.record_equal(mirror.region, receiver, counted)
     for name, rule in rules.items():
         if name not in digests:
             _save_rule(rule)

@@ -16,11 +16,18 @@ from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.log.sending import event_transport
 from replication.models import Refusal, RefusalCause, RefusedBucket, ReplicationRegion
-from replication.regions.agreed import mirror_buckets, mirror_notices, mirror_terms, region_identity
+from replication.regions.agreed import (
+    mirror_buckets,
+    mirror_notices,
+    mirror_terms,
+    receipts,
+    region_identity,
+)
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.mirror_membership import Reason
+from replication.regions.core.receipt_values import Statement
 from replication.regions.mirrors import (
     core,
     mirror_rules,
@@ -31,6 +38,8 @@ from replication.regions.mirrors import (
 from replication.regions.mirrors.core import State
 from replication.regions.mirrors.mirror_rules import RulesTo
 from replication.regions.sending import region_routes
+from replication.regions.sync_status import region_statements
+from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.models import Bucket
@@ -205,6 +214,8 @@ def _current_or_offered_mirror(region: str, state: State, *, for_offer: bool) ->
 
 
 def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets, str]:
+    if not for_offer:
+        region_statements.refresh(mirror.region)
     local = mirror_rules.served_buckets()
     (ours, left_out), problem = _own_report(mirror, local), ""
     try:
@@ -230,6 +241,9 @@ def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets
     stuck = {*taken, *blocked}
     waiting = {*ours["waiting"], *theirs["waiting"]} - stuck
     copied = {*ours["copied"], *theirs["copied"]} - stuck - waiting
+    if not for_offer:
+        doubtful = copied & unreadable_bodies.bucket_names() if theirs["has_mirror"] else copied
+        copied, waiting = copied - doubtful, waiting | doubtful
     if catching_up := mirror_notices.catch_up_problem(mirror.region):
         copied, waiting, problem = set(), waiting | copied, problem or catching_up
     buckets = MirrorBuckets(
@@ -366,7 +380,8 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
     report, left_out, rules = _empty_report(), [], RulesTo(mirror.region)
     refusals = RefusedBucket.objects.filter(region=mirror.region)
     refused = dict(refusals.values_list("bucket", "reason"))
-    covered = coverage.coverage_by_rule(rules.marked())
+    unsent = coverage.unsent_buckets(mirror.region)
+    statement, received = receipts.current_statement(mirror.region) or Statement(), []
     is_in_effect = mirror in mirror_terms.active_mirrors()
     includes = mirror_terms.includes_bucket if is_in_effect else mirror_buckets.would_include
     for bucket in local:
@@ -376,6 +391,7 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
                 left_out.append(name)
             continue
         if not _originates_here(mirror, bucket):
+            received.append(name)
             continue
         own_rules = rules.of(bucket)
         if reason := rules.blocking_reason(bucket):
@@ -384,12 +400,13 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
             report["name_taken"][name] = _copies_to_other_account(own_rules[0].name, mirror)
         elif name in refused:
             report["name_taken"][name] = refused[name]
-        elif any(covered.get(rule.name) is coverage.Coverage.COMPLETE for rule in own_rules):
+        elif name not in unsent and any(rule.is_mirror for rule in own_rules):
             report["copied"].append(name)
         else:
             report["waiting"].append(name)
             if any(rule.is_enabled and not rule.is_mirror for rule in own_rules):
                 report["fed"][name] = bucket.owner
+    report["waiting"] += [name for name in received if name in unsent or statement.lacks(name)]
     report["inherited"] = sorted(mirror.inherited)
     report["left_out_count"] = len(left_out)
     return report, left_out
@@ -410,6 +427,9 @@ def _report_from_copies(mirror: Mirror, local: Sequence[Bucket]) -> Report:
         for bucket in local
         if mirror_terms.includes_bucket(mirror, bucket) and not _originates_here(mirror, bucket)
     ]
+    report["waiting"] = sorted(
+        region_statements.incomplete_copies(mirror.region) & {*report["copied"]}
+    )
     refusals = Refusal.objects.filter(region=mirror.region, cause=RefusalCause.NOT_ALLOWED)
     for name in filter(mirror.covers, refusals.values_list("bucket", flat=True)):
         report["name_taken"][name] = _name_conflict_message(name)

@@ -1,8 +1,8 @@
 """Reports whether each destination is in sync, from test objects, comparisons and its backlog."""
 
 import secrets
-from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -19,7 +19,7 @@ from replication.log.errors import EventRefused
 from replication.log.member_endpoints import CANARY_PROBE_BYTES
 from replication.log.senders import Route, Sender
 from replication.log.sending import lane_routes
-from replication.log.status import failures, selectors
+from replication.log.status import failures, rule_index, selectors
 from replication.log.status.link_estimates import LIVE_CANARIES
 from replication.models import (
     CopyJob,
@@ -30,11 +30,13 @@ from replication.models import (
     LinkCanary,
     RefusedBucket,
 )
+from replication.regions.agreed import mirror_notices, receipts
 from replication.regions.copying import coverage, unchanged_copies
 from replication.regions.copying.coverage import Coverage
+from replication.regions.core.receipt_values import EVERY
 from replication.regions.pauses import region_pauses
 from replication.regions.refusals.core import describe_refusal
-from replication.regions.sync_status import region_watch
+from replication.regions.sync_status import region_statements, region_watch
 from replication.regions.sync_status.core.in_sync import (
     Evidence,
     EvidenceAgeLimits,
@@ -55,6 +57,7 @@ COMPARISON_SECONDS_MIN = 3600.0
 GRACE_SECONDS = 4.0
 POLL_SECONDS = 0.25
 REFUSALS_MAX = 10
+NAMES_SHOWN = 5
 BUSY_SECONDS = 5.0
 LINK_STOPPED = "The link is paused, or waits for a decision."
 MEMBER, REGION = DestinationKind.MEMBER.value, DestinationKind.REGION.value
@@ -152,6 +155,7 @@ def link_statuses_after_grace() -> list[LinkSyncStatus]:
 
     Otherwise a single write in transit would make a healthy link count as not in sync.
     """
+    region_statements.refresh()
     deadline = clock.monotonic() + GRACE_SECONDS
     report = link_statuses()
     while any(map(_has_only_recent_backlog, report)) and clock.monotonic() < deadline:
@@ -235,10 +239,38 @@ def _out_of_sync_reasons(
             found[REGION, name].append(f"This node's worker has not checked {name} recently.")
         elif watch.is_awaited(name):
             found[REGION, name].append(f"Waiting for the first answer of {name}.")
-    uncopied = Counter(rule.region for rule, one in incomplete if one is Coverage.NOT_COPIED)
-    for name, count in uncopied.items():
-        found[REGION, name].append(f"Rules whose existing objects are not all copied: {count:,}.")
+    for name in {*watch.contacts, *rule_index.enabled_rules()}:
+        found[REGION, name] += _copy_obstacles(name, incomplete)
     return found
+
+
+def _copy_obstacles(region: str, incomplete: Incomplete) -> Iterator[str]:
+    """Yield what keeps the copies in either direction from being complete."""
+    if count := sum(r.region == region and one is Coverage.NOT_COPIED for r, one in incomplete):
+        yield f"Rules whose existing objects are not all copied: {count:,}."
+    if paused := [one.name for one in rule_index.rules_to_region(region).ranked if one.is_paused]:
+        yield f"Paused rules: {_listed(paused)}."
+    if problem := mirror_notices.catch_up_problem(region):
+        yield problem
+    elif coverage.is_mirror_behind(region):
+        yield f"{region} does not know the mirror."
+    if new := coverage.unsent_buckets(region) - {rule.bucket for rule, _ in incomplete}:
+        yield f"Buckets that the mirror has not copied yet: {_listed(sorted(new))}."
+    statement = receipts.current_statement(region)
+    if statement is None:
+        yield f"{region} has not said yet which buckets it still has."
+        return
+    if statement.absent:
+        yield f"{region} does not have {_listed(statement.absent)}."
+    if statement.unreadable:
+        yield f"{region} cannot read some objects of {_listed(list(statement.unreadable))}."
+    if statement.obstacle:
+        yield statement.obstacle
+
+
+def _listed(names: Sequence[str]) -> str:
+    more = f" and {len(names) - NAMES_SHOWN:,} more" if len(names) > NAMES_SHOWN else ""
+    return "many buckets" if EVERY in names else ", ".join(names[:NAMES_SHOWN]) + more
 
 
 def _refusals() -> dict[str, tuple[str, ...]]:
@@ -268,14 +300,23 @@ def _last_comparisons(incomplete: Incomplete) -> dict[Link, tuple[datetime | Non
     }
     copies = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", compared_at__isnull=False)
     regions = {
-        job.region: (unchanged_copies.confirmed_at(job) or job.compared_at, job.is_equal)
+        job.region: (unchanged_copies.confirmed_at(job) or job.compared_at, _is_settled(job))
         for job in copies
+        if job.started_at >= clock.from_ms(receipts.receiver_since_ms(job.region))
     }
     for rule, covered in incomplete:
         if covered is Coverage.WITH_GAPS:
             compared_at = regions.get(rule.region, (None,))[0]
             regions[rule.region] = compared_at or clock.from_ms(rule.places_since_ms), False
     return members | {(REGION, name): one for name, one in regions.items()}
+
+
+def _is_settled(job: CopyJob) -> bool:
+    """Return whether a comparison left no differences, or later receipts decide about them."""
+    if job.is_equal:
+        return True
+    known = [r for r in coverage.stored_receipts().by_rule.values() if r.rule.region == job.region]
+    return bool(known) and all(one.is_valid and not one.rule.is_paused for one in known)
 
 
 def _evidence_age_limits() -> EvidenceAgeLimits:

@@ -1,6 +1,6 @@
 """Finds the buckets of this region that have no complete copy in another region.
 
-It looks at rules and jobs, not at objects: a backlog is reported by the links.
+It looks at what those regions have confirmed: a backlog is reported by the links.
 """
 
 import json
@@ -10,22 +10,26 @@ from dataclasses import dataclass
 from datetime import timedelta
 from enum import IntEnum
 
-from django.conf import settings
 from django.db.models import QuerySet
 
 from replication.core.filters import ReplicationFilter
+from replication.log.status import rule_index
 from replication.log.writes import bucket_writes
 from replication.models import (
-    OPEN_STATES,
     BucketReplicationConfig,
     CopyJob,
     CopyKind,
+    JobState,
     RefusedBucket,
     Register,
     ReplicationRegion,
 )
-from replication.regions.agreed import mirror_terms
-from replication.regions.copying.coverage import incomplete_rules
+from replication.regions.agreed import mirror_terms, receipts
+from replication.regions.copying.coverage import (
+    Coverage,
+    incomplete_rules,
+    is_mirror_behind,
+)
 from replication.regions.core.drill_names import DRILL_PREFIX
 from rs3gw.common import clock
 from rs3gw.storage.models import Bucket, BucketState
@@ -38,9 +42,10 @@ _SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
 
 class _Copy(IntEnum):
     NONE = 0
-    PARTIAL = 1
-    UNDER_WAY = 2
-    COMPLETE = 3
+    LACKING = 1
+    PARTIAL = 2
+    UNDER_WAY = 3
+    COMPLETE = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,15 +56,22 @@ class RemoteCopies:
         total: The number of all buckets.
         missing: No working rule copies them.
         partial: Their rules leave out objects, by a filter or by age.
-        under_way: A job still copies their existing objects.
+        lacking: The other region reports that it lacks them, or some of their objects.
+        under_way: The other region has yet to get or to count their existing objects.
         not_needed: They have no complete copy, and are marked "needs no copy".
     """
 
     total: int = 0
     missing: Sequence[str] = ()
     partial: Sequence[str] = ()
+    lacking: Sequence[str] = ()
     under_way: Sequence[str] = ()
     not_needed: Sequence[str] = ()
+
+    @property
+    def without_copy(self) -> list[str]:
+        """The buckets that need a copy, and have none that another region has confirmed."""
+        return sorted([*self.missing, *self.lacking, *self.under_way])
 
     def describe_missing(self, where: str = "another region") -> str:
         """Return a text such as `2 of 4 buckets have no copy in another region`; "" for none."""
@@ -81,8 +93,11 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
     served = Bucket.objects.filter(state__in=_SERVED_STATES).exclude(name__startswith=DRILL_PREFIX)
     homes = dict(served.values_list("name", "region"))
     copies = _copies_by_rules(region)
-    for name, home in homes.items():
-        if name in received or (home != settings.RS3GW_REGION and home in paired):
+    for home in paired:
+        for name, copy in _originals_in(home, [n for n in homes if homes[n] == home]).items():
+            copies[name] = max(copies[name], copy)
+    for name in received:
+        if homes.get(name) not in paired:
             copies[name] = _Copy.COMPLETE
     for name in _awaiting_mirror_rule(served, region):
         copies[name] = copies[name] or _Copy.UNDER_WAY
@@ -95,9 +110,22 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
         total=len(homes),
         missing=names[_Copy.NONE],
         partial=names[_Copy.PARTIAL],
+        lacking=names[_Copy.LACKING],
         under_way=names[_Copy.UNDER_WAY],
         not_needed=names[None],
     )
+
+
+def _originals_in(region: str, names: Sequence[str]) -> dict[str, _Copy]:
+    """Return whether a region still has the buckets that came from it, unless receipts say it."""
+    if not names:
+        return {}
+    statement, rules = receipts.current_statement(region), rule_index.rules_to_region(region)
+    names = [n for n in names if not any(rule.is_mirror for rule in rules.by_bucket.get(n, ()))]
+    if statement is None:
+        return dict.fromkeys(names, _Copy.UNDER_WAY)
+    best = _Copy.UNDER_WAY if is_mirror_behind(region) else _Copy.COMPLETE
+    return {name: _Copy.LACKING if statement.lacks(name) else best for name in names}
 
 
 def _copies_by_rules(region: str) -> dict[str, _Copy]:
@@ -107,19 +135,25 @@ def _copies_by_rules(region: str) -> dict[str, _Copy]:
     if region:
         rules = rules.filter(region__name=region)
     refused = set(RefusedBucket.objects.values_list("region", "bucket", "destination_bucket"))
-    incomplete = {rule.name for rule, _ in incomplete_rules()}
-    jobs = CopyJob.objects.filter(kind__in=[CopyKind.BACKFILL, CopyKind.LEAVE])
-    copying = set(jobs.filter(state__in=OPEN_STATES).values_list("rule", flat=True))
+    incomplete = {rule.name: covered for rule, covered in incomplete_rules()}
+    jobs = CopyJob.objects.filter(kind=CopyKind.BACKFILL, state=JobState.CANCELLED)
+    cancelled = set(jobs.values_list("rule", flat=True))
+    # A mirror's rule skips only what was done in a copy before the mirror.
+    by_age = set(rules.filter(since_hlc__gt=0, is_mirror=False).values_list("name", flat=True))
     copies: dict[str, _Copy] = defaultdict(lambda: _Copy.NONE)
-    columns = "name", "bucket", "region__name", "destination_bucket", "filter", "since_hlc"
-    for name, bucket, destination, target, selection, since_hlc in rules.values_list(*columns):
+    columns = "name", "bucket", "region__name", "destination_bucket", "filter"
+    for name, bucket, destination, target, selection in rules.values_list(*columns):
         if (destination, bucket, target or bucket) in refused:
             continue
         copy = _Copy.COMPLETE
-        if since_hlc or (selection and ReplicationFilter.from_json(selection) != _EVERYTHING):
+        if incomplete.get(name) in (Coverage.LOST, Coverage.WITH_GAPS):
+            copy = _Copy.LACKING
+        elif name in by_age or (
+            selection and ReplicationFilter.from_json(selection) != _EVERYTHING
+        ):
             copy = _Copy.PARTIAL
         elif name in incomplete:
-            copy = _Copy.UNDER_WAY if name in copying else _Copy.PARTIAL
+            copy = _Copy.LACKING if name in cancelled else _Copy.UNDER_WAY
         copies[bucket] = max(copies[bucket], copy)
     return copies
 

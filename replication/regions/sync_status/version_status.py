@@ -8,7 +8,7 @@ import logging
 import math
 import threading
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from django.conf import settings
 from django.db.models import Exists, OuterRef, Q
@@ -25,16 +25,16 @@ from replication.log.status import rule_index
 from replication.log.status.member_progress import SHARD_MASK
 from replication.models import (
     OPEN_STATES,
-    AppliedActor,
     CopyJob,
     Delivery,
     DeliveryState,
     DestinationKind,
-    MemberFrontier,
     RefusedBucket,
     ToldArrival,
 )
-from replication.regions.copying import coverage
+from replication.regions.agreed import receipts, region_identity
+from replication.regions.copying import coverage, receipt_tally
+from replication.regions.core.receipt_values import Receipt, Statement
 from replication.regions.refusals import refusal_registers
 from replication.regions.refusals.core import NO_LONGER_REFUSED
 from replication.regions.sync_status.core.status_from_lanes import (
@@ -48,7 +48,9 @@ from replication.regions.sync_status.core.status_from_lanes import (
 from rs3gw.common import clock, database, hlc, identity, process_state, shared_state
 from rs3gw.common.cache import Expiring, cached
 from rs3gw.common.live_columns import LiveColumns
+from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import Stamp
 
 logger = logging.getLogger(__name__)
 FRESH_SECONDS = 1.0
@@ -65,6 +67,20 @@ _LANES = (
     "FROM replication_lane l JOIN storage_clockshard c ON c.shard = l.shard "
     "WHERE l.destination_kind = 'region' AND l.state <> 'resync'"
 )
+# Lanes pass the changes of a paused rule, so its progress is that at the pause.
+_PAUSES = (
+    "SELECT l.destination, r.name, p.is_outgrown, c.actor, c.seq, "
+    "(SELECT e.seq FROM replication_replicationeventrecord e "
+    "WHERE e.shard = l.shard AND e.position > p.position AND e.actor = c.actor "
+    "ORDER BY e.position LIMIT 1) "
+    "FROM replication_rulepause p JOIN replication_lane l ON l.id = p.lane_id "
+    "JOIN replication_bucketreplicationconfig r ON r.id = p.rule_id "
+    "JOIN storage_clockshard c ON c.shard = l.shard ORDER BY p.id DESC LIMIT %s"
+)
+# For more lanes of paused rules than this, all versions of the earliest rules count as pending.
+PAUSES_MAX = 200
+# A report has the progress of a paused rule under this prefix and its name, as if it were a region.
+PAUSED = "paused:"
 Report = Mapping[str, Mapping[int, Progress]]
 
 
@@ -74,6 +90,15 @@ class Arrival:
 
     status: ArrivalStatus
     regions: Mapping[str, ArrivalStatus] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class _Counted:
+    """What a rule's region has said. Without a valid receipt, it may lack all before `since_ms`."""
+
+    receipt: Receipt | None = None
+    since_ms: int = 0
+    statement: Statement = field(default_factory=Statement)
 
 
 def is_replica(entry: Entry) -> bool:
@@ -100,13 +125,54 @@ def _status(rule: Rule, entry: Entry) -> ArrivalStatus:
     for since, until, status in _refusals.get().get((rule.region, rule.bucket), ()):
         if since <= hlc.physical_ms(entry.hlc) / 1000 <= until:
             return status
-    sent = _writer_progress(rule.region, entry.actor)
-    status = sent.status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
+    by_rule = _counted.get()
+    counted = by_rule.get(rule.name) or by_rule.setdefault(rule.name, _read_counted(rule))
+    sent = _writer_progress(f"{PAUSED}{rule.name}", entry.actor)
+    if sent is None and not rule.is_paused:
+        sent = _writer_progress(rule.region, entry.actor)
+    status = (sent or Progress()).status_of(entry.seq, rule_since_ms=rule.selects_since_ms)
+    if _may_lack(counted, rule, entry):
+        return status if status is ArrivalStatus.FAILED else ArrivalStatus.PENDING
+    if status is not ArrivalStatus.COMPLETED and _has_receipt_without_lane(counted, rule, entry):
+        status = ArrivalStatus.COMPLETED
     # A region may confirm to a lane a version that it has only in a former destination.
-    is_older = hlc.physical_ms(entry.hlc) < rule.places_since_ms
+    is_older = hlc.physical_ms(entry.hlc) < max(rule.places_since_ms, rule.selects_since_ms)
     if status is ArrivalStatus.COMPLETED and is_older and rule.name in _not_copied.get():
         return ArrivalStatus.PENDING
     return status
+
+
+def _read_counted(rule: Rule) -> _Counted:
+    bucket = selectors.find_bucket(rule.bucket)
+    if bucket is None or rule.region not in receipts.counting_regions():
+        return _Counted()
+    receipt, receiver = receipts.read(rule.name), receipts.receiver_id(rule.region)
+    is_valid = receipt.basis == receipts.basis_of(rule, bucket.incarnation, receiver)
+    return _Counted(
+        receipt if is_valid else None,
+        max(receipt.at_ms, receipts.receiver_since_ms(rule.region)),
+        receipts.current_statement(rule.region) or Statement(),
+    )
+
+
+def _may_lack(counted: _Counted, rule: Rule, entry: Entry) -> bool:
+    """Return whether a region may lack a version although it has once confirmed it to a lane."""
+    written_ms, statement = hlc.physical_ms(entry.hlc), counted.statement
+    if statement.unreadable and statement.cannot_read(rule.bucket, dict(entry.bodies())):
+        return True
+    if counted.receipt is None:
+        return written_ms <= counted.since_ms
+    return written_ms <= counted.receipt.at_ms and counted.receipt.may_lack(entry.key)
+
+
+def _has_receipt_without_lane(counted: _Counted, rule: Rule, entry: Entry) -> bool:
+    """Return whether a region has counted or returned a version whose writer has no lanes."""
+    writer = entry.actor & ~SHARD_MASK
+    if counted.receipt is None or writer in _writers.get() or entry.hlc < rule.since_hlc:
+        return False
+    stamp = Stamp(entry.actor, entry.seq, entry.hlc)
+    has_returned = rule.is_mirror and region_identity.load_own().has_lost(stamp)
+    return has_returned or writer in counted.receipt.retired
 
 
 def _read_misplaced_copy_rules() -> frozenset[str]:
@@ -134,9 +200,9 @@ def _rule_sends_version(rule: Rule, entry: Entry) -> bool:
     return is_seen and rule.filter.accepts(entry_properties(entry))
 
 
-def _writer_progress(region: str, actor: int) -> Progress:
+def _writer_progress(region: str, actor: int) -> Progress | None:
     own = _own.get().get(region, {})
-    return own.get(actor) or _reports.find(region, actor) or Progress()
+    return own.get(actor) or _reports.find(region, actor)
 
 
 def _bucket_rules(bucket_name: str) -> list[Rule]:
@@ -148,14 +214,6 @@ def _bucket_rules(bucket_name: str) -> list[Rule]:
 @cached
 def _cached_bucket_owner(bucket_name: str) -> str | None:
     return bucket_owners.current_owner(bucket_name)
-
-
-def _read_remote_writers() -> frozenset[int]:
-    """Return the writers of other regions, including those that only other members know."""
-    actors = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
-    for disk, settled in MemberFrontier.objects.values_list("actor", "settled"):
-        actors |= {int(actor) for actor in settled if int(actor) & ~SHARD_MASK != disk}
-    return frozenset(actors)
 
 
 def read_local_progress() -> dict[str, dict[int, Progress]]:
@@ -176,6 +234,13 @@ def read_local_progress() -> dict[str, dict[int, Progress]]:
         report.setdefault(region, {})[actor] = Progress(
             through if end is None else min(through, end), waiting, failed, rules_at.get(region, 0)
         )
+    for region, rule, is_outgrown, actor, last_seq, next_seq in database.fetch_all(
+        _PAUSES, (PAUSES_MAX,)
+    ):
+        lane = report.get(region, {}).get(actor, Progress())
+        through = 0 if is_outgrown else last_seq if next_seq is None else next_seq - 1
+        paused = replace(lane, through=min(lane.through, through))
+        report.setdefault(f"{PAUSED}{rule}", {})[actor] = paused
     return report
 
 
@@ -212,9 +277,11 @@ def _omitted_from_report() -> Q:
 
 
 _refusals = Expiring(_read_refusals, FRESH_SECONDS)
+_counted: Expiring[dict[str, _Counted]] = Expiring(dict, FRESH_SECONDS)
+_writers = Expiring(receipt_tally.current_writers, FRESH_SECONDS)
 _not_copied = Expiring(_read_misplaced_copy_rules, FRESH_SECONDS)
 _rules = Expiring(rule_index.enabled_rules, FRESH_SECONDS)
-_remote_writers = Expiring(_read_remote_writers, FRESH_SECONDS)
+_remote_writers = Expiring(receipt_tally.writers_of_other_regions, FRESH_SECONDS)
 _own = Expiring(read_local_progress, OWN_FRESH_SECONDS)
 
 
@@ -298,6 +365,6 @@ def save_from_gossip(node_id: str, section: object) -> None:
     }
     reached = regions_with_progress(_reports.report_of_disk(node.actor), report)
     _reports.note(node.actor, report)
-    for region in reached:
+    for region in (name for name in reached if not name.startswith(PAUSED)):
         # A member has reached the region, so probe it now instead of after the backoff.
         link_breakers.on_region_message(region)

@@ -63,7 +63,7 @@ def test_bucket_with_filtered_rule_counts_as_partially_replicated(region):
 
 
 @pytest.mark.parametrize(
-    ("state", "field"), [(JobState.RUNNING, "under_way"), (JobState.CANCELLED, "partial")]
+    ("state", "field"), [(JobState.RUNNING, "under_way"), (JobState.CANCELLED, "lacking")]
 )
 def test_bucket_with_unfinished_backfill_does_not_count_as_fully_replicated(region, state, field):
     add_rule(region)

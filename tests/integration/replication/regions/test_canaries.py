@@ -63,6 +63,7 @@ def link_with(**backlog):
 
 
 @pytest.mark.parametrize(("age_seconds", "is_in_sync"), [(0.1, True), (60, False)])
+@pytest.mark.django_db
 def test_sync_status_gives_grace_period_only_to_recent_pending_changes(
     monkeypatch, age_seconds, is_in_sync
 ):
@@ -71,6 +72,7 @@ def test_sync_status_gives_grace_period_only_to_recent_pending_changes(
     assert [link.truth.is_in_sync for link in canaries.link_statuses_after_grace()] == [is_in_sync]
 
 
+@pytest.mark.django_db
 def test_link_that_never_drains_is_reported_after_a_short_wait(monkeypatch):
     monkeypatch.setattr(canaries, "GRACE_SECONDS", 0.3)
     monkeypatch.setattr(

@@ -224,4 +224,4 @@ def test_failover_repairs_differing_bucket_without_querying_equal_buckets(pair):
     pair.promote(WEST)
     pair.work(EAST)
     assert pair.contents(WEST)["photos"] == {"first", "missed"}
-    assert pair.regions.requests.count(COPIES.path) <= 2
+    assert pair.regions.requests.count(COPIES.path) <= 3, "its sum, its items and its bodies"

@@ -8,6 +8,7 @@ from django.test import Client
 from replication.regions.connections import region_writes
 from replication.regions.failover import report_exchange
 from replication.regions.mirrors import tasks
+from replication.regions.tasks import fetch_statements
 from rs3gw.common import identity
 from rs3gw.people import services as people
 from rs3gw.s3.accounts import access_keys, users
@@ -111,6 +112,7 @@ def repair(*regions, rounds=1):
         for region in regions:
             with region.entered():
                 tasks.repair_mirrors()
+                fetch_statements()
         work(*regions)
 
 

@@ -1,0 +1,107 @@
+"""Stores the receipts and statements of paired regions, so that every node shows the same."""
+
+import hashlib
+import secrets
+from collections.abc import Mapping
+from dataclasses import asdict
+from typing import Any, TypeVar
+
+from replication.core.rules import Rule
+from replication.log import registers
+from replication.log.writes.register_writes import put_register, put_registers
+from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
+from replication.regions.agreed import mirror_terms, region_identity
+from replication.regions.core.receipt_values import Receipt, Reset, Statement
+from rs3gw.common import clock, hlc
+from rs3gw.storage.models import Bucket
+
+T = TypeVar("T")
+AUTHOR = "receipts"
+RECEIPTS_PER_TRANSACTION = 25
+RECEIPTS, RESETS, STATEMENTS = "receipt", "receipt-reset", "region-statement"
+
+
+def define_registers() -> None:
+    for scope in (RECEIPTS, RESETS, STATEMENTS):
+        registers.define(scope, lambda *_: None)
+
+
+def _parse(kind: type[T], value: registers.Value) -> T:
+    def tuples(one: Any) -> Any:
+        if isinstance(one, dict):
+            return {k: tuples(v) for k, v in one.items()}
+        return tuple(one) if isinstance(one, list) else one
+
+    return kind(**tuples(value or {}))
+
+
+def counting_regions() -> list[str]:
+    """Return the regions that give receipts; none while a member here cannot store them."""
+    paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW)
+    return [] if region_identity.older_nodes() else list(paired.values_list("name", flat=True))
+
+
+def receiver_id(region: str) -> str:
+    """Return a text that changes whenever a region may have lost what it had counted."""
+    return f"{region_identity.of(region)}/{last_reset(region).id}"
+
+
+def receiver_since_ms(region: str) -> int:
+    """Return when `receiver_id` last changed."""
+    heard_hlc = registers.last_write_hlc(region_identity.SCOPE, region)
+    return max(hlc.physical_ms(heard_hlc), last_reset(region).at_ms)
+
+
+def basis_of(rule: Rule, incarnation: object, receiver: str) -> str:
+    mirror = mirror_terms.active_mirror_with(rule.region) if rule.is_mirror else None
+    place = rule.region, rule.target_bucket, rule.places_since_ms, rule.since_hlc
+    text = repr((receiver, str(incarnation), mirror and mirror.mirror_id, place))
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def read(rule: str) -> Receipt:
+    return _parse(Receipt, registers.read(RECEIPTS, rule))
+
+
+def read_all() -> dict[str, Receipt]:
+    rows = Register.objects.filter(scope=RECEIPTS, is_deleted=False).values_list("name", "value")
+    return {name: _parse(Receipt, value) for name, value in rows}
+
+
+def save(by_rule: Mapping[str, Receipt | None]) -> None:
+    listed = list(by_rule.items())
+    for start in range(0, len(listed), RECEIPTS_PER_TRANSACTION):
+        some = dict(listed[start : start + RECEIPTS_PER_TRANSACTION])
+        put_registers(
+            scope=RECEIPTS, values={n: r and asdict(r) for n, r in some.items()}, author=AUTHOR
+        )
+
+
+def last_reset(region: str) -> Reset:
+    return _parse(Reset, registers.read(RESETS, region))
+
+
+def reset(region: str) -> None:
+    """Make all that a region has said void: it was paired again, or has missed changes."""
+    has_copies = (
+        BucketReplicationConfig.objects.filter(region__name=region).exists()
+        or Bucket.objects.filter(region=region).exists()
+    )
+    if has_copies and region in counting_regions():
+        value = Reset(id=secrets.token_hex(8), at_ms=clock.now_ms())
+        put_register(scope=RESETS, name=region, value=asdict(value), author=AUTHOR)
+
+
+def last_statement(region: str) -> Statement:
+    return _parse(Statement, registers.read(STATEMENTS, region))
+
+
+def current_statement(region: str) -> Statement | None:
+    """Return None if a region may have lost data since it last answered."""
+    last = last_statement(region)
+    is_void = last.receiver != receiver_id(region) if last.receiver else last_reset(region).id
+    return None if is_void else last
+
+
+def save_statement(region: str, statement: Statement) -> None:
+    put_register(scope=STATEMENTS, name=region, value=asdict(statement), author=AUTHOR)

@@ -1,0 +1,117 @@
+"""Turns a region's answers about a whole bucket into receipts.
+
+A job keeps the tally of its current bucket in its progress, so that any node can go on with it.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from cluster import selectors as cluster
+from replication.core.rules import Rule
+from replication.log.bucket_state import SHARD_MASK
+from replication.log.status import rule_index
+from replication.log.status.selectors import frontiers
+from replication.models import AppliedActor, CopyJob, MemberFrontier
+from replication.regions.agreed import receipts
+from replication.regions.copying.local_versions import Selection
+from replication.regions.core.receipt_values import KEYS_MAX, Receipt
+from rs3gw.common import clock, identity
+from rs3gw.storage.models import Bucket
+
+# The option of a job that runs only for a receipt. Its value are the retired writers.
+RECOUNT = "recount"
+
+
+def writers_of_other_regions() -> frozenset[int]:
+    """Return the writers of other regions, including those that only other members know."""
+    actors = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
+    for disk, settled in MemberFrontier.objects.values_list("actor", "settled"):
+        actors |= {int(actor) for actor in settled if int(actor) & ~SHARD_MASK != disk}
+    return frozenset(actors)
+
+
+def current_writers() -> set[int]:
+    return {identity.load().actor, *(node.actor for node in cluster.registered_peers())}
+
+
+def retired_writers() -> set[int]:
+    """Return this region's writers that no member uses any more; no lane reports on them."""
+    own = frontiers().keys() - writers_of_other_regions()
+    return {actor & ~SHARD_MASK for actor in own} - current_writers()
+
+
+def begin_or_continue(job: CopyJob, selection: Selection) -> None:
+    """Go back to a bucket's first key if the answers so far were about something else."""
+    bases = {}
+    if job.region in receipts.counting_regions():
+        receiver = receipts.receiver_id(job.region)
+        bases = {
+            rule.name: receipts.basis_of(rule, selection.bucket.incarnation, receiver)
+            for rule in _rules_of(job.region, selection.bucket)
+            if rule in selection.ranked and not rule.is_paused and job.rule in ("", rule.name)
+        }
+    if job.cursor_key and job.tally and job.tally["bases"] == bases:
+        return
+    if bases:
+        job.cursor_key = ""
+    retired = sorted({*retired_writers(), *job.options.get(RECOUNT, ())}) if bases else []
+    clean = {name: Receipt(basis=basis, retired=tuple(retired)) for name, basis in bases.items()}
+    job.tally = {
+        "bases": bases,
+        "retired": retired,
+        "is_confirmed": not _changed(clean),
+        "differing": 0,
+        "keys": [],
+    }
+
+
+def is_confirmed(job: CopyJob) -> bool:
+    """Return whether a job's current bucket had complete receipts when the job came to it."""
+    return bool(job.tally["is_confirmed"])
+
+
+def note_differing(job: CopyJob, count: int, keys: Sequence[str] = ()) -> None:
+    job.tally["differing"] += count
+    job.tally["keys"] = [*job.tally["keys"], *keys][:KEYS_MAX]
+
+
+def finish(job: CopyJob) -> None:
+    tally = job.tally
+    result = Receipt(
+        differing=tally["differing"], keys=tuple(tally["keys"]), retired=tuple(tally["retired"])
+    )
+    # A dry run sends nothing, so its result must not keep the job away that does.
+    if not (job.is_dry_run and result.differing) or is_confirmed(job):
+        by_rule = {name: replace(result, basis=basis) for name, basis in tally["bases"].items()}
+        receipts.save(_changed(by_rule))
+
+
+def record_equal(region: str, receiver: str, buckets: Iterable[Bucket]) -> None:
+    """Record that a region has answered with the same digests; read `receiver` before asking."""
+    if region not in receipts.counting_regions():
+        return
+    retired = tuple(retired_writers())
+    by_rule = {
+        rule.name: Receipt(
+            basis=receipts.basis_of(rule, one.incarnation, receiver), retired=retired
+        )
+        for one in buckets
+        for rule in _rules_of(region, one)
+    }
+    receipts.save(_changed(by_rule))
+
+
+def _rules_of(region: str, bucket: Bucket) -> list[Rule]:
+    rules = rule_index.rules_to_region(region).by_bucket.get(bucket.name, ())
+    return [rule for rule in rules if rule.owner in ("", bucket.owner)]
+
+
+def _changed(by_rule: Mapping[str, Receipt]) -> dict[str, Receipt]:
+    """Return the receipts that say something new, as they are to be stored."""
+    changed = {}
+    for name, found in by_rule.items():
+        stored = receipts.read(name)
+        retired = tuple(sorted({*found.retired, *stored.retired}))
+        if replace(found, retired=retired, at_ms=stored.at_ms) != stored:
+            changed[name] = replace(found, retired=retired, at_ms=clock.now_ms())
+    return changed

@@ -1,0 +1,184 @@
+"""Asks paired regions whether they are still the same, and still have the common buckets.
+
+The buckets are named only after a change in either region. Otherwise neither uses its disk.
+"""
+
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from http import HTTPStatus
+
+from django.conf import settings
+
+from cluster.errors import PeerRefused
+from cluster.rpc import call
+from cluster.rpc.calls import Peer
+from replication.log.sending import event_transport
+from replication.log.status import rule_index
+from replication.models import ReplicationRegion
+from replication.regions.agreed import mirror_terms, receipts
+from replication.regions.copying import coverage
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.receipt_values import Receipt, Statement, bounded, is_listed
+from replication.regions.sending import region_routes
+from replication.regions.sync_status import region_watch
+from replication.regions.sync_status.core.region_contact import ContactState
+from replication.regions.sync_status.statement_answers import (
+    BUCKETS_MAX,
+    STATEMENT,
+    AskedBucket,
+    StatementQuery,
+)
+from replication.regions.transforms.core.event_rewriting import bucket_mapping
+from replication.repair.healing.unreadable_bodies import KNOWN_MAX
+from rs3gw.common import clock, process_state
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+logger = logging.getLogger(__name__)
+TEXT_CHARS_MAX = 200
+NODE_SECONDS = 2.0
+UPGRADE_CHECK_SECONDS = 60.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Question:
+    """`blank` is the statement of a region that reports no problem."""
+
+    region: ReplicationRegion
+    buckets: Mapping[str, AskedBucket]
+    blank: Statement
+    last: Statement
+
+
+# By region: its version and the buckets that were named last, and what it said about them.
+_answered: dict[str, tuple[object, Statement]] = process_state.resettable({})
+# Until when each region is taken to run a release without statements.
+_old_until: dict[str, float] = process_state.resettable({})
+
+
+def refresh(only: str = "") -> bool:
+    """Store what the regions say now, if they answer; return whether there is one to ask."""
+    has_any = False
+    for name, contact in region_watch.contacts().items():
+        question = _read_question(name) if only in ("", name) else None
+        has_any |= question is not None
+        if question is None or contact.state is ContactState.SILENT:
+            continue
+        try:
+            _store(question, _ask_any_release(question))
+        except Rs3gwError as error:
+            logger.debug("%s has made no statement about its copies: %s", name, error.message)
+    return has_any
+
+
+def received_buckets(region: str) -> list[tuple[str, object, str, int, int]]:
+    """Return name, incarnation, owner and first change of a region's buckets, as they arrived."""
+    rows = Bucket.objects.filter(region=region, state__in=SERVED_STATES).order_by("pk")
+    rows = rows.exclude(name__startswith=DRILL_PREFIX)
+    return list(rows.values_list("name", "incarnation", "owner", "create_actor", "create_seq"))
+
+
+def incomplete_copies(region: str) -> set[str]:
+    """Return the buckets from a region that it has not reported as completely sent."""
+    if region not in receipts.counting_regions():
+        return set()
+    last = receipts.last_statement(region)
+    return {
+        name
+        for number, (name, *_) in enumerate(received_buckets(region))
+        if number >= last.received_count or is_listed(name, last.unsent)
+    }
+
+
+@cached_while_quiet
+def _read_question(region: str) -> _Question | None:
+    row = ReplicationRegion.objects.filter(name=region).first()
+    if row is None or region not in receipts.counting_regions():
+        return None
+    buckets = {
+        name: AskedBucket(name=name, incarnation=str(uuid), account=owner, created=(actor, seq))
+        for name, uuid, owner, actor, seq in received_buckets(region)
+    }
+    blank = Statement(receiver=receipts.receiver_id(region), received_count=len(buckets))
+    for one in coverage.stored_receipts().by_rule.values():
+        rule = one.rule
+        is_counted = rule.region == region and one.receipt.at_ms
+        if is_counted and rule.bucket not in buckets and not rule.bucket.startswith(DRILL_PREFIX):
+            passage = bucket_mapping(rule, settings.RS3GW_REGION)
+            buckets[rule.bucket] = AskedBucket(
+                name=passage.other_bucket,
+                incarnation=passage.incarnation(one.incarnation),
+                account=one.owner,
+                created=None,
+            )
+    return _Question(region=row, buckets=buckets, blank=blank, last=receipts.last_statement(region))
+
+
+def _ask_any_release(question: _Question) -> Statement:
+    name = question.region.name
+    if clock.monotonic() >= _old_until.get(name, 0.0):
+        try:
+            return _ask(question)
+        except PeerRefused as error:
+            if error.status != HTTPStatus.NOT_FOUND:
+                raise
+            _old_until[name] = clock.monotonic() + UPGRADE_CHECK_SECONDS
+    return replace(question.blank, identity=question.last.identity)
+
+
+def _ask(question: _Question) -> Statement:
+    name, destination = question.region.name, region_routes.region_destination(question.region)
+    peer = event_transport.peer_group(destination, node_timeout_seconds=NODE_SECONDS)
+    answer = call(peer, STATEMENT, StatementQuery(buckets=[]))
+    inputs = answer["version"], question.buckets, question.blank
+    if name not in _answered or _answered[name][0] != inputs:
+        _answered[name] = inputs, _ask_about_buckets(peer, question)
+    return replace(
+        _answered[name][1],
+        identity=answer["identity"][:TEXT_CHARS_MAX],
+        obstacle=answer["obstacle"][:TEXT_CHARS_MAX],
+        unsent=bounded([bucket[:63] for bucket in answer["unsent"]]),
+    )
+
+
+def _ask_about_buckets(peer: Peer, question: _Question) -> Statement:
+    names, unknown, deleted = list(question.buckets), list[str](), list[str]()
+    lost: dict[str, tuple[str, ...]] = {}
+    for start in range(0, len(names), BUCKETS_MAX):
+        page = dict(enumerate(names[start : start + BUCKETS_MAX]))
+        query = StatementQuery(buckets=[question.buckets[name] for name in page.values()])
+        answer = call(peer, STATEMENT, query)
+        unknown += [page[index] for index in page.keys() & answer["unknown"]]
+        deleted += [page[index] for index in page.keys() & answer["deleted"]]
+        for index, hashes in answer["unreadable"]:
+            if index in page:
+                lost[page[index]] = tuple(one[:64] for one in hashes[:KNOWN_MAX])
+    _void_receipts(question, [one for one in unknown if not is_listed(one, question.last.absent)])
+    return replace(
+        question.blank,
+        absent=bounded([*unknown, *deleted]),
+        unreadable={name: lost.get(name, ()) for name in bounded(lost)},
+    )
+
+
+def _void_receipts(question: _Question, forgotten: list[str]) -> None:
+    """Have the buckets copied again that a region has counted, and no longer knows."""
+    by_bucket = rule_index.rules_to_region(question.region.name).by_bucket
+    counted = {name for name, one in coverage.stored_receipts().by_rule.items() if one.is_valid}
+    rules = {rule.name for name in forgotten for rule in by_bucket.get(name, ())}
+    receipts.save(dict.fromkeys(sorted(rules & counted), Receipt(at_ms=clock.now_ms())))
+
+
+def _store(question: _Question, statement: Statement) -> None:
+    region, last = question.region.name, question.last
+    if statement == last:
+        return
+    is_other = last.identity not in ("", statement.identity) and last.receiver == statement.receiver
+    # A mirror exchanges identities itself.
+    if is_other and not mirror_terms.active_mirror_with(region):
+        receipts.reset(region)
+        statement = replace(statement, receiver=receipts.receiver_id(region))
+    receipts.save_statement(region, statement)

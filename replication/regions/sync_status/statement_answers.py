@@ -1,0 +1,136 @@
+"""Tells a paired region what has become of the buckets that the two have in common."""
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from typing import TypedDict
+from uuid import UUID
+
+from django.conf import settings
+from django.db.models import Count, Max
+
+from cluster.peer.serving import Caller, reject_parse_errors, serve
+from cluster.rpc import Endpoint, json_of
+from replication.log.status import rule_index
+from replication.log.status.selectors import frontiers
+from replication.regions.agreed import region_identity
+from replication.regions.copying import copy_answers, coverage
+from replication.regions.core.receipt_values import bounded
+from replication.regions.gate import destination_buckets
+from replication.repair.healing import unreadable_bodies
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import SERVED_STATES
+
+BUCKETS_MAX = 500
+
+
+class AskedBucket(TypedDict):
+    """A bucket as the asked region names it; `created` is its first change if made there."""
+
+    name: str
+    incarnation: str
+    account: str
+    created: tuple[int, int] | None
+
+
+class StatementQuery(TypedDict):
+    buckets: list[AskedBucket]
+
+
+class StatementAnswer(TypedDict):
+    """Numbers are positions in the query. They stay the same as long as `version` does."""
+
+    identity: str
+    version: str
+    obstacle: str
+    unsent: list[str]
+    unknown: list[int]
+    deleted: list[int]
+    unreadable: list[tuple[int, list[str]]]
+
+
+STATEMENT = Endpoint(
+    "POST",
+    "/_cluster/copies/statement",
+    request=json_of(StatementQuery),
+    answer=json_of(StatementAnswer),
+    timeout_seconds=5.0,
+    scopes=("pair",),
+)
+
+
+@serve(STATEMENT)
+def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
+    identity, buckets, unsent, obstacle = _own_state(caller.region)
+    lost = unreadable_bodies.known_by_bucket()
+    answer = StatementAnswer(
+        identity=identity,
+        version=hashlib.sha256(repr((identity, buckets, lost)).encode()).hexdigest()[:16],
+        obstacle=obstacle,
+        unsent=list(unsent),
+        unknown=[],
+        deleted=[],
+        unreadable=[],
+    )
+    with reject_parse_errors():
+        if len(query["buckets"]) > BUCKETS_MAX:
+            raise ValueError(f"more than {BUCKETS_MAX} buckets")
+        if query["buckets"]:
+            _add_buckets(answer, caller.region, query["buckets"], lost)
+    return answer
+
+
+@cached_while_quiet
+def _own_state(region: str) -> tuple[str, object, tuple[str, ...], str]:
+    states = Bucket.objects.order_by("state").values_list("state")
+    buckets = list(states.annotate(Count("pk"), Max("pk")))
+    unsent, obstacle = coverage.unsent_buckets(region), ""
+    if any(rule.is_paused for rule in rule_index.rules_to_region(region).ranked):
+        obstacle = f"{settings.RS3GW_REGION} has paused a rule to this region."
+    elif unsent:
+        obstacle = f"{settings.RS3GW_REGION} has not copied all its buckets to this region yet."
+    return region_identity.own(), buckets, bounded(unsent), obstacle
+
+
+def _add_buckets(
+    answer: StatementAnswer,
+    region: str,
+    asked: Sequence[AskedBucket],
+    lost: unreadable_bodies.ByBucket,
+) -> None:
+    """A region knows an incarnation only if the bucket went from it to here or from here to it."""
+    rows = Bucket.objects.filter(incarnation__in=[UUID(one["incarnation"]) for one in asked])
+    known = {row.incarnation: row.alias_of or row for row in rows.select_related("alias_of")}
+    applied = frontiers()
+    for index, one in enumerate(asked):
+        found = bucket = known.get(UUID(one["incarnation"]))
+        if bucket is None or bucket.state not in SERVED_STATES:
+            bucket = _find_destination(region, one)
+        if bucket is None:
+            if found is None and not _came_from_here(region, one, applied):
+                answer["unknown"].append(index)
+            elif one["created"] is None:
+                answer["deleted"].append(index)
+        elif (lost is None or bucket.pk in lost) and copy_answers.is_shared_with(
+            region, bucket, one["incarnation"]
+        ):
+            answer["unreadable"].append((index, lost[bucket.pk] if lost else []))
+
+
+def _find_destination(region: str, asked: AskedBucket) -> Bucket | None:
+    if asked["created"] is not None or not asked["account"]:
+        return None
+    name, incarnation = asked["name"], asked["incarnation"]
+    bucket = destination_buckets.find_destination(region, name, incarnation, asked["account"])
+    return bucket if bucket is not None and bucket.state in SERVED_STATES else None
+
+
+def _came_from_here(region: str, asked: AskedBucket, applied: Mapping[int, int]) -> bool:
+    """Recognise the copy of a bucket that has another name here, and so another incarnation."""
+    if asked["created"] is None:
+        return False
+    actor, seq = asked["created"]
+    rules = rule_index.rules_to_region(region).ranked
+    return 0 < seq <= applied.get(actor, 0) or any(
+        rule.bucket != rule.destination_bucket == asked["name"] for rule in rules
+    )

@@ -1,0 +1,81 @@
+"""Finds the bodies that no running node of this region has."""
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+
+from replication.log import bodies
+from replication.models import HealingItem, ItemKind
+from replication.repair.healing import body_requests
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.storage import blobs
+from rs3gw.storage.core.copy_wanted import is_removed
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion, PartReference
+from rs3gw.storage.selectors import SERVED_STATES
+
+KNOWN_MAX = 200
+# The hashes of bodies by the ID of their bucket; None if they are too many to list.
+ByBucket = dict[int, list[str]] | None
+
+
+def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
+    """Return the versions that lack a body, and queue its repair. No file is read."""
+    stored = [one for one in entries if not (one.headers.tier or is_removed(one.placing))]
+    lost = _on_no_member({body for one in stored for body in one.bodies() if not _is_here(body)})
+    for kind, has_file in ((ItemKind.FETCH, False), (ItemKind.CHECK, True)):
+        found = [(*body, 0) for body in lost if blobs.has_file(body[0]) is has_file]
+        bodies.queue_for_healing(kind, found, why="a comparison found no complete copy")
+    return [one for one in stored if not lost.isdisjoint(one.bodies())]
+
+
+def known_by_bucket() -> ByBucket:
+    """Return the unreadable bodies that reads, scrubs and comparisons have found on this node."""
+    queued = _queued()
+    lost = _on_no_member(queued)
+    if not lost:
+        return {}
+    return None if len(queued) > KNOWN_MAX else _buckets_of(frozenset(name for name, _ in lost))
+
+
+def bucket_names() -> set[str]:
+    """Return the buckets that have such bodies, or all if the bodies are too many to tell."""
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES)
+    if (lost := known_by_bucket()) is not None:
+        buckets = buckets.filter(pk__in=list(lost))
+    return set(buckets.values_list("name", flat=True))
+
+
+@cached_while_quiet
+def _queued() -> list[Body]:
+    items = HealingItem.objects.filter(kind=ItemKind.FETCH).order_by("-attempts")
+    queued = items.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1]
+    return [body for body in queued if not _is_here(body)]
+
+
+@cached_while_quiet
+def _buckets_of(names: frozenset[str]) -> dict[int, list[str]]:
+    # SQLite uses the partial index only if the query repeats its condition.
+    whole = ObjectVersion.objects.filter(sha256__in=names, state=ObjectState.LIVE)
+    parts = PartReference.objects.filter(sha256__in=names)
+    pairs = {
+        *whole.exclude(sha256="").order_by().values_list("bucket", "sha256").distinct(),
+        *parts.order_by().values_list("version__bucket", "sha256").distinct(),
+    }
+    found = defaultdict(list)
+    for bucket_id, name in sorted(pairs):
+        found[bucket_id].append(name)
+    return dict(found)
+
+
+def _is_here(body: Body) -> bool:
+    size_bytes = blobs.stored_bytes(body[0])
+    return bodies.has_body(body[0]) if size_bytes is None else size_bytes == body[1]
+
+
+def _on_no_member(wanted: Collection[Body]) -> set[Body]:
+    lost = set(wanted)
+    for node in body_requests.reachable_peers() if lost else ():
+        present = body_requests.fetch_inventory(node, lost).present
+        lost = {body for body in lost if body[0] not in present}
+    return lost

@@ -1,0 +1,205 @@
+"""No status claims a copy that the other region has not counted, and no fail-over relies on one."""
+
+import pytest
+from django.db import connection
+
+from replication.log.sending import large_transfers
+from replication.models import CopyJob, Lane, Register
+from replication.regions.copying import compare_and_copy, unsendable_gaps
+from replication.regions.failover import report_exchange, supervision
+from replication.regions.tasks import fetch_statements
+from replication.repair import writer_ids
+from rs3gw.storage import blobs
+from rs3gw.storage.models import ObjectVersion
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    EU,
+    US,
+    Region,
+    mirror,
+    pair,
+    work,
+)
+from tests.property.regions.sites import key_of
+
+pytestmark = pytest.mark.long
+ALL = {"copied", "in sync", "has a copy", "COMPLETED"}
+
+
+@pytest.fixture
+def mirrored(regions, monkeypatch):
+    for module in (compare_and_copy, unsendable_gaps):
+        monkeypatch.setattr(module, "RECHECK_DELAY_SECONDS", 0)
+    us, eu = regions
+    assert us.put("books") == us.put("books/a", "old") == 200
+    mirror(us, eu)
+    return us, eu
+
+
+def header(region, key="a"):
+    return region.s3(key_of("alice"), "HEAD", f"/books/{key}").headers["x-amz-replication-status"]
+
+
+def claims(region, key="a"):
+    """Return the good things that a region says about the bucket and one of its keys."""
+    mirrors = region.api("GET", "mirrors/")["results"]
+    found = {
+        "copied": any("books" in one["buckets"]["copied"]["names"] for one in mirrors),
+        "in sync": region.api("GET", "cluster/sync")["links"][0]["is_in_sync"],
+        "has a copy": "books" not in region.api("GET", "overview")["buckets_without_remote_copy"],
+        "COMPLETED": header(region, key) == "COMPLETED",
+    }
+    return {name for name, is_claimed in found.items() if is_claimed}
+
+
+def promote(region, **options):
+    return region.rest("POST", "failover/promote", {"region": region.region, **options})
+
+
+def advance(region, other):
+    with region.entered():
+        report_exchange.exchange_reports(other.region)
+        supervision.advance_failovers(other.region)
+
+
+def fail_over(old, new):
+    """Run a planned fail-over to its end, and return the mirror's row of the plan."""
+    assert promote(new).status_code == 202
+    for _ in range(8):
+        advance(old, new)
+        advance(new, old)
+        work(old, new)
+        row = new.api("GET", "failover")["mirror"]
+        if row["decision"]["phase"] in ("done", "cancelled"):
+            return row
+    raise AssertionError(row)
+
+
+def test_write_in_a_paused_rule_is_pending_and_differs_until_it_is_resumed(mirrored):
+    us, eu = mirrored
+    us.api("POST", f"rules/books@{EU}/pause/")
+    us.put("books/b", "new")
+    us.api("POST", "jobs/", {"kind": "verify", "region": EU})
+    work(us, eu)
+    assert (header(us), claims(us, "b")) == ("COMPLETED", {"copied", "has a copy"})
+    assert "in sync" not in claims(eu)
+    with us.entered():
+        assert CopyJob.objects.get(kind="verify").causes == {"rule_paused": 1}
+    us.api("POST", f"rules/books@{EU}/resume/")
+    work(us, eu)
+    assert (claims(us, "b"), claims(eu)) == (ALL, ALL - {"COMPLETED"})
+
+
+def test_versions_of_a_former_writer_id_are_completed_once_they_are_counted(mirrored):
+    us, eu = mirrored
+    us.put("books/b", "new")
+    with us.entered():
+        writer_ids.renew_writer_id()
+    assert header(us, "b") == "PENDING"
+    work(us, eu)
+    assert (header(us), header(us, "b"), eu.get("books/b")) == ("COMPLETED", "COMPLETED", "new")
+
+
+def test_mirror_of_an_earlier_release_gets_its_receipts_by_itself(mirrored):
+    us, eu = mirrored
+    with us.entered():
+        Register.objects.filter(scope="receipt").delete()
+    assert claims(us) == set()
+    work(us, eu)
+    assert claims(us) == ALL
+
+
+def test_nothing_is_copied_while_changes_have_left_the_log_unsent(mirrored):
+    us, eu = mirrored
+    with us.entered():
+        Lane.objects.update(state="resync")
+    assert claims(us) == set()
+    assert claims(eu) == {"has a copy"}
+    work(us, eu)
+    assert claims(us) == ALL
+
+
+@pytest.mark.parametrize("lost", [EU, US])
+def test_region_of_an_ordinary_rule_is_rebuilt_and_paired_again(regions, network, tmp_path, lost):
+    us, eu = regions
+    assert us.put("books") == us.put("books/a", "old") == 200
+    us.api("POST", "rules/", {"name": "out", "bucket": "books", "region": EU})
+    work(us, eu)
+    survivor = us if lost == EU else eu
+    assert claims(survivor) >= {"in sync", "has a copy"}
+    network.sites[lost] = rebuilt = Region(lost, tmp_path / "new", connection.connection).set_up()
+    pair(survivor, rebuilt)
+    assert claims(survivor) == set()
+    work(survivor, rebuilt)
+    expected = (ALL - {"copied"}, "old") if lost == EU else (set(), 404)
+    assert (claims(survivor), rebuilt.get("books/a")) == expected
+
+
+def test_standby_without_its_main_region_shows_only_what_was_reported_complete(mirrored, network):
+    us, eu = mirrored
+    with eu.entered():
+        fetch_statements()
+    us.put("later")
+    work(us, eu)
+    network.is_cut = True
+    groups = eu.buckets_of(US)
+    assert (groups["copied"], groups["waiting"]) == (["books"], ["later"])
+
+
+def test_planned_failover_is_refused_while_a_file_is_gone_at_the_standby(mirrored):
+    us, eu = mirrored
+    text = "x" * 300_000
+    us.put("books/large", text)
+    work(us, eu)
+    with us.entered():
+        for lane in Lane.objects.all():
+            large_transfers.send_all_streams(lane.pk, seconds_max=60)
+    with eu.entered():
+        name = ObjectVersion.objects.get(key="large").sha256
+    next(eu.directory.rglob(f"*{name[8:]}")).unlink()
+
+    row = fail_over(us, eu)
+
+    assert (row["main_site"], row["decision"]["held_ms"]) == (US, 0)
+    assert "such as large of books" in row["status"]
+    assert (claims(us, "large"), header(us)) == (set(), "COMPLETED")
+    assert "copied" not in claims(eu)
+    refused = promote(eu)
+    assert refused.status_code in range(400, 500)
+    assert "cannot read some objects of books" in refused.text
+    with eu.entered():
+        blobs.stage([text.encode()]).install()
+    assert claims(us, "large") == ALL
+    assert fail_over(us, eu)["main_site"] == EU
+
+
+def test_way_back_is_refused_if_the_old_main_region_lacks_its_own_write(mirrored):
+    us, eu = mirrored
+    assert fail_over(us, eu)["main_site"] == EU
+    assert claims(eu) == ALL - {"COMPLETED"}
+    with us.entered():
+        ObjectVersion.objects.all().delete()
+
+    row = fail_over(eu, us)
+
+    assert (row["main_site"], claims(eu)) == (EU, set())
+    assert "such as a of books" in row["status"]
+    assert eu.put("books/a", "old") == 200
+    assert (fail_over(eu, us)["main_site"], us.get("books/a")) == (US, "old")
+
+
+def test_covered_bucket_whose_name_is_taken_needs_a_forced_failover(regions):
+    us, eu = regions
+    assert us.put("books") == eu.put("books", account="bob") == 200
+    mirror(us, eu)
+    assert f"{EU} has no copy of books" in promote(eu).text
+    assert promote(eu, force=True).status_code == 202
+
+
+def test_cancelled_failover_stops_its_comparison(mirrored):
+    us, eu = mirrored
+    promote(eu)
+    advance(us, eu)
+    assert "The comparison is 0 % done." in eu.api("GET", "failover")["mirror"]["notes"]
+    eu.api("POST", "failover/cancel")
+    advance(us, eu)
+    assert not us.has_open_job("resync")
