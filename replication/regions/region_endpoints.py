@@ -29,6 +29,7 @@ class LastMirror(TypedDict):
     id: str
     since_ms: int
     is_active: bool
+    was_main: bool
 
 
 class PairRequest(Addresses):

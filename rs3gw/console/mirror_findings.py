@@ -26,6 +26,14 @@ def incomplete_mirror_findings() -> Iterator[Finding]:
                 headline = f"Accounts, keys or people differ from those in {region}"
                 detail = f"Sending them again did not help. Run: rs3gw mirror compare {region}"
                 yield Finding("warn", headline, detail, [OPEN_MIRRORS])
+            case Kind.OLDER_TERMS:
+                headline = f"The backup had earlier terms of the mirror with {region}"
+                detail = (
+                    "Buckets that were added since are missing here. Run `rs3gw mirror invite` "
+                    "with the present terms at the origin, and the command that it prints in the "
+                    "other region."
+                )
+                yield Finding("bad", headline, detail, [OPEN_MIRRORS])
             case Kind.UNKNOWN_THERE:
                 headline = f"{region} does not know its mirror with this region"
                 detail = f"It may have lost its data. {refill_advice(behind=region, ahead=own)}"

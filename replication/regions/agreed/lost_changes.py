@@ -57,6 +57,12 @@ def is_part_of_refill(mirror: Mirror, event: ReplicationEvent) -> bool:
     return is_earlier and entry_conversion.is_copy(event) and is_refilling_here(mirror)
 
 
+def is_trusted(mirror: Mirror | None, admitted: ReplicationEvent) -> bool:
+    """Return whether a restored main region gets its own change back, so that no limit applies."""
+    is_own = admitted.origin_region == settings.RS3GW_REGION
+    return is_own and mirror is not None and mirror_terms.roles(mirror).is_main
+
+
 def is_returning(change: Stamp) -> bool:
     """Return whether a change in this region's name is one that another region may send."""
     return any(_is_returning(mirror, change) for mirror in mirror_terms.active_mirrors())

@@ -23,6 +23,8 @@ class Kind(StrEnum):
     DIFFERENT = "different"
     # The other region has no record of the mirror.
     UNKNOWN_THERE = "unknown-there"
+    # This region was restored from a backup that has earlier terms.
+    OLDER_TERMS = "older-terms"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

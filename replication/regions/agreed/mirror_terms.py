@@ -119,6 +119,17 @@ def mirror_history_with(region: str) -> Sequence[Mirror]:
     return [parse_mirror(region, value) for value in values if value]
 
 
+def last_mirror_with(region: str) -> Mirror | None:
+    """Return the mirror with a region that is active, or that has ended last."""
+    return active_mirror_with(region) or next(reversed(mirror_history_with(region)), None)
+
+
+def is_or_ended_as_main(mirror: Mirror) -> bool:
+    return bool(taken_over_ms(mirror)) or (
+        mirror.origin != mirror.region and not handed_over_ms(mirror)
+    )
+
+
 def accepted_mirror_history() -> Sequence[Mirror]:
     """Return the latest mirror that this region has accepted from each origin, even if it ended."""
     revisions = RegisterRevision.objects.filter(register__scope=SCOPE, is_deleted=False)

@@ -48,11 +48,10 @@ def _is_or_was_copy(mirror: mirror_terms.Mirror, bucket: Bucket) -> bool:
 def _protects(mirror: mirror_terms.Mirror, created_ms: int) -> bool:
     taken_over_ms = mirror_terms.taken_over_ms(mirror)
     # After the origin was rebuilt, this region can be the standby of the mirror that refilled it.
-    later = mirror_terms.active_mirror_with(mirror.region)
-    if taken_over_ms and later and later.mirror_id != mirror.mirror_id:
-        if not mirror_terms.roles(later).is_main:
-            return True
-        taken_over_ms = mirror_terms.taken_over_ms(later) or taken_over_ms
+    for later in mirror_terms.mirror_history_with(mirror.region):
+        if later.origin != mirror.origin and later.since_ms > mirror.since_ms:
+            is_standby = mirror_terms.handed_over_ms(later)
+            taken_over_ms = 0 if is_standby else mirror_terms.taken_over_ms(later) or taken_over_ms
     if not taken_over_ms:
         return True
     is_recent = clock.now_ms() < taken_over_ms + AFTER_FAILOVER_SECONDS * 1000

@@ -73,18 +73,12 @@ def create() -> None:
 
 def ask_for_lost_changes() -> None:
     """Begin a new life, in which the changes of this region's earlier writers may come back."""
-    remember(settings.RS3GW_REGION, _next_identity(kept_changes(), load_own().emptied))
+    remember(settings.RS3GW_REGION, _next_identity(running_writers()))
 
 
 def record_restore() -> None:
     """Do the same on a restored node, which takes no writes yet; `publish_local` replicates it."""
-    running = identity.load().actor
-    emptied = {*load_own().emptied} | {
-        writer
-        for writer in {actor & ~SHARD_MASK for actor in _own_frontiers()} - {running}
-        if not ObjectVersion.objects.filter(actor__range=(writer, writer | SHARD_MASK)).exists()
-    }
-    value = asdict(_next_identity(_kept_changes({running}, emptied), tuple(sorted(emptied))))
+    value = asdict(_next_identity({identity.load().actor}))
     commit.run(lambda: registers.write_local(SCOPE, settings.RS3GW_REGION, value, AUTHOR))
 
 
@@ -94,11 +88,22 @@ def publish_local() -> None:
             put_register(scope=SCOPE, name=row.name, value=row.value, author=AUTHOR)
 
 
-def _next_identity(kept: dict[str, int], emptied: tuple[int, ...]) -> Identity:
+def _next_identity(running: set[int]) -> Identity:
+    applied, shards = _own_frontiers(), range(clock_shards.shard_count())
+    emptied = {*load_own().emptied} | {
+        writer
+        for writer in {actor & ~SHARD_MASK for actor in applied} - running
+        if not ObjectVersion.objects.filter(actor__range=(writer, writer | SHARD_MASK)).exists()
+    }
+    kept = {str(a): seq for a, seq in applied.items() if a & ~SHARD_MASK not in emptied}
+    kept |= {str(writer | shard): ALL for writer in running for shard in shards}
     # The clocks of the lost nodes may have been ahead.
     until_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
     return Identity(
-        id=secrets.token_hex(8), lost_before_hlc=hlc.pack(until_ms), kept=kept, emptied=emptied
+        id=secrets.token_hex(8),
+        lost_before_hlc=hlc.pack(until_ms),
+        kept=kept,
+        emptied=tuple(sorted(emptied)),
     )
 
 
@@ -108,13 +113,7 @@ def running_writers() -> set[int]:
 
 def kept_changes() -> dict[str, int]:
     """Return the last change that this region has of each of its writers."""
-    return _kept_changes(running_writers(), set(load_own().emptied))
-
-
-def _kept_changes(running: set[int], emptied: set[int]) -> dict[str, int]:
-    kept = {a: seq for a, seq in _own_frontiers().items() if a & ~SHARD_MASK not in emptied}
-    kept |= {writer | n: ALL for writer in running for n in range(clock_shards.shard_count())}
-    return {str(actor): seq for actor, seq in kept.items()}
+    return dict(_next_identity(running_writers()).kept)
 
 
 def _own_frontiers() -> dict[int, int]:

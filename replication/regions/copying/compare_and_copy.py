@@ -139,8 +139,8 @@ def _bucket_selections(job: CopyJob) -> Iterator[Selection]:
     for bucket in served.filter(name=job.bucket) if job.bucket else served.order_by("name"):
         name = bucket.name
         rules = [rule for rule in by_bucket.get(name, ()) if rule.owner in ("", bucket.owner)]
-        if not rules and job.kind == CopyKind.RESYNC:
-            rules = refill_rules.unsaved_rules(job.region, bucket)
+        if job.kind == CopyKind.RESYNC:
+            rules = refill_rules.unsaved_rules(job.region, bucket, rules) or rules
         if not rules:
             continue
         if job.rule in {"", *(rule.name for rule in rules)}:
@@ -186,7 +186,7 @@ def _compare_next_page(
         lasting = [one for one in again.differences if one in result.differences]
         result = replace(again, differences=lasting)
     repaired, failed = (0, {}) if job.is_dry_run else _repair(turn, sender, selection, result)
-    if _is_for_failover(job):
+    if _is_for_failover(job) or job.options.get("mirror"):
         lasting = [one for one in result.differences if not _is_kept_by_lock(one, failed)]
         result = replace(result, differences=lasting)
     done = [entry for entry in result.page.entries if not result.until or entry.key <= result.until]

@@ -1,18 +1,22 @@
 """Lets a region refill its mirror's other region with buckets for which it has no rule."""
 
+from collections.abc import Sequence
+
 from replication.core.rules import Rule
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
-from replication.regions.core.mirror_rule_checks import new_rule_name
+from replication.regions.core.mirror_rule_checks import describe_copy_changes, new_rule_name
 from replication.regions.standby import held_changes
 from rs3gw.common import hlc
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 
 
-def unsaved_rules(region: str, bucket: Bucket) -> list[Rule]:
+def unsaved_rules(region: str, bucket: Bucket, saved: Sequence[Rule] = ()) -> list[Rule]:
     """Return the rule by which a job sends a bucket while a refill is under way, or none."""
     mirror = mirror_terms.active_mirror_with(region)
     if not mirror or not lost_changes.is_refilling_there(mirror):
+        return []
+    if any(rule.is_mirror or describe_copy_changes(rule) for rule in saved):
         return []
     roles = mirror_terms.roles(mirror)
     if not mirror_terms.includes_bucket(mirror, bucket) or (

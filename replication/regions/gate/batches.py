@@ -86,8 +86,7 @@ class Gate:
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
-        # This region's own deletes come back without a limit.
-        theirs = [event for event in events if event.origin_region != settings.RS3GW_REGION]
+        theirs = [event for event in events if not lost_changes.is_trusted(self._mirror, event)]
         _, held = delete_counts.split_held_deletes(theirs, self._region)
         self._kept += held
         held_dots = {(event.actor, event.seq) for event in held}

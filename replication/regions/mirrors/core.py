@@ -168,12 +168,14 @@ class State:
     Attributes:
         ended: IDs of the latest mirrors that ended, and of offers that will never be accepted.
         last_mirror_ms: In a state that was sent, when the sender's last mirror with us began.
+        is_unfilled: In a state that was sent, whether the sender's refill has not finished.
     """
 
     mirror: Mirror | None = None
     offer: Offer | None = None
     ended: tuple[str, ...] = ()
     last_mirror_ms: int | None = None
+    is_unfilled: bool = False
 
     @property
     def open_offer(self) -> Offer | None:
@@ -211,6 +213,7 @@ class State:
             offer=Offer.from_json(offer) if offer else None,
             ended=tuple(map(str, value.get("ended", ())))[-ENDED_IDS_MAX:],
             last_mirror_ms=int(value["last_mirror_ms"]) if "last_mirror_ms" in value else None,
+            is_unfilled=value.get("is_unfilled") is True,
         )
 
 
@@ -243,9 +246,12 @@ def accept_offer(state: State, region: str, at_ms: int, found: Mirror | None = N
 def offer_after_pairing(state: State, offer: Offer, their_mirror_id: str) -> State:
     """Return the state after a region has used a token. A mirror that it has lost starts anew."""
     mirror = state.mirror
-    if mirror and offer.terms == Terms():
+    former = mirror or (
+        state.offer.terms if state.offer and state.offer.origin == offer.origin else None
+    )
+    if former and offer.terms == Terms():
         # A bucket that was left out must not be sent because the token names no terms.
-        offer = replace(offer, terms=comparable_terms(mirror))
+        offer = replace(offer, terms=comparable_terms(former))
     if mirror and mirror.mirror_id == their_mirror_id:
         is_origin = mirror.origin == offer.origin
         return replace(state.without_offer(), offer=offer) if is_origin else state

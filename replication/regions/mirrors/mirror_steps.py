@@ -232,12 +232,16 @@ def check_before_pairing(invite_id: str, region: str, theirs: LastMirror | None)
     if not mirror_states.has_token_offer(invite_id):
         return
     own, since_ms = settings.RS3GW_REGION, returning_regions.last_mirror_ms(region)
-    state = replace(mirror_states.read(region), last_mirror_ms=since_ms)
+    state = replace(
+        mirror_states.read(region),
+        last_mirror_ms=since_ms,
+        is_unfilled=returning_regions.is_unfilled(region),
+    )
     _refuse_if(preconditions.local_refusal_reason(region, is_origin=True))
     if theirs and returning_regions.has_forgotten(state, theirs):
         raise ControlError(returning_regions.wrong_direction(behind=own, ahead=region))
-    is_standby = state.mirror is not None and state.mirror.origin == region
-    if is_standby and (theirs is None or region_identity.older_nodes()):
+    last = mirror_terms.last_mirror_with(region)
+    if last and last.origin == region and (theirs is None or region_identity.older_nodes()):
         raise ControlError(
             f"To refill {region}, upgrade all nodes of both regions, and use `rs3gw mirror join`."
         )
@@ -266,7 +270,9 @@ def pair_for_offer(token: str, *, author: str) -> Offer | None:
     else:
         _refuse_if(preconditions.local_refusal_reason(region, is_origin=False))
     last_mirror = returning_regions.describe_last_mirror(region)
-    pairing.join_region(token, author=author, last_mirror=last_mirror)
+    pairing.join_region(
+        token, author=author, last_mirror=None if region_identity.older_nodes() else last_mirror
+    )
     if last_mirror["is_active"]:
         _call_region(region, lambda row: state_exchange.synchronize(row, author=author))
     state = mirror_states.read(region)

@@ -33,6 +33,7 @@ from rs3gw.storage.models import ObjectVersion
 LOST_COUNT_MAX = 10_000
 LOST_BUCKETS_MAX = 10
 LOST_SHOWN_SECONDS = 7 * 86_400
+RETRY_SECONDS_MIN = 30.0
 # The catch-up for which the shared settings were sent, by region.
 _resent_for: dict[str, int] = process_state.resettable({})
 # The terms for which this node has forgotten the earlier deletes, by region.
@@ -81,6 +82,18 @@ def request_refill(mirror: Mirror) -> None:
     region_identity.ask_for_lost_changes()
     notice = Notice(since_ms=clock.now_ms(), is_restored=True, has_rejoined=True)
     mirror_notices.save(mirror, Kind.BEHIND_HERE, notice)
+
+
+def compare_terms(mirror: Mirror, theirs: Mirror) -> None:
+    """Note that a restore has brought earlier terms back, and ask again once they are agreed."""
+    restore = mirror_notices.read(mirror, Kind.BEHIND_HERE)
+    if restore is None or not restore.is_restored:
+        return
+    is_older = mirror.offer_id != theirs.offer_id and len(mirror.revisions) < len(theirs.revisions)
+    if not is_older and mirror_notices.read(mirror, Kind.OLDER_TERMS):
+        notice = Notice(since_ms=clock.now_ms(), is_restored=True)
+        mirror_notices.save(mirror, Kind.BEHIND_HERE, notice)
+    mirror_notices.save(mirror, Kind.OLDER_TERMS, Notice() if is_older else None)
 
 
 def refill_deleted_objects(mirror: Mirror) -> bool:
@@ -226,9 +239,19 @@ def _send_missing(mirror: Mirror, notice: Notice) -> None:
         )
     elif has_pauses:
         _update_notice(mirror, notice, replace(notice, has_paused_rules=True))
+    elif job and is_done and job.left and _is_last_chance(mirror, notice):
+        waited_seconds = (clock.utcnow() - (job.worked_at or job.started_at)).total_seconds()
+        if waited_seconds > max(RETRY_SECONDS_MIN, _age_seconds(notice) / 4):
+            _start_resync(mirror)
     elif is_done:
         missed_deletions.send(mirror)
         _update_notice(mirror, notice, replace(notice, is_sent=True))
+
+
+def _is_last_chance(mirror: Mirror, notice: Notice) -> bool:
+    """Return whether a refill must stay open for what is left: a standby cannot send it later."""
+    is_recent = _age_seconds(notice) < LOST_SHOWN_SECONDS
+    return notice.is_restored and is_recent and not mirror_terms.roles(mirror).is_main
 
 
 def _is_first_copy_open(mirror: Mirror) -> bool:

@@ -11,7 +11,7 @@ from typing import TypedDict
 from django.conf import settings
 
 from replication.models import AppliedActor
-from replication.regions.agreed import mirror_buckets, mirror_terms, region_identity
+from replication.regions.agreed import lost_changes, mirror_buckets, mirror_terms, region_identity
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.mirrors import mirror_rules
 from replication.regions.mirrors.core import State
@@ -31,27 +31,35 @@ class Past(TypedDict):
 
 
 def last_mirror_ms(region: str) -> int:
-    last = _last_mirror_with(region)
+    last = mirror_terms.last_mirror_with(region)
     return last.since_ms if last else 0
 
 
-def _last_mirror_with(region: str) -> Mirror | None:
-    if active := mirror_terms.active_mirror_with(region):
-        return active
-    return next(reversed(mirror_terms.mirror_history_with(region)), None)
+def is_unfilled(region: str) -> bool:
+    """Return whether this region still lacks what it asked for in its last mirror with another."""
+    last = mirror_terms.last_mirror_with(region)
+    return last is not None and lost_changes.is_refilling_here(last)
 
 
 def describe_last_mirror(region: str) -> LastMirror:
     """Return the last mirror with a region, as long as it is active or its buckets are here."""
-    last, is_active = _last_mirror_with(region), bool(mirror_terms.active_mirror_with(region))
+    last, is_active = (
+        mirror_terms.last_mirror_with(region),
+        bool(mirror_terms.active_mirror_with(region)),
+    )
     buckets = mirror_rules.served_buckets()
     if last and (is_active or any(mirror_terms.includes_bucket(last, one) for one in buckets)):
-        return LastMirror(id=last.mirror_id, since_ms=last.since_ms, is_active=is_active)
-    return LastMirror(id="", since_ms=0, is_active=False)
+        was_main = mirror_terms.is_or_ended_as_main(last) and not is_unfilled(region)
+        return LastMirror(
+            id=last.mirror_id, since_ms=last.since_ms, is_active=is_active, was_main=was_main
+        )
+    return LastMirror(id="", since_ms=0, is_active=False, was_main=False)
 
 
 def has_forgotten(state: State, last: LastMirror) -> bool:
-    """Return whether the region with a state knows neither a mirror nor a later one."""
+    """Return whether the region with a state has lost a mirror, or the changes made in it."""
+    if state.is_unfilled and last["was_main"] and not last["is_active"]:
+        return True
     known = (state.mirror and state.mirror.mirror_id, state.offer and state.offer.offer_id)
     if not last["id"] or last["id"] in (*known, *state.ended):
         return False
@@ -69,18 +77,19 @@ def refill_advice(*, behind: str, ahead: str) -> str:
 
 def wrong_direction(*, behind: str, ahead: str) -> str:
     return (
-        f"{behind} does not know its last mirror with {ahead}, so it was rebuilt or restored and "
+        f"{behind} was rebuilt or restored, and lacks data of its mirror with {ahead}, so it "
         f"cannot be the main region yet. {refill_advice(behind=behind, ahead=ahead)}"
     )
 
 
 def own_past(region: str) -> Past:
-    return Past(last_mirror_ms=last_mirror_ms(region), kept=region_identity.kept_changes())
+    since_ms = 0 if is_unfilled(region) else last_mirror_ms(region)
+    return Past(last_mirror_ms=since_ms, kept=region_identity.kept_changes())
 
 
 def buckets_to_return(offered: Mirror, theirs: Past) -> MadeThere | None:
     """Return what was made in the other region's name; None if that region has lost nothing."""
-    region, last = offered.region, _last_mirror_with(offered.region)
+    region, last = offered.region, mirror_terms.last_mirror_with(offered.region)
     is_older = last is not None and theirs["last_mirror_ms"] < last.since_ms
     if not is_older and not _has_later_changes(region, theirs["kept"]):
         return None

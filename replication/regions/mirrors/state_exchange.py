@@ -15,7 +15,13 @@ from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_notices, region_identity
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.core.shares import MIRROR_SHARES
-from replication.regions.mirrors import core, mirror_states, preconditions, returning_regions
+from replication.regions.mirrors import (
+    core,
+    mirror_states,
+    preconditions,
+    region_catch_up,
+    returning_regions,
+)
 from replication.regions.mirrors.core import State
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
@@ -43,6 +49,7 @@ class OldRelease(PeerError):
 
 def _message(region: str, state: State) -> dict[str, Any]:
     message = {**state.to_json(), "last_mirror_ms": returning_regions.last_mirror_ms(region)}
+    message["is_unfilled"] = returning_regions.is_unfilled(region)
     if region_identity.older_nodes():
         return message
     return {**message, "identity": asdict(region_identity.load_own())}
@@ -136,6 +143,8 @@ def synchronize(region: ReplicationRegion, *, author: str) -> None:
     if mirror and clock.now_ms() > mirror.since_ms + KNOWN_AFTER_MS:
         is_known = theirs.mirror is not None and theirs.mirror.since_ms >= mirror.since_ms
         mirror_notices.save(mirror, Kind.UNKNOWN_THERE, None if is_known else Notice())
+    if mirror and theirs.mirror and mirror.mirror_id == theirs.mirror.mirror_id:
+        region_catch_up.compare_terms(mirror, theirs.mirror)
     ours, their_shares = share_agreements.offered_shares(region.name)
     if mirror is None:
         if before.mirror or not before.open_offer:

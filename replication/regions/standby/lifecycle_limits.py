@@ -113,7 +113,9 @@ def _unapproved_rules(bucket: Bucket) -> _Rules | None:
         ):
             return _Rules(row, writer.region, is_for_copy=False)
         if region_identity.load_own().has_lost(Stamp(row.actor, row.seq, row.hlc)):
-            continue
+            # They have come back from the other region.
+            for mirror in mirror_terms.accepted_mirror_history():
+                return _Rules(row, mirror.region, is_for_copy=False)
         accepted = (
             one
             for one in mirror_terms.mirrors_with_bucket(bucket)

@@ -8,10 +8,12 @@ from functools import partial
 from typing import NamedTuple
 
 from django.conf import settings
+from django.db.models import Q
 
 from replication.log.status import member_progress
-from replication.regions.agreed import mirror_terms, region_identity
+from replication.regions.agreed import mirror_buckets, mirror_terms, region_identity
 from replication.regions.agreed.mirror_terms import Mirror
+from replication.regions.core.mirror_membership import Reason
 from rs3gw.common import hlc
 from rs3gw.storage import commit, versions
 from rs3gw.storage.core.copy_wanted import HERE
@@ -35,13 +37,15 @@ def forget_some(mirror: Mirror) -> Progress:
     tombstones = ObjectVersion.objects.filter(
         state=ObjectState.TOMBSTONE, hlc__lt=hlc.pack(newest_ms), origin_region=own, placing=HERE
     )
-    if mirror_terms.roles(mirror).was_refilled:
-        # The deletes of its lost nodes have come from the origin.
-        tombstones = tombstones.filter(hlc__gte=region_identity.load_own().lost_before_hlc)
+    tombstones = tombstones.filter(_was_not_lost())
     copies = Bucket.objects.filter(pk__in=tombstones.values("bucket"), state__in=SERVED_STATES)
     removed, is_done = 0, True
-    for bucket in copies.exclude(region=own):
-        if not mirror_terms.includes_bucket(mirror, bucket):
+    for bucket in copies:
+        is_own = mirror_buckets.stored_reason(mirror, bucket) in (
+            Reason.MADE_AT_PARTNER,
+            Reason.ADOPTED,
+        )
+        if is_own or not mirror_terms.includes_bucket(mirror, bucket):
             continue
         since_hlc = hlc.pack(mirror_terms.counts_since_ms(mirror, bucket))
         rows = tombstones.filter(bucket=bucket, hlc__lt=since_hlc)
@@ -51,6 +55,15 @@ def forget_some(mirror: Mirror) -> Progress:
         removed += commit.run(partial(_remove, bucket, ready)) if ready else 0
         is_done &= len(ready) == len(page) < ROWS_MAX
     return Progress(removed, is_done)
+
+
+def _was_not_lost() -> Q:
+    """Return a condition that leaves out the deletes which have come back from the origin."""
+    identity = region_identity.load_own()
+    condition = Q(hlc__gte=identity.lost_before_hlc)
+    for actor, seq in identity.kept.items():
+        condition |= Q(actor=int(actor), seq__lte=seq)
+    return condition
 
 
 def _remove(bucket: Bucket, rows: list[tuple[int, str, str]]) -> int:

@@ -28,6 +28,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     pair,
     repair,
     restore,
+    synchronize,
     work,
 )
 
@@ -212,3 +213,35 @@ def test_survivor_protects_its_copies_again_after_the_fail_back(regions, network
     force(us)
     assert eu.rest("PUT", "buckets/later/history/", {"days": 1}, shared_token).status_code == 403
     assert eu.rest("PUT", "buckets/later/history/", {"days": 1}).status_code == 200
+
+
+def test_restored_region_cannot_offer_a_mirror_to_the_region_that_replaced_it(regions, network):
+    us, eu = regions
+    assert us.put("books") == 200
+    mirror(us, eu)
+    backup = us.back_up()
+    del network.sites[US]
+    force(eu)
+    eu.api("DELETE", f"mirrors/{US}")
+    assert eu.put("books/a", "new") == 200
+    us = restore(network, us, backup)
+    assert "cannot be the main region" in join(us, eu).json()["message"]
+    refill(eu, us)
+    assert (us.get("books/a"), us.put("books/b")) == ("new", 503)
+
+
+def test_backup_with_earlier_terms_is_reported_and_refilled_after_a_new_offer(regions, network):
+    us, eu = regions
+    mirror(us, eu, exclude=["books", "tmp"])
+    backup = us.back_up()
+    assert us.put("books") == us.put("books/a", "new") == 200
+    mirror(us, eu, exclude=["tmp"])
+    us = restore(network, us, backup)
+    synchronize(us)
+    assert "earlier terms" in findings(us)
+    token = us.api("POST", "mirrors/invite", {"exclude": ["tmp"]})["token"]
+    eu.api("POST", "mirrors/join", {"token": token})
+    synchronize(us)
+    repair(us, eu, rounds=3)
+    assert us.get("books/a") == "new"
+    assert "earlier terms" not in findings(us)
