@@ -13,10 +13,9 @@ from replication.log.writes import bandwidth_limits
 from replication.log.writes.bandwidth_limits import NodeBandwidth
 from replication.models import BucketReplicationConfig as Rule
 from replication.models import ReplicationRegion
-from replication.regions.agreed import reserved_destinations
 from replication.regions.conflicts import resolving
 from replication.regions.connections import region_writes
-from replication.regions.rules import rule_writes
+from replication.regions.rules import reserved_destinations, rule_writes
 from rs3gw.storage.core.conflict_winner import ConflictResolution
 from rs3gw.storage.selectors import find_bucket, get_bucket
 

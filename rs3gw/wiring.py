@@ -34,7 +34,6 @@ from replication.log.status import link_reports, member_progress
 from replication.models import Comparison, CopyKind, JobKind
 from replication.regions import applied_registers
 from replication.regions.agreed import (
-    bucket_copies,
     grant_rows,
     mirror_notices,
     mirror_terms,
@@ -53,7 +52,7 @@ from replication.regions.copying.job_scheduler import (
     start_resync,
     with_region_connection,
 )
-from replication.regions.failover import drills, main_sites, report_exchange
+from replication.regions.failover import bucket_copies, drills, main_sites, report_exchange
 from replication.regions.gate import s3_rules, shared_login_checks, shared_settings
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs

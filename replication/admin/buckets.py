@@ -17,7 +17,7 @@ from replication.log.admin.backpressure import BackpressureAdmin, BackpressureFo
 from replication.log.errors import WriteIndeterminate
 from replication.log.status.selectors import regions_by_bucket
 from replication.log.writes import bucket_writes
-from replication.regions.agreed import bucket_copies
+from replication.regions.failover import bucket_copies
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, state_badge
 from rs3gw.storage import selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name

@@ -11,7 +11,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from replication.log.writes import bucket_writes
-from replication.regions.agreed import bucket_copies
+from replication.regions.failover import bucket_copies
 from replication.repair import read_repair
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation

@@ -2,7 +2,7 @@
 
 from urllib.parse import urlencode
 
-from replication.regions.agreed import bucket_copies
+from replication.regions.failover import bucket_copies
 from rs3gw.common.cache import Expiring
 from rs3gw.common.web.buttons import Button
 from rs3gw.console.core.headline_and_findings import Finding

@@ -9,8 +9,8 @@ from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.models import ReplicationRegion
 from replication.regions.agreed import region_rows
-from replication.regions.agreed.reserved_destinations import minio_connections
 from replication.regions.connections import region_writes
+from replication.regions.rules.reserved_destinations import minio_connections
 from rs3gw.minio.bucket_import import import_buckets
 from rs3gw.minio.core import exports
 from rs3gw.minio.core.notification_rules import target_names

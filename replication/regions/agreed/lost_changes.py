@@ -6,14 +6,13 @@ mirror. The main region may send them at any time, and a standby only during the
 
 from django.conf import settings
 
-from replication.core.events import ReplicationEvent
+from replication.core.events import ORIGINAL, ReplicationEvent
 from replication.log import entry_conversion
 from replication.log.bucket_state import SHARD_MASK
 from replication.models import AppliedActor
 from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
 from replication.regions.agreed.mirror_notices import Kind
 from replication.regions.agreed.mirror_terms import Mirror
-from replication.regions.transforms.core.event_rewriting import with_original_dot
 from rs3gw.storage.core.siblings import Stamp
 
 
@@ -35,7 +34,7 @@ def is_wanted_by(mirror: Mirror, event: ReplicationEvent) -> bool:
     theirs = region_identity.load(mirror.region)
     if event.hlc >= theirs.lost_before_hlc:
         return False
-    change = _stamp(with_original_dot(event))
+    change = _stamp(event)
     if event.written_in == mirror.region:
         may_send = mirror_terms.roles(mirror).is_main or is_refilling_there(mirror)
         return may_send and theirs.has_lost(change)
@@ -83,4 +82,6 @@ def _is_returning(mirror: Mirror, change: Stamp) -> bool:
 
 
 def _stamp(event: ReplicationEvent) -> Stamp:
-    return Stamp(event.actor, event.seq, event.hlc)
+    """Return the stamp under which other regions know a change, also that of a stand-in."""
+    original = event.payload.get(ORIGINAL) or {"actor": event.actor, "seq": event.seq}
+    return Stamp(original["actor"], original["seq"], event.hlc)

@@ -19,9 +19,10 @@ from replication.models import (
     ReplicationGrant,
     Unsent,
 )
-from replication.regions.agreed import grant_rows, reserved_destinations
+from replication.regions.agreed import grant_rows
 from replication.regions.core.shares import Share, register_key
 from replication.regions.grants.core import ROOT
+from replication.regions.rules import reserved_destinations
 from rs3gw.common import clock
 
 

@@ -22,7 +22,6 @@ from replication.models import (
     Unsent,
 )
 from replication.regions.agreed import grant_rows
-from replication.regions.agreed.reserved_destinations import endpoint_aliases
 from replication.regions.grants.core import (
     ROOT,
     Usage,
@@ -32,6 +31,7 @@ from replication.regions.grants.core import (
     reserves_bucket,
 )
 from replication.regions.importing.core.import_plan import Options
+from replication.regions.rules.reserved_destinations import endpoint_aliases
 from rs3gw.common import shared_state
 from rs3gw.common.errors import Rs3gwError
 

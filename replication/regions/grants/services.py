@@ -12,9 +12,9 @@ from replication.models import (
     ReplicationGrant,
     ReplicationRegion,
 )
-from replication.regions.agreed import grant_rows, reserved_destinations
+from replication.regions.agreed import grant_rows
 from replication.regions.grants.core import ROOT, is_made_through_s3, validate_patterns
-from replication.regions.rules import rule_writes
+from replication.regions.rules import reserved_destinations, rule_writes
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 

@@ -21,11 +21,11 @@ from replication.models import (
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions.agreed import reserved_destinations, rule_owners, shared_rows
+from replication.regions.agreed import rule_owners, shared_rows
 from replication.regions.copying.copy_removal import serialize_rule
 from replication.regions.core.shares import RULE_SCOPE, Share, register_key
 from replication.regions.read_through import allowed_buckets
-from replication.regions.rules import mirror_guard, rule_preview
+from replication.regions.rules import mirror_guard, reserved_destinations, rule_preview
 from replication.regions.sending import region_routes
 from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import transforming_loop_problem

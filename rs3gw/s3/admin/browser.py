@@ -12,7 +12,8 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.status import selectors as replication
 from replication.log.visibility import latest_changes
 from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, RefusedBucket
-from replication.regions.agreed import bucket_copies, mirror_terms
+from replication.regions.agreed import mirror_terms
+from replication.regions.failover import bucket_copies
 from replication.regions.openings.selectors import taken_names
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, respond

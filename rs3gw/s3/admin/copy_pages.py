@@ -8,7 +8,7 @@ from django.views.decorators.http import require_safe
 
 from replication.log.errors import WritesHeld
 from replication.models import RefusedBucket
-from replication.regions.agreed import bucket_copies
+from replication.regions.failover import bucket_copies
 from replication.regions.openings.selectors import taken_names
 from replication.regions.standby import held_changes
 from rs3gw.common.web.pages import page, respond

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from replication.regions.agreed import bucket_copies
+from replication.regions.failover import bucket_copies
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
 from rs3gw.s3.accounts.access_keys import find_key

@@ -11,7 +11,7 @@ from replication.log.errors import ControlError
 from replication.log.member_endpoints import QUICK_SECONDS
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
-from replication.regions.agreed import reserved_destinations
+from replication.regions.rules import reserved_destinations
 from rs3gw.common import cache, clock, identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import current_login

@@ -3,7 +3,7 @@
 import pytest
 
 from replication.models import ReplicationRegion
-from replication.regions.agreed import bucket_copies
+from replication.regions.failover import bucket_copies
 from replication.regions.rules import rule_writes
 from rs3gw.storage import local_writes, selectors, usage
 from rs3gw.storage.core.copy_wanted import STAND_IN
