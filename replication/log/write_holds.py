@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 
 from replication.log import bucket_owners, region_hooks, registers
+from replication.log.errors import WritesHeld
 from rs3gw.common import cache, database
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
@@ -21,6 +22,12 @@ _UPDATE = (
     "UPDATE storage_bucket SET mirror_reasons = %s, writes_held_for = %s, "
     "settings_revision = settings_revision + 1 WHERE id IN ({})"
 )
+
+
+def check_accepts_writes(bucket: Bucket) -> None:
+    """Raise `WritesHeld` if a bucket's writes must go to another region."""
+    if bucket.writes_held_for:
+        raise WritesHeld(bucket.writes_held_for)
 
 
 def region_named_by_hold(bucket_name: str, owner: str | None = None) -> str:

@@ -9,7 +9,7 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.conf import WRITE_MODES
 from cluster.core.config import ReplicationMode
-from replication.log import bucket_state, registers
+from replication.log import bucket_state, registers, write_holds
 from replication.log.core.consistency_and_quorum_sizes import (
     DEFAULT,
     BadConsistency,
@@ -19,7 +19,6 @@ from replication.log.core.consistency_and_quorum_sizes import (
     is_degraded,
     parse,
 )
-from replication.log.errors import WritesHeld
 from replication.log.visibility import latest_changes
 from replication.log.writes import write_modes
 from replication.models import Register
@@ -89,8 +88,7 @@ def preflight(bucket: Bucket) -> None:
     Raises:
         WriteRefused: Too few members can be reached, or another region is the main region.
     """
-    if bucket.writes_held_for:
-        raise WritesHeld(bucket.writes_held_for)
+    write_holds.check_accepts_writes(bucket)
     write_modes.preflight(write_mode(bucket))
 
 

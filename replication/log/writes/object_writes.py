@@ -12,9 +12,8 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.core.config import ReplicationMode
 from replication.core.events import ReplicationEvent
-from replication.log import bodies, bucket_state, event_log, notification_hooks
+from replication.log import bodies, bucket_state, event_log, notification_hooks, write_holds
 from replication.log.entry_conversion import attribute_event, event_from_entry
-from replication.log.errors import WritesHeld
 from replication.log.sending import worker_wakeup
 from replication.log.status.selectors import importing_buckets
 from replication.log.visibility import change_notes
@@ -192,8 +191,7 @@ def write_entries(bucket: Bucket, key: str, make: EntriesFactory, inline: bytes 
     def change() -> list[ReplicationEvent]:
         rows.observe_clock(shard, 0)
         current, events = current_bucket(bucket), list[ReplicationEvent]()
-        if current.writes_held_for:
-            raise WritesHeld(current.writes_held_for)
+        write_holds.check_accepts_writes(current)
         for entry in make(current):
             stamp, position = rows.allocate_stamp(shard, clock.now_ms())
             entry.row_id, entry.bucket_id = None, current.id
@@ -236,8 +234,7 @@ class DeleteRequest:
 
     def make(self, bucket: Bucket) -> Entry:
         """Check the condition, and return the tombstone or delete marker."""
-        if bucket.writes_held_for:
-            raise WritesHeld(bucket.writes_held_for)
+        write_holds.check_accepts_writes(bucket)
         found = selectors.find_version(bucket, self.key, self.version_id)
         self.is_missing = found is None
         if self.condition is not None:
@@ -435,8 +432,7 @@ def _write_and_replicate(
     def change() -> tuple[Entry, ReplicationEvent]:
         stamp, position, siblings = rows.begin_write(bucket, key, shard)
         current = current_bucket(bucket) if siblings is None else bucket
-        if current.writes_held_for:
-            raise WritesHeld(current.writes_held_for)
+        write_holds.check_accepts_writes(current)
         stored = versions.write_entry(make(current), stamp=stamp, inline=inline, siblings=siblings)
         if also is not None:
             also(stored)
@@ -529,8 +525,7 @@ def set_attribute(
         rows.observe_clock(shard, above_hlc)
         stamp, position = rows.allocate_stamp(shard, clock.now_ms())
         current = current_bucket(bucket)
-        if current.writes_held_for:
-            raise WritesHeld(current.writes_held_for)
+        write_holds.check_accepts_writes(current)
         entry = selectors.find_entry(current, key, version_id)
         if entry is None:
             raise NoSuchKey

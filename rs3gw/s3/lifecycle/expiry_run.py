@@ -21,7 +21,8 @@ from django.conf import settings
 
 from cluster import conf as cluster_conf
 from cluster import selectors as cluster_selectors
-from replication.log.errors import WriteRefused, WritesHeld
+from replication.log import write_holds
+from replication.log.errors import WriteRefused
 from replication.log.writes import bucket_consistency, multipart_uploads, object_writes
 from replication.log.writes.object_writes import DeleteRequest
 from replication.regions.agreed import mirror_terms
@@ -129,8 +130,7 @@ def run_now(bucket: Bucket, *, after: str = "", is_forced: bool = False) -> RunR
         S3Error: The bucket's versions are being imported.
     """
     node_confirmation.require_confirmed()
-    if bucket.writes_held_for:
-        raise WritesHeld(bucket.writes_held_for)
+    write_holds.check_accepts_writes(bucket)
     if not mirror_terms.is_main_for(bucket):
         raise S3Error(
             "InvalidRequest",

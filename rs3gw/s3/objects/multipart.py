@@ -6,8 +6,7 @@ from typing import Any
 
 from django.http import HttpResponse
 
-from replication.log import bodies
-from replication.log.errors import WritesHeld
+from replication.log import bodies, write_holds
 from replication.log.writes import body_forwarding, bucket_consistency, multipart_uploads
 from rs3gw.common.units import parse_count
 from rs3gw.s3 import encryption, quota_checks
@@ -49,8 +48,7 @@ def _requested_upload(request: S3Request) -> MultipartUpload:
 
 def create_upload(request: S3Request) -> HttpResponse:
     bucket = request.bucket
-    if bucket.writes_held_for:
-        raise WritesHeld(bucket.writes_held_for)
+    write_holds.check_accepts_writes(bucket)
     algorithm, kind = part_checksums.requested_checksum(request.headers)
     sealing = encryption.for_new_object(request.headers, bucket)
     quota_checks.check_new_upload(bucket, request.target.key)
