@@ -16,6 +16,7 @@ from replication.regions.sharing import share_comparison
 from replication.regions.sync_status import freshness, region_watch, statement_answers
 from replication.repair import peer_views as repair
 from replication.repair.anti_entropy import index_fingerprint
+from replication.repair.healing import unreadable_bodies
 
 urlpatterns = [
     path("events", log.events),
@@ -43,6 +44,7 @@ urlpatterns = [
         read_answers.handle_entry_request,
         read_answers.handle_piece_request,
     ),
+    *routes(unreadable_bodies.handle_missing_bodies),
     *routes(peer_clocks.handle_clock_request),
     *routes(failover.decisions, failover.drill_step, failover.node_reports),
     *routes(failover.take_over, mirror_digests.handle_digests, statement_answers.handle_statement),

@@ -116,6 +116,9 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         "others": [item_to_json(item) for item in others],
         "shown": [index for index, item in enumerate(items) if item in shown],
         "misplaced": [index for index, item in enumerate(items) if item in misplaced],
+        "knows_bucket": bool(
+            bucket or (incarnation and bucket_state.find_known_bucket(incarnation))
+        ),
         "never_applied": [index for index, item in enumerate(items) if item in never_applied],
         "unreadable": [index for index, item in enumerate(with_bodies) if item in unreadable],
     }

@@ -71,13 +71,10 @@ def look_up(
     sender: Sender, destination: Destination, items: Sequence[Item], with_bodies: Sequence[Item]
 ) -> Lookup:
     """Ask an rs3gw region for some items, and for the bodies of others; raises `PeerError`."""
-    peer = cast("PeerSender", sender.inner if isinstance(sender, GuardedSender) else sender)
     found = Lookup()
-    question = _question(destination, KeyRange(through_hlc=0, has_same_keys=False), ())
     for start in range(0, max(len(items), len(with_bodies)), LOOKUP_ITEMS_MAX):
         some, bodies = (one[start : start + LOOKUP_ITEMS_MAX] for one in (items, with_bodies))
-        named = {"items": list(map(item_to_json, some)), "bodies": list(map(item_to_json, bodies))}
-        reply = _request_comparison(peer, question | named)
+        reply = _ask_by_name(sender, destination, some, bodies)
         try:
             found.lacking.update(some[index] for index in reply["lacking"])
             found.never_applied.update(some[index] for index in reply.get("never_applied", ()))
@@ -85,6 +82,20 @@ def look_up(
         except (KeyError, IndexError, TypeError) as error:
             raise PeerError(f"The region sent an unreadable answer: {error!r}") from None
     return found
+
+
+def knows_bucket(sender: Sender, destination: Destination) -> bool:
+    """Return False if an rs3gw region neither has a bucket nor has deleted it."""
+    return _ask_by_name(sender, destination, (), ()).get("knows_bucket") is not False
+
+
+def _ask_by_name(
+    sender: Sender, destination: Destination, items: Sequence[Item], bodies: Sequence[Item]
+) -> dict[str, Any]:
+    peer = cast("PeerSender", sender.inner if isinstance(sender, GuardedSender) else sender)
+    question = _question(destination, KeyRange(through_hlc=0, has_same_keys=False), ())
+    named = {"items": list(map(item_to_json, items)), "bodies": list(map(item_to_json, bodies))}
+    return _request_comparison(peer, question | named)
 
 
 def is_rs3gw(sender: Sender) -> bool:

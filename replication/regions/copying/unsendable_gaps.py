@@ -15,7 +15,12 @@ from replication.models import CopyJob, CopyKind, DeleteHold
 from replication.regions.agreed import mirror_terms
 from replication.regions.copying import local_versions, remote_index
 from replication.regions.copying.local_versions import Page, Selection
-from replication.regions.core.copy_comparison import LOST_THERE, RULE_PAUSED, UNREADABLE_THERE
+from replication.regions.core.copy_comparison import (
+    BUCKET_LOST_THERE,
+    LOST_THERE,
+    RULE_PAUSED,
+    UNREADABLE_THERE,
+)
 from replication.regions.kept_back import bucket_past
 from rs3gw.common import clock, hlc
 from rs3gw.storage.core.copy_wanted import is_removed
@@ -53,12 +58,24 @@ def find(
         # The node that has answered may have been behind the others of its region.
         clock.sleep(RECHECK_DELAY_SECONDS)
         found &= ask()
+    if not page.until and _is_bucket_lost(job, sender, selection):
+        found.add(("", BUCKET_LOST_THERE))
     return [Difference(key, cause, (), ()) for key, cause in sorted(found)]
 
 
 def settled_hlc() -> int:
     """Return the time after which changes may still be on their way."""
     return hlc.pack(clock.now_ms() - int(settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000))
+
+
+def _is_bucket_lost(job: CopyJob, sender: Sender, selection: Selection) -> bool:
+    """Return whether a region has lost a bucket that it made itself, even an empty one."""
+    return (
+        selection.bucket.region == job.region
+        and bool(_counted_through_hlc(job, selection.ranked[0]))
+        and not bucket_past.original_deletions(selection.bucket)
+        and not remote_index.knows_bucket(sender, remote_index.destination_of(selection))
+    )
 
 
 def _paused_items(selection: Selection, page: Page) -> set[Item]:

@@ -16,6 +16,7 @@ ATTRIBUTE = "attribute"
 MISPLACED = "in_former_destination"
 UNKNOWN_WRITE = "unknown_write"
 LOST_THERE = "lost_there"
+BUCKET_LOST_THERE = "bucket_lost_there"
 UNREADABLE_THERE = "unreadable_there"
 RULE_PAUSED = "rule_paused"
 ADVICE = {
@@ -32,6 +33,10 @@ ADVICE = {
         "{region} lacks changes that no rule sends there, such as {key} of {bucket}. If it has "
         "lost data, run `rs3gw mirror invite` in the main region, and the command that it prints "
         "in {region}. Otherwise write those objects again, or delete them."
+    ),
+    BUCKET_LOST_THERE: (
+        "{region} has lost its bucket {bucket}. Run `rs3gw mirror invite` in the main region, and "
+        "the command that it prints in {region}."
     ),
     UNREADABLE_THERE: (
         "{region} has lost the data of some objects, such as {key} of {bucket}. Wait for the "

@@ -8,9 +8,9 @@ from uuid import UUID
 from django.conf import settings
 from django.db.models import Count, Max
 
-from cluster.peer.serving import Caller, reject_parse_errors, serve
+from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import Endpoint, json_of
-from replication.log.status import rule_index
+from replication.log.status import member_progress, rule_index
 from replication.log.status.selectors import frontiers
 from replication.regions.agreed import region_identity
 from replication.regions.copying import copy_answers, coverage
@@ -59,13 +59,23 @@ STATEMENT = Endpoint(
 )
 
 
+class NotJoined(RequestRefused):
+    code = "NotJoined"
+    status = 503
+    default_message = "This node does not have all buckets of its region yet. Ask another one."
+
+
 @serve(STATEMENT)
 def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
+    if not member_progress.is_active_member():
+        raise NotJoined
     identity, buckets, unsent, obstacle = _own_state(caller.region)
     lost = unreadable_bodies.known_by_bucket()
     answer = StatementAnswer(
         identity=identity,
-        version=hashlib.sha256(repr((identity, buckets, lost)).encode()).hexdigest()[:16],
+        version=hashlib.sha256(
+            repr((identity, buckets, lost and sorted(lost.values()))).encode()
+        ).hexdigest()[:16],
         obstacle=obstacle,
         unsent=list(unsent),
         unknown=[],
@@ -83,7 +93,7 @@ def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
 @cached_while_quiet
 def _own_state(region: str) -> tuple[str, object, tuple[str, ...], str]:
     states = Bucket.objects.order_by("state").values_list("state")
-    buckets = list(states.annotate(Count("pk"), Max("pk")))
+    buckets = list(states.annotate(Count("pk"), Max("create_hlc")))
     unsent, obstacle = coverage.unsent_buckets(region), ""
     if any(rule.is_paused for rule in rule_index.rules_to_region(region).ranked):
         obstacle = f"{settings.RS3GW_REGION} has paused a rule to this region."

@@ -3,6 +3,8 @@
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import EMPTY, Endpoint, call_many, json_of
 from replication.log import bodies
 from replication.models import HealingItem, ItemKind
 from replication.repair.healing import body_requests
@@ -10,13 +12,21 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage import blobs
 from rs3gw.storage.core.copy_wanted import is_removed
 from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion, PartReference
+from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersion, PartReference
 from rs3gw.storage.selectors import SERVED_STATES
 
 KNOWN_MAX = 200
 # The hashes of bodies by the ID of their bucket; None if they are too many to list.
 ByBucket = dict[int, list[str]] | None
+MISSING_BODIES = Endpoint(
+    "GET",
+    "/_cluster/blobs/missing",
+    request=EMPTY,
+    answer=json_of(list[tuple[str, int]]),
+    timeout_seconds=1.0,
+)
 
 
 def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
@@ -30,12 +40,19 @@ def find_and_queue(entries: Sequence[Entry]) -> list[Entry]:
 
 
 def known_by_bucket() -> ByBucket:
-    """Return the unreadable bodies that reads, scrubs and comparisons have found on this node."""
-    queued = _queued()
-    lost = _on_no_member(queued)
+    """Return the unreadable bodies that reads, scrubs and comparisons have found on any member."""
+    replies = call_many(body_requests.reachable_peers(), MISSING_BODIES, None)
+    lists = [_known_missing(), *replies.answers.values()]
+    lost = _on_no_member(_not_here(frozenset((name, size) for one in lists for name, size in one)))
     if not lost:
         return {}
-    return None if len(queued) > KNOWN_MAX else _buckets_of(frozenset(name for name, _ in lost))
+    is_cut_off = max(map(len, lists)) > KNOWN_MAX
+    return None if is_cut_off else _buckets_of(frozenset(name for name, _ in lost))
+
+
+@serve(MISSING_BODIES)
+def handle_missing_bodies(_: Caller, __: None) -> list[Body]:
+    return _known_missing()
 
 
 def bucket_names() -> set[str]:
@@ -46,11 +63,26 @@ def bucket_names() -> set[str]:
     return set(buckets.values_list("name", flat=True))
 
 
+def _known_missing() -> list[Body]:
+    disks = disk_list.all_disks()
+    return _read_missing(tuple(one.id for one in disks if one.has_marker and not one.is_working))
+
+
 @cached_while_quiet
-def _queued() -> list[Body]:
-    items = HealingItem.objects.filter(kind=ItemKind.FETCH).order_by("-attempts")
-    queued = items.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1]
-    return [body for body in queued if not _is_here(body)]
+def _read_missing(failed_disks: tuple[str, ...]) -> list[Body]:
+    queued = HealingItem.objects.filter(kind=ItemKind.FETCH).order_by("-attempts")
+    on_failed = BodyLocation.objects.filter(disk__in=failed_disks)
+    return sorted(
+        {
+            *queued.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1],
+            *on_failed.values_list("sha256", "size_bytes")[: KNOWN_MAX + 1],
+        }
+    )
+
+
+@cached_while_quiet
+def _not_here(wanted: frozenset[Body]) -> list[Body]:
+    return [body for body in wanted if not _is_here(body)]
 
 
 @cached_while_quiet

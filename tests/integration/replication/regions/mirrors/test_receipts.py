@@ -187,6 +187,18 @@ def test_way_back_is_refused_if_the_old_main_region_lacks_its_own_write(mirrored
     assert (fail_over(eu, us)["main_site"], us.get("books/a")) == (US, "old")
 
 
+def test_way_back_to_a_snapshot_is_refused_for_an_empty_bucket(mirrored, network, tmp_path):
+    us, eu = mirrored
+    snapshot = us.cloned(tmp_path / "snapshot")
+    us.put("empty")
+    work(us, eu)
+    network.sites[US] = snapshot
+    promote(eu, force=True)
+    work(snapshot, eu)
+    assert f"{US} has lost its bucket empty" in fail_over(eu, snapshot)["status"]
+    assert eu.api("GET", "failover")["buckets_without_remote_copy"] == ["empty"]
+
+
 def test_covered_bucket_whose_name_is_taken_needs_a_forced_failover(regions):
     us, eu = regions
     assert us.put("books") == eu.put("books", account="bob") == 200
