@@ -12,7 +12,7 @@ from replication.log.writes.register_writes import put_register, put_registers
 from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
 from replication.regions.agreed import mirror_terms, region_identity
 from replication.regions.core.receipt_values import Receipt, Reset, Statement
-from rs3gw.common import clock, hlc
+from rs3gw.common import cache, clock, hlc
 from rs3gw.storage.models import Bucket
 
 T = TypeVar("T")
@@ -22,8 +22,9 @@ RECEIPTS, RESETS, STATEMENTS = "receipt", "receipt-reset", "region-statement"
 
 
 def define_registers() -> None:
-    for scope in (RECEIPTS, RESETS, STATEMENTS):
-        registers.define(scope, lambda *_: None)
+    registers.define(RECEIPTS, lambda *_: None)
+    for scope in (RESETS, STATEMENTS):
+        registers.define(scope, lambda *_: cache.invalidate())
 
 
 def _parse(kind: type[T], value: registers.Value) -> T:
@@ -77,6 +78,7 @@ def save(by_rule: Mapping[str, Receipt | None]) -> None:
         )
 
 
+@cache.cached
 def last_reset(region: str) -> Reset:
     return _parse(Reset, registers.read(RESETS, region))
 
@@ -92,6 +94,7 @@ def reset(region: str) -> None:
         put_register(scope=RESETS, name=region, value=asdict(value), author=AUTHOR)
 
 
+@cache.cached
 def last_statement(region: str) -> Statement:
     return _parse(Statement, registers.read(STATEMENTS, region))
 

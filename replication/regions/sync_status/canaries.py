@@ -239,16 +239,18 @@ def _out_of_sync_reasons(
             found[REGION, name].append(f"This node's worker has not checked {name} recently.")
         elif watch.is_awaited(name):
             found[REGION, name].append(f"Waiting for the first answer of {name}.")
-    for name in {*watch.contacts, *rule_index.enabled_rules()}:
-        found[REGION, name] += _copy_obstacles(name, incomplete)
+    enabled = rule_index.enabled_rules()
+    for name in {*watch.contacts, *enabled}:
+        rules = enabled.get(name, rule_index.NO_RULES).ranked
+        found[REGION, name] += _copy_obstacles(name, rules, incomplete)
     return found
 
 
-def _copy_obstacles(region: str, incomplete: Incomplete) -> Iterator[str]:
+def _copy_obstacles(region: str, rules: Sequence[Rule], incomplete: Incomplete) -> Iterator[str]:
     """Yield what keeps the copies in either direction from being complete."""
     if count := sum(r.region == region and one is Coverage.NOT_COPIED for r, one in incomplete):
         yield f"Rules whose existing objects are not all copied: {count:,}."
-    if paused := [one.name for one in rule_index.rules_to_region(region).ranked if one.is_paused]:
+    if paused := [one.name for one in rules if one.is_paused]:
         yield f"Paused rules: {_listed(paused)}."
     if problem := mirror_notices.catch_up_problem(region):
         yield problem
