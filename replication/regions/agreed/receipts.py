@@ -74,7 +74,9 @@ def save(by_rule: Mapping[str, Receipt | None]) -> None:
     for start in range(0, len(listed), RECEIPTS_PER_TRANSACTION):
         some = dict(listed[start : start + RECEIPTS_PER_TRANSACTION])
         put_registers(
-            scope=RECEIPTS, values={n: r and asdict(r) for n, r in some.items()}, author=AUTHOR
+            scope=RECEIPTS,
+            values={n: asdict(r) if r else None for n, r in some.items()},
+            author=AUTHOR,
         )
 
 
