@@ -7,9 +7,11 @@ from replication.clocks import peer_clocks
 from replication.log import peer_views as log
 from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
+from replication.regions.connections import member_exchange
 from replication.regions.copying import mirror_digests
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission_queries
+from replication.regions.lost_bodies import body_answers
 from replication.regions.mirrors import missed_deletions, progress, region_catch_up, state_exchange
 from replication.regions.read_through import allowed_buckets, read_answers
 from replication.regions.sharing import share_comparison
@@ -23,6 +25,8 @@ urlpatterns = [
     path("blob/<str:sha256>", log.blob),
     path("bodies", log.spans),
     path("blobs/forwarded", log.forwarded_blob),
+    path("shared/bodies", body_answers.send_spans),
+    *routes(body_answers.handle_search),
     path("notes/stream", visibility.note_stream),
     *routes(log.blobs_wanted, log.read_upload, log.end_upload, log.list_uploads),
     *routes(visibility.promise, visibility.note_changes, visibility.read_changes),
@@ -45,6 +49,7 @@ urlpatterns = [
         read_answers.handle_piece_request,
     ),
     *routes(unreadable_bodies.handle_missing_bodies),
+    *routes(member_exchange.handle_exchange, member_exchange.handle_member_request),
     *routes(peer_clocks.handle_clock_request),
     *routes(failover.decisions, failover.drill_step, failover.node_reports),
     *routes(failover.take_over, mirror_digests.handle_digests, statement_answers.handle_statement),

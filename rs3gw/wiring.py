@@ -27,7 +27,13 @@ from replication.clocks import clock_recovery, stored_timestamps
 from replication.core.rules import Rule
 from replication.jobs import job_registers
 from replication.jobs.turns import JobHandler, kinds
-from replication.log import notification_hooks, region_hooks, registers, tiered_bodies
+from replication.log import (
+    notification_hooks,
+    region_bodies,
+    region_hooks,
+    registers,
+    tiered_bodies,
+)
 from replication.log.receiving import applier, copy_on_join
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
@@ -56,6 +62,7 @@ from replication.regions.failover import bucket_copies, drills, main_sites, repo
 from replication.regions.gate import s3_rules, shared_login_checks, shared_settings
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
+from replication.regions.lost_bodies import body_reads, body_sources
 from replication.regions.mirrors import mirror_states
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
@@ -178,6 +185,10 @@ def _connect_log() -> None:
     region_hooks.check_setting.connect(shared_login_checks.check_setting)
     region_hooks.check_deletion.connect(shared_login_checks.check_deletion)
     region_hooks.bucket_created.connect(outgoing_settings.reset_earlier_settings)
+    region_bodies.partners.connect(body_sources.partners)
+    region_bodies.sources.connect(body_sources.sources)
+    region_bodies.find.connect(body_sources.find)
+    region_bodies.read.connect(body_reads.read)
     lane_routes.region_route.connect(region_routes.region_route)
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)

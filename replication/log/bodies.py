@@ -1,4 +1,4 @@
-"""Reads an object's bytes from the database, the disk, an S3 endpoint or a member."""
+"""Reads an object's bytes from the database, the disk, an S3 endpoint, a member or a region."""
 
 import logging
 from collections import deque
@@ -13,8 +13,9 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.core.peer_health import order_for_reading
 from cluster.rpc import recent_failures
-from replication.log import body_holders, tiered_bodies
+from replication.log import body_holders, region_bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
+from replication.log.core.body_spans import Span
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import keyring
@@ -202,11 +203,13 @@ def _decrypt_range(
         raise BodyUndecryptable from None
 
 
-def read_body_range(sha256: str, size_bytes: int, start: int, length: int) -> Iterator[bytes]:
-    """Yield `length` bytes from `start` of a body, from this node or from a member.
+def read_body_range(
+    sha256: str, size_bytes: int, start: int, length: int, *, asks_regions: bool = True
+) -> Iterator[bytes]:
+    """Yield `length` bytes from `start` of a body, from this node, a member or a paired region.
 
     Raises:
-        BodyMissing: No reachable member has it.
+        BodyMissing: No reachable node has it.
     """
     if length == 0:
         return
@@ -223,19 +226,22 @@ def read_body_range(sha256: str, size_bytes: int, start: int, length: int) -> It
     except DiskUnavailable:
         is_disk_down = True
     if start < end:
-        yield from _read_other_copy(sha256, size_bytes, start, end, is_disk_down=is_disk_down)
+        rest = Span(sha256, size_bytes, start, end - start)
+        yield from _read_other_copy(rest, is_disk_down=is_disk_down, asks_regions=asks_regions)
 
 
-def _read_other_copy(
-    sha256: str, size_bytes: int, start: int, end: int, *, is_disk_down: bool
-) -> Iterator[bytes]:
-    """Yield the bytes from `start` to `end` that this node's file did not give."""
+def _read_other_copy(span: Span, *, is_disk_down: bool, asks_regions: bool) -> Iterator[bytes]:
+    """Yield the bytes that this node's file did not give."""
+    (sha256, size_bytes), start, end = span.body, span.start, span.start + span.length
     data = None if is_inline(size_bytes) else _read_intact_inline(sha256, size_bytes)
     if data is not None:
         yield data[start:end]
         return
+    chunks = _read_remote(*span)
+    if asks_regions:
+        chunks = _continue_from_regions(chunks, span, is_disk_down=is_disk_down)
     try:
-        for chunk in _read_remote(sha256, size_bytes, start, end - start):
+        for chunk in chunks:
             start += len(chunk)
             yield chunk
     except BodyMissing:
@@ -247,6 +253,32 @@ def _read_other_copy(
             yield chunk
         if start < end:
             raise
+
+
+def _continue_from_regions(
+    chunks: Iterator[bytes], span: Span, *, is_disk_down: bool
+) -> Iterator[bytes]:
+    """Yield the chunks of a span; if this region cannot read them, the rest from a paired one."""
+    start, end = span.start, span.start + span.length
+    try:
+        for chunk in chunks:
+            start += len(chunk)
+            yield chunk
+    except (BodyMissing, BodyStoreDown) as error:
+        regions = region_bodies.sources(span.body)
+        # A failed disk has a job of its own, and an endpoint that is down has lost nothing.
+        if regions and not is_disk_down and type(error) in (BodyMissing, BodyLost):
+            _report_missing(*span.body)
+        for chunk in region_bodies.read(regions, Span(*span.body, start, end - start)):
+            start += len(chunk)
+            yield chunk
+        if start < end:
+            raise
+
+
+def _report_missing(sha256: str, size_bytes: int) -> None:
+    if not HealingItem.objects.filter(sha256=sha256).exists():
+        report_damage(sha256, size_bytes, "no reachable node of this region can read it")
 
 
 def _read_file(

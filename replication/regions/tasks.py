@@ -6,6 +6,7 @@ from replication.log.status import link_samples
 from replication.models import UnconfirmedKey
 from replication.regions.agreed import grant_rows
 from replication.regions.conflicts import kept_bodies
+from replication.regions.connections import member_exchange
 from replication.regions.copying import job_scheduler, resending, unchanged_copies
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
@@ -71,6 +72,15 @@ def send_canaries(**_: object) -> None:
 def watch_regions(**_: object) -> bool:
     """Check that each paired region answers, and that it reaches this one."""
     return not region_watch.probe_regions()
+
+
+@background_task(
+    "replication.tasks.follow_region_members",
+    Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "follow-region-members"),
+)
+def follow_region_members(**_: object) -> bool:
+    """Learn the addresses of the nodes of paired regions, and tell them those of this region."""
+    return not member_exchange.follow_regions()
 
 
 @background_task(

@@ -2,8 +2,11 @@
 
 from collections.abc import Iterator
 
+from django.conf import settings
+
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
+from replication.log import region_bodies
 from replication.repair.healing import disk_reports
 from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED, DiskProblem
 from rs3gw.common import identity
@@ -66,8 +69,25 @@ def _describe(node_id: str, disk: DiskProblem) -> tuple[str, str, str]:
     count = disk["objects_at_risk"]
     if not count:
         return "warn", headline, f"{disk['problem']} No object lacks a copy because of it."
+    if (elsewhere := other_regions_text()) and _was_only_copy(disk):
+        objects = "1 object is" if count == 1 else f"{count:,} objects are"
+        detail = f"{disk['problem']} {elsewhere} {_repair_text(disk)}"
+        return "bad", f"{headline}: {objects} unreadable here", detail
     objects = "1 object has" if count == 1 else f"{count:,} objects have"
     return "bad", f"{headline}: {objects} fewer copies", f"{disk['problem']} {_repair_text(disk)}"
+
+
+def other_regions_text() -> str:
+    """Return what paired regions do for unreadable objects; "" if there are none."""
+    regions = " or ".join(region_bodies.partners())
+    return regions and (
+        f"Those with a copy in {regions} are read from there and fetched back, while it answers."
+    )
+
+
+def _was_only_copy(disk: DiskProblem) -> bool:
+    copies: int = min(cluster.quorum_size(), settings.RS3GW_REPLICATION_FACTOR)
+    return copies <= 1 and disk["kind"] not in ("read_only", "failing")
 
 
 def _repair_text(disk: DiskProblem) -> str:

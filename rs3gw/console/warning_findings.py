@@ -30,7 +30,7 @@ from rs3gw.console import nodes
 from rs3gw.console.clock_findings import clock_findings
 from rs3gw.console.copy_findings import unreturned_write_findings
 from rs3gw.console.core.headline_and_findings import Finding, abbreviated_list, format_change_count
-from rs3gw.console.disk_findings import disk_findings
+from rs3gw.console.disk_findings import disk_findings, other_regions_text
 from rs3gw.console.mirror_findings import incomplete_mirror_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
@@ -159,13 +159,15 @@ def _held_change_findings() -> Iterator[Finding]:
 
 
 def _redundancy_findings() -> Iterator[Finding]:
-    summary = body_health.summary()
+    summary, elsewhere = body_health.summary(), other_regions_text()
     if lost := summary.lost + summary.damaged + summary.damaged_entries:
         model = "replication_healingitem" if summary.lost else "replication_damagedbody"
         button = changelist_button("Show them", model)
         detail = (
             "Start the nodes that are down. If no node is down, restore the objects from a backup."
         )
+        if elsewhere:
+            detail = f"{elsewhere} For the others, start the nodes that are down, or use a backup."
         yield Finding("bad", f"Objects without a readable copy: {lost:,}", detail, [button])
     if summary.violations:
         detail = f"{' '.join(summary.violations)} Add a node."
@@ -177,6 +179,8 @@ def _redundancy_findings() -> Iterator[Finding]:
             "This node is fetching the objects from other nodes. Until then they have one copy "
             "fewer."
         )
+        if elsewhere and cluster.quorum_size() <= 1:
+            detail = f"They are unreadable here. {elsewhere}"
         headline = f"Objects that this node still lacks: {missing:,}"
         yield Finding("warn", headline, detail, [OPEN_WORK])
 

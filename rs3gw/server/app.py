@@ -25,6 +25,7 @@ from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
 from replication.clocks.peer_clocks import CLOCK
+from replication.log import region_bodies
 from replication.log.bodies import BLOB_PATH
 from replication.log.receiving import deferral
 from replication.log.visibility import change_notes, latest_changes
@@ -240,13 +241,15 @@ def s3_admission(*, running_max: int, waiting_max: int, reserve: int = 0) -> Adm
 
 def cluster_admission(*, threads: int, waiting_max: int) -> Admission:
     """Limit the reads of bodies, so that clients of other nodes leave room for replication."""
-    path = BLOB_PATH.encode()
+    paths = (BLOB_PATH.encode(), region_bodies.PATH.encode())
     return Admission(
         AdmissionConfig(
             running_max=threads // 2,
             waiting_max=waiting_max,
             wait_seconds=WAIT_SECONDS_MAX,
-            is_limited=lambda request: request.method == b"GET" and request.target.startswith(path),
+            is_limited=lambda request: (
+                request.method == b"GET" and request.target.startswith(paths)
+            ),
             shed_app=_refuse_peer,
             on_shed=lambda _: None,
         )

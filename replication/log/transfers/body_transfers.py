@@ -178,14 +178,17 @@ class Pull(Transfer):
         try:
             if not self.takes_spans:
                 return self._get_body(spans[0], paced)
-            with peer_versions.falling_back(self.client):
-                return span_streams.store(spans, paced(self._get(_path_of(spans))), keys=())
+            return self._get_spans(spans, paced)
         except BrokenStream as error:
             raise BrokenAnswer(f"{self.client.name} sent a broken stream: {error}") from None
         except StorageError as error:
             # Other bodies may be smaller, or go to another disk.
             problem = f"has it, but it cannot be stored here. {error.message}"
             return SpanResults(stored=[], failed={span.sha256: problem for span in spans})
+
+    def _get_spans(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
+        with peer_versions.falling_back(self.client):
+            return span_streams.store(spans, paced(self._get(_path_of(spans))), keys=())
 
     def _get_body(self, span: Span, paced: Paced) -> SpanResults:
         chunks = paced(self._get(bodies.blob_path(*span.body)))

@@ -100,7 +100,12 @@ def _lost_lines(lost: Sequence[LostObject]) -> Iterator[str]:
         yield "No object lacks a copy because of a failed disk."
         return
     rows = [
-        [one.bucket, one.version_id, "yes" if one.has_other_copy else "no", _printable(one.key)]
+        [
+            one.bucket,
+            one.version_id,
+            "yes" if one.has_other_copy else one.other_region or "no",
+            _printable(one.key),
+        ]
         for one in lost
     ]
     yield from table(["BUCKET", "VERSION", "OTHER COPY", "KEY"], rows)

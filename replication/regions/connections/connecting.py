@@ -29,6 +29,7 @@ from replication.regions.core.pairing_tokens import PairingToken
 from replication.regions.core.region_checks import Check, Verdict, clock_check, worst_verdict
 from replication.regions.region_endpoints import CHECK_INVITATION, INVITE_SCOPE
 from replication.regions.rules import destination_checks
+from replication.regions.sending import address_file
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
@@ -94,9 +95,9 @@ def _check_nodes(region: ReplicationRegion) -> list[Check]:
             advice="Enter the pairing key that the other region shows.",
         )
         return [failed]
-    return [
-        check for address in region.endpoints for check in _check_node(region.name, address, secret)
-    ]
+    known = address_file.addresses_of(region)
+    addresses = [one for one in known.usable() if one in known.entered or one in known.answering]
+    return [check for address in addresses for check in _check_node(region.name, address, secret)]
 
 
 def _check_node(name: str, address: str, secret: str) -> list[Check]:

@@ -1,7 +1,7 @@
 """Requests to a paired region while a client waits: short, and encrypted in both directions."""
 
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -31,11 +31,11 @@ def call_region(
     timeout_seconds: float | None = None,
 ) -> Answer:
     """Return the response of the first reachable node of a region; else raise `PeerError`."""
-    group = _region_peer_group(region)
+    group = region_peer_group(region)
     if not group.clients:
         raise PeerUnreachable(f"{region} does not answer.")
     return call(
-        group, _encrypted_endpoint(region, endpoint), request, timeout_seconds=timeout_seconds
+        group, encrypted_endpoint(region, endpoint), request, timeout_seconds=timeout_seconds
     )
 
 
@@ -46,11 +46,11 @@ def start_call(
     on_answer: Callable[[str, Answer], None],
 ) -> PendingCalls[Answer]:
     """Like `call_region`, but in the background."""
-    requests = [(_region_peer_group(region), request)]
-    return start_calls(_encrypted_endpoint(region, endpoint), requests, on_answer=on_answer)
+    requests = [(region_peer_group(region), request)]
+    return start_calls(encrypted_endpoint(region, endpoint), requests, on_answer=on_answer)
 
 
-def _region_peer_group(region: str) -> PeerGroup:
+def region_peer_group(region: str) -> PeerGroup:
     row = ReplicationRegion.objects.filter(name=region).exclude(sealed_pairing_key="").first()
     if row is None:
         return PeerGroup(region, ())
@@ -59,11 +59,13 @@ def _region_peer_group(region: str) -> PeerGroup:
     )
 
 
-def _encrypted_endpoint(
+def encrypted_endpoint(
     region: str, endpoint: Endpoint[Request, Answer]
 ) -> Endpoint[Request, Answer]:
     """Return an endpoint for one call: the response is bound to a nonce in the request."""
     nonce, plain = secrets.token_hex(), endpoint.answer
+    # Read here, so that the thread of the request needs no connection to the database.
+    accepted = pairing_keys.accepted_secrets(region)
 
     def encode(request: Request) -> bytes:
         return _encrypt(region, JSON_OBJECT.encode({**request, "nonce": nonce}), endpoint.path)
@@ -73,7 +75,7 @@ def _encrypted_endpoint(
         request=replace(
             _request_format(endpoint), encode=encode, content_type=event_transport.CONTENT_TYPE
         ),
-        answer=replace(plain, decode=lambda data: plain.decode(_decrypt(region, data, nonce))),
+        answer=replace(plain, decode=lambda data: plain.decode(_decrypt(accepted, data, nonce))),
     )
 
 
@@ -98,7 +100,7 @@ def serve_encrypted(
         @serve(on_wire)
         def answer(caller: Caller, data: bytes) -> bytes:
             with reject_parse_errors():
-                plain = _decrypt(caller.region, data, endpoint.path)
+                plain = _decrypt(pairing_keys.accepted_secrets(caller.region), data, endpoint.path)
                 request = _request_format(endpoint).decode(plain)
                 body = endpoint.answer.encode(function(caller.region, request))
                 return _encrypt(caller.region, body, str(request["nonce"]))
@@ -114,8 +116,8 @@ def _encrypt(region: str, data: bytes, about: str) -> bytes:
     )
 
 
-def _decrypt(region: str, data: bytes, about: str) -> bytes:
-    keys = map(encrypted_streams.LinkKey.of, pairing_keys.accepted_secrets(region))
+def _decrypt(accepted: Sequence[str], data: bytes, about: str) -> bytes:
+    keys = map(encrypted_streams.LinkKey.of, accepted)
     plain = bytearray()
     for chunk in encrypted_streams.decode([data], about=about, keys=keys, needs_key=True):
         plain += chunk

@@ -19,6 +19,7 @@ from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.kept_back.delete_notices import choose_notice
 from replication.regions.s3_endpoints.parallel_transfers import window_of
+from replication.regions.sending import address_file
 from replication.regions.sending.region_sender import RegionSender
 from replication.regions.standby import outgoing_settings
 from rs3gw.common import database, identity, process_state
@@ -32,13 +33,13 @@ _SETTINGS = (
     "SELECT r.*, p.* FROM replication_replicationregion r "
     "LEFT JOIN replication_regionpairing p ON p.region = r.name WHERE r.name = %s AND r.is_enabled"
 )
-_routes: dict[str, tuple[list[database.Row], Route | None]] = process_state.resettable({})
+_routes: dict[str, tuple[object, Route | None]] = process_state.resettable({})
 
 
 def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:
     """Return the route to a region, or None if nothing may be sent there now.
 
-    It is the same object until a setting changes, so that a lane can keep its connection.
+    It is the same object until a setting or address changes, so a lane can keep its connection.
 
     Args:
         former: Earlier rules to that region whose copies are still being removed.
@@ -46,9 +47,10 @@ def region_route(name: str, former: Sequence[Rule] = ()) -> Route | None:
     if former:
         return _build_route(name, former)
     # The settings are read first, so the next call notices a change made in between.
-    rows, cached = database.fetch_all(_SETTINGS, (name,)), _routes.get(name)
-    if cached is None or cached[0] != rows:
-        cached = _routes[name] = (rows, _build_route(name, ()))
+    inputs = database.fetch_all(_SETTINGS, (name,)), address_file.read_all().get(name)
+    cached = _routes.get(name)
+    if cached is None or cached[0] != inputs:
+        cached = _routes[name] = (inputs, _build_route(name, ()))
     return cached[1]
 
 
@@ -94,9 +96,11 @@ def _s3_sender(region: ReplicationRegion, rules: Sequence[Rule]) -> Sender:
 
 def region_destination(region: ReplicationRegion) -> event_transport.Destination:
     """Return the addresses and the key for a region of rs3gw nodes."""
+    known = address_file.addresses_of(region)
+    ordered = rendezvous_order(known.usable(), identity.load().node_id)
     return event_transport.Destination(
         name=region.name,
-        addresses=tuple(rendezvous_order(region.endpoints, identity.load().node_id)),
+        addresses=tuple(sorted(ordered, key=lambda address: address in known.silent)),
         scope=f"pair:{settings.RS3GW_REGION}",
         secret=pairing_keys.signing_secret(region.name),
     )

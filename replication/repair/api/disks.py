@@ -25,7 +25,11 @@ DiskSerializer = serializer_of(
     objects_at_risk="Objects that have one copy fewer because of it; an estimate above 2,000.",
     job="The healing job that refills, drains or fills it.",
 )
-serializer_of(LostObject, has_other_copy="Whether a node that answers has its bytes.")
+serializer_of(
+    LostObject,
+    has_other_copy="Whether a node of this region that answers has its bytes.",
+    other_region="If none has: a paired region from which they are read and fetched.",
+)
 LostObjectsSerializer = serializer_of(LostObjects, next_after="`after` of the next page.")
 _ID = extend_schema(parameters=[OpenApiParameter("id", str, OpenApiParameter.PATH)])
 

@@ -14,7 +14,7 @@ from functools import partial
 
 from replication.jobs.job_throttling import RateLimiter
 from replication.jobs.turns import POLL_SECONDS, Turn
-from replication.log import bodies
+from replication.log import bodies, region_bodies
 from replication.log.errors import TransferInterrupted
 from replication.log.tiered_bodies import find_tiered_version
 from replication.models import HealingJob, ItemKind, JobKind, JobState, StorageClass
@@ -22,7 +22,7 @@ from replication.repair.healing import body_requests, fetch_and_rebalance
 from rs3gw.common import clock
 from rs3gw.storage import blobs, rows, s3_bodies, unused_bodies
 from rs3gw.storage.core.disk_choice import bytes_to_move
-from rs3gw.storage.core.disk_states import DiskUse
+from rs3gw.storage.core.disk_states import Disk, DiskUse
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.body_folders import (
     DATA_DIRECTORY_ID,
@@ -37,6 +37,8 @@ from rs3gw.storage.errors import StorageFull
 from rs3gw.storage.incoming_files import folders_for_writing
 
 BATCH_BODIES = 64
+# Each batch costs round trips to the other region, during which the line is empty.
+REGION_BATCH_BODIES = 500
 THREADS = 4
 RETRY_SECONDS = 30.0
 # A job's `phase` counts its passes over the disk. After so many, it pauses between them.
@@ -66,14 +68,16 @@ def _failed_disks() -> set[str]:
 
 
 def refill(turn: Turn[HealingJob]) -> None:
-    """Put the bodies of a failed disk on the others: from other nodes, or else from that disk."""
+    """Put the bodies of a failed disk on the others: from members, that disk or paired regions."""
     job = turn.job
     while turn.should_continue():
         disk = disk_list.find(job.disk)
         if disk is not None and disk.is_working:
             turn.finish("The disk works again.")
             return
-        batch = body_locations.bodies_on(job.disk, job.cursor, BATCH_BODIES)
+        asks_regions = disk is not None and _should_ask_regions(job, disk)
+        count = REGION_BATCH_BODIES if asks_regions else BATCH_BODIES
+        batch = body_locations.bodies_on(job.disk, job.cursor, count)
         if disk is None or not batch:
             _end_pass(turn, "Files that no reachable node has, or that no disk has room for")
             return
@@ -83,7 +87,7 @@ def refill(turn: Turn[HealingJob]) -> None:
             unused = {name for name in unused if not unused_bodies.must_stay(name)}
         body_locations.forget(job.disk, sorted(unused))
         needed = [body for body in batch if body[0] not in unused]
-        _fetch_from_others(turn, needed)
+        _fetch_from_others(turn, needed, asks_regions=asks_regions)
         left = _still_on(job.disk, batch)
         _count_done(turn, set(batch).difference(left))
         if disk.is_readable:
@@ -92,15 +96,23 @@ def refill(turn: Turn[HealingJob]) -> None:
             job.cursor = batch[-1][0]
 
 
-def _fetch_from_others(turn: Turn[HealingJob], needed: Sequence[Body]) -> None:
+def _should_ask_regions(job: HealingJob, disk: Disk) -> bool:
+    """A disk that can still be read is tried first, and without room nothing crosses the line."""
+    is_last_resort = job.phase > 0 or not disk.is_readable
+    return is_last_resort and bool(region_bodies.partners()) and bool(folders_for_writing())
+
+
+def _fetch_from_others(
+    turn: Turn[HealingJob], needed: Sequence[Body], *, asks_regions: bool
+) -> None:
     answers = body_requests.fetch_inventories(body_requests.reachable_peers(), needed).values()
     counted = [(*body, sum(body[0] in answer.present for answer in answers)) for body in needed]
     # Searching a storage class costs requests, so later passes ask only for what was moved there.
     searches_all = turn.job.phase == 0 and StorageClass.objects.exists()
-    bodies.queue_for_healing(
-        ItemKind.FETCH,
-        [body for body in counted if body[2] or searches_all or find_tiered_version(body[0])],
-    )
+    found = {body[0] for body in counted if body[2] or searches_all or find_tiered_version(body[0])}
+    if asks_regions:
+        found.update(region_bodies.holders([body for body in needed if body[0] not in found]))
+    bodies.queue_for_healing(ItemKind.FETCH, [body for body in counted if body[0] in found])
     fetch_and_rebalance.fetch_missing(turn)
 
 

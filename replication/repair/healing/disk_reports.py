@@ -100,7 +100,8 @@ def _seconds_left(disk: Disk, job: HealingJob) -> float | None:
     if not (job.total_bodies or job.total_bytes):
         # The job for a new disk counts its bodies in its first turn.
         return None
-    if job.kind == JobKind.REFILL and not disk.is_readable and not body_requests.reachable_peers():
+    has_source = disk.is_readable or job.moved_bodies or body_requests.reachable_peers()
+    if job.kind == JobKind.REFILL and not has_source:
         return None
     return estimate_seconds_left(
         total=(job.total_bodies, job.total_bytes),

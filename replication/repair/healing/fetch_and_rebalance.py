@@ -4,9 +4,10 @@ Bodies with the fewest copies are fetched first. Many results are recorded in on
 commit syncs the disk, and one for each body would take longer than fetching it.
 """
 
+import math
 from bisect import bisect
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import accumulate
 
@@ -17,12 +18,13 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.transport import PeerError
 from replication.jobs.turns import Turn
-from replication.log import bodies, tiered_bodies
+from replication.log import bodies, region_bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.log.core.body_placement import may_drop_replica
 from replication.log.errors import TransferInterrupted
 from replication.log.transfers import span_streams, transfer_runs
 from replication.log.transfers.body_transfers import Pull, Transfer
+from replication.log.transfers.region_pulls import RegionPull
 from replication.models import (
     DamagedBody,
     DropMark,
@@ -61,9 +63,13 @@ def pending_fetches() -> QuerySet[HealingItem]:
     return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__lt=ATTEMPTS_MAX)
 
 
+def lost_items() -> QuerySet[HealingItem]:
+    """Return the bodies that no reachable node had in `ATTEMPTS_MAX` attempts."""
+    return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__gte=ATTEMPTS_MAX)
+
+
 def lost_body_count() -> int:
-    """Return how many bodies no reachable node had in `ATTEMPTS_MAX` attempts."""
-    return HealingItem.objects.filter(kind=ItemKind.FETCH, attempts__gte=ATTEMPTS_MAX).count()
+    return lost_items().count()
 
 
 def add_to_counter(name: str, bodies: int, size_bytes: int) -> None:
@@ -101,17 +107,11 @@ def fetch_missing(turn: Turn[HealingJob]) -> None:
 def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
     needed = [item for item in batch if not turn.is_halted() and _is_needed(item)]
     nodes = body_requests.reachable_peers()
-    answers = body_requests.fetch_inventories(
-        nodes, [(item.sha256, item.size_bytes) for item in needed]
-    )
-    if StorageClass.objects.exists():
-        at_nodes = {sha256 for answer in answers.values() for sha256 in answer.present}
-        for item in needed:
-            if item.sha256 not in at_nodes and turn.should_continue():
-                _record_outcomes(turn, [_fetch_from_storage_class(turn, item)])
-        needed = [item for item in needed if item.sha256 in at_nodes]
+    answers = body_requests.fetch_inventories(nodes, _bodies_of(needed))
     holders = {i: [n for n in nodes if i.sha256 in answers[n.node_id].present] for i in needed}
     problems = dict.fromkeys(needed, NO_SOURCE)
+    if StorageClass.objects.exists():
+        _fetch_from_storage_classes(turn, [item for item in needed if not holders[item]], problems)
     while not turn.is_halted():
         by_source: dict[str, list[HealingItem]] = {node.node_id: [] for node in nodes}
         for item in (item for item in problems if holders[item]):
@@ -119,9 +119,39 @@ def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
             holders[item].remove(source)
             by_source[source.node_id].append(item)
         if not any(by_source.values()):
-            _record_outcomes(turn, [FetchOutcome(*failure) for failure in problems.items()])
-            return
-        _fetch(turn, [(n, by_source[n.node_id]) for n in nodes if by_source[n.node_id]], problems)
+            _fetch_from_regions(turn, problems)
+            break
+        sources = [(transport.client(n), by_source[n.node_id]) for n in nodes]
+        pulls = {Pull(client, _bodies_of(items)): items for client, items in sources if items}
+        _fetch(turn, pulls, problems)
+    if not turn.is_halted():
+        _record_outcomes(turn, [FetchOutcome(*failure) for failure in problems.items()])
+
+
+def _bodies_of(items: Iterable[HealingItem]) -> list[Body]:
+    return [(item.sha256, item.size_bytes) for item in items]
+
+
+def _fetch_from_storage_classes(
+    turn: Turn[HealingJob], items: Sequence[HealingItem], problems: dict[HealingItem, str]
+) -> None:
+    for item in items:
+        # Those for which the turn has no time left stay due.
+        del problems[item]
+        if turn.should_continue():
+            outcome = _fetch_from_storage_class(turn, item)
+            if outcome.problem is None:
+                _record_outcomes(turn, [outcome])
+            else:
+                problems[item] = outcome.problem
+
+
+def _fetch_from_regions(turn: Turn[HealingJob], problems: dict[HealingItem, str]) -> None:
+    for source in region_bodies.find(_bodies_of(problems)):
+        items = [item for item in problems if item.sha256 in source.present]
+        if items and not turn.is_halted():
+            pull = RegionPull(source, _bodies_of(items))
+            _fetch(turn, {pull: items}, problems, source.bytes_per_second)
 
 
 def _is_needed(item: HealingItem) -> bool:
@@ -137,14 +167,11 @@ def _is_needed(item: HealingItem) -> bool:
 
 def _fetch(
     turn: Turn[HealingJob],
-    sources: Sequence[tuple[NodeInfo, Sequence[HealingItem]]],
+    pulls: Mapping[Pull, Sequence[HealingItem]],
     problems: dict[HealingItem, str],
+    peer_bytes_per_second: float = math.inf,
 ) -> None:
     """Fetch items from several nodes at once; remove those that arrive from `problems`."""
-    pulls = {
-        Pull(transport.client(node), [(item.sha256, item.size_bytes) for item in items]): items
-        for node, items in sources
-    }
     by_hash = {item.sha256: item for item in problems}
 
     def record(stored: Sequence[Body]) -> None:
@@ -152,7 +179,7 @@ def _fetch(
         for sha256, _ in stored:
             del problems[by_hash[sha256]]
 
-    _run_transfers(turn, list(pulls), record)
+    _run_transfers(turn, list(pulls), record, peer_bytes_per_second)
     for pull, items in pulls.items():
         for item in (item for item in items if item in problems):
             failure = pull.failed.get(item.sha256)
@@ -160,7 +187,10 @@ def _fetch(
 
 
 def _run_transfers(
-    turn: Turn[HealingJob], transfers: Sequence[Transfer], record: Callable[[Sequence[Body]], None]
+    turn: Turn[HealingJob],
+    transfers: Sequence[Transfer],
+    record: Callable[[Sequence[Body]], None],
+    peer_bytes_per_second: float = math.inf,
 ) -> None:
     """Run transfers within the job's limit, and `record` now and then what has arrived."""
     recorded_at = clock.monotonic()
@@ -176,7 +206,12 @@ def _run_transfers(
             recorded_at = clock.monotonic()
         return turn.is_halted()
 
-    transfer_runs.run(transfers, body_requests.pace_of(turn.job).pacing(must_end))
+    pace = body_requests.pace_of(turn.job)
+
+    def lowest_limit() -> float:
+        return min(pace.bytes_per_second(), peer_bytes_per_second)
+
+    transfer_runs.run(transfers, replace(pace.pacing(must_end), bytes_per_second=lowest_limit))
     record_stored()
 
 

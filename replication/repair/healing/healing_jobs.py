@@ -17,7 +17,7 @@ from replication.log.sending.worker_wakeup import TASK_HEAL
 from replication.models import OPEN_STATES, HealingItem, HealingJob, ItemKind, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.core.healing_schedule import REGULAR_SCAN, LastScan, next_scan
-from replication.repair.healing import body_checks, fetch_and_rebalance, scrub
+from replication.repair.healing import body_checks, fetch_and_rebalance, lost_body_search, scrub
 from rs3gw.common import check_hours, clock, process_state
 from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.declarations import Queue
@@ -76,6 +76,7 @@ def heal_round() -> bool:
     *_, should_repeat = run_steps(
         lambda: scrub.check_suspect_bodies(clock.monotonic() + CHECK_SECONDS_MAX),
         lambda: index_repair.repair_rows(*index_repair.unrepaired_row_ids()),
+        lost_body_search.queue_found,
         lambda: _run_jobs(lifecycle),
     )
     return bool(should_repeat)
@@ -120,6 +121,8 @@ def next_healing() -> Idle | None:
     )
     if has_work:
         return None
+    if lost_body_search.is_needed():
+        return Idle(lost_body_search.INTERVAL_SECONDS)
     ended_at = _last_scan().ended_at
     if ended_at is None:
         return Idle()

@@ -6,8 +6,10 @@ from dataclasses import dataclass
 
 from django.db.models import Q, QuerySet
 
+from replication.log import region_bodies
 from replication.repair.healing import body_requests
 from rs3gw.storage import rows
+from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.models import BodyLocation, Bucket, ObjectState, ObjectVersion, PartReference
 
@@ -23,6 +25,7 @@ class LostObject:
     version_id: str
     size_bytes: int
     has_other_copy: bool
+    other_region: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,13 +63,20 @@ def estimate_versions(disk_id: str, bodies: int, *, sample_size: int) -> int:
 
 
 def page(after: int = 0) -> LostObjects:
-    """Return the next objects, and ask the other nodes whether they have them."""
+    """Return the next objects, and ask the other nodes and regions whether they have them."""
     failed = [disk.id for disk in disk_list.all_disks() if disk.has_marker and not disk.is_working]
     listed = versions_on(failed).filter(pk__gt=after).values_list("pk", "bucket")
     bucket_ids = dict(listed[:PAGE_ROWS])
     entries = rows.intact_entries(rows.read_rows(list(bucket_ids)))
     buckets = dict(Bucket.objects.filter(pk__in=bucket_ids.values()).values_list("pk", "name"))
-    missing = _without_other_copy(dict(body for e in entries for body in e.bodies()), failed)
+    sizes = dict(body for entry in entries for body in entry.bodies())
+    missing = _without_other_copy(sizes, failed)
+    in_regions = region_bodies.find([body for body in sizes.items() if body[0] in missing])
+
+    def region_with(entry: Entry) -> str:
+        needed = missing.intersection(name for name, _ in entry.bodies())
+        return next((one.region for one in in_regions if needed and needed <= one.present), "")
+
     results = [
         LostObject(
             bucket=buckets.get(bucket_ids[entry.row_id or 0], ""),
@@ -74,6 +84,7 @@ def page(after: int = 0) -> LostObjects:
             version_id=entry.version_id,
             size_bytes=entry.size_bytes,
             has_other_copy=missing.isdisjoint(name for name, _ in entry.bodies()),
+            other_region=region_with(entry),
         )
         for entry in sorted(entries, key=lambda entry: entry.row_id or 0)
     ]

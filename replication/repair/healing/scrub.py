@@ -15,6 +15,7 @@ from django.db.models import Count, Sum
 from django.db.models.functions import Length
 
 from replication.jobs.turns import POLL_SECONDS, Turn
+from replication.log import region_bodies
 from replication.log.bodies import queue_for_healing
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
@@ -219,10 +220,9 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
 
 
 def _has_remote_copy(sha256: str, reading: CheckResult) -> bool:
-    answers = body_requests.fetch_inventories(
-        body_requests.reachable_peers(), [(sha256, _expected_size(sha256, reading))]
-    )
-    return any(answer.present for answer in answers.values())
+    wanted = [(sha256, _expected_size(sha256, reading))]
+    answers = body_requests.fetch_inventories(body_requests.reachable_peers(), wanted)
+    return any(one.present for one in answers.values()) or bool(region_bodies.holders(wanted))
 
 
 def _expected_size(sha256: str, reading: CheckResult) -> int:

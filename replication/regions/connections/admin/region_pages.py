@@ -20,6 +20,7 @@ from replication.regions.connections import region_writes
 from replication.regions.connections.admin.connect_page import VERDICTS
 from replication.regions.connections.connecting import overall_verdict, run_region_test
 from replication.regions.connections.region_writes import PAIRING_KEY_BYTES, new_pairing_key
+from replication.regions.core.node_addresses import AddressState
 from replication.regions.core.region_checks import Verdict
 from replication.regions.core.shares import (
     HOMED,
@@ -31,11 +32,19 @@ from replication.regions.core.shares import (
 )
 from replication.regions.grants.admin import grants_table
 from replication.regions.openings.admin import incoming_context
+from replication.regions.sending import address_file
 from replication.regions.sharing import share_agreements
 from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page, table, truncated_cell
 from rs3gw.storage.models import EndpointCapabilities
 
+ADDRESS_BADGES = {
+    AddressState.IN_USE: ("In use", "ok"),
+    AddressState.SILENT: ("Does not answer", "warn"),
+    AddressState.NOT_REACHED: ("Not reached, not used", "info"),
+    AddressState.BEHIND_ENDPOINT: ("Behind the endpoints", "info"),
+    AddressState.LEFT: ("Its node has left", "info"),
+}
 COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
 PAIRING_FIELDS = ["pairing_key", "has_same_accounts"]
 S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
@@ -179,7 +188,19 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     @admin.display(description="Endpoints")
     def addresses(self, region: ReplicationRegion) -> SafeString | str:
-        return truncated_cell(", ".join(region.endpoints))
+        return truncated_cell(", ".join(address_file.addresses_of(region).usable()))
+
+    @admin.display(description="Seen from this node")
+    def known_addresses(self, region: ReplicationRegion) -> SafeString:
+        rows = [
+            (
+                one.address,
+                "Learnt" if one.is_learnt else "Endpoint",
+                badge(*ADDRESS_BADGES[one.state]),
+            )
+            for one in address_file.addresses_of(region).describe()
+        ]
+        return table(["Address", "Source", "State"], rows, "None yet.")
 
     @admin.display(description="Connection")
     def tested(self, region: ReplicationRegion) -> SafeString | str:
@@ -237,7 +258,7 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
         shown = ["limits", "tested", "checks", "their_shares", "received", "grants"]
-        return [*shown, *(["name", "kind", "home"] if obj else [])]
+        return [*shown, "known_addresses", *(["name", "kind", "home"] if obj else [])]
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Show only the fields for this kind of region."""
@@ -250,7 +271,9 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
         if obj.kind == RegionKind.S3:
             return [common, s3, GRANTS, (test_title, {"fields": ["limits", "tested", "checks"]})]
         sharing = ("What both regions share", {"fields": ["shares", "their_shares", "received"]})
-        return [common, pairing, sharing, GRANTS, (test_title, {"fields": ["tested", "checks"]})]
+        addresses = ("Addresses of its nodes", {"fields": ["known_addresses"]})
+        test = (test_title, {"fields": ["tested", "checks"]})
+        return [common, addresses, pairing, sharing, GRANTS, test]
 
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any

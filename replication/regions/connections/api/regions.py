@@ -22,10 +22,12 @@ from replication.regions.connections.region_writes import (
     S3Options,
     new_pairing_key,
 )
+from replication.regions.core.node_addresses import NodeAddress
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
 from replication.regions.core.region_checks import Check, Verdict, worst_verdict
 from replication.regions.core.shares import ENDPOINTS_MAX
 from replication.regions.pauses import region_pauses
+from replication.regions.sending import address_file
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import (
     Data,
@@ -38,6 +40,11 @@ from rs3gw.storage.models import EndpointCapabilities
 
 CheckSerializer = serializer_of(
     Check, meaning="What it means for replication.", advice="What to do."
+)
+
+
+NodeAddressSerializer = serializer_of(
+    NodeAddress, is_learnt="Whether the region has reported it; the others are its `endpoints`."
 )
 
 
@@ -118,6 +125,7 @@ class RegionSerializer(ModelSerializer):
     has_credentials = serializers.SerializerMethodField()
     last_test = RegionTestSerializer(read_only=True, allow_null=True, default=None)
     capabilities = serializers.SerializerMethodField()
+    addresses = serializers.SerializerMethodField()
 
     class Meta:
         model = ReplicationRegion
@@ -141,6 +149,7 @@ class RegionSerializer(ModelSerializer):
             "home",
             "last_test",
             "capabilities",
+            "addresses",
         ]
         read_only_fields = ["home"]
 
@@ -157,6 +166,12 @@ class RegionSerializer(ModelSerializer):
         """Return what this node has found out about the endpoints of an S3 region."""
         rows = EndpointCapabilities.objects.filter(endpoint__in=region.endpoints)
         return CapabilitiesSerializer(rows.order_by("endpoint"), many=True).data
+
+    @extend_schema_field(NodeAddressSerializer(many=True))
+    def get_addresses(self, region: ReplicationRegion) -> Any:
+        """Return the entered and learnt addresses of a region of nodes, as this node sees them."""
+        found = [] if region.kind == RegionKind.S3 else address_file.addresses_of(region).describe()
+        return NodeAddressSerializer(found, many=True).data
 
     def validate_endpoints(self, endpoints: list[str]) -> list[str]:
         """Check that a region of nodes has addresses of nodes; the service checks URLs of S3."""

@@ -121,12 +121,14 @@ def test_drain_moves_old_versions_in_both_regions(mirrored, earlier):
     assert list(map(read_versions, mirrored)) == [RESTORED] * 2
 
 
-def test_old_versions_are_listed_as_lost_until_their_disk_returns(mirrored, earlier):
+def test_old_versions_are_listed_as_lost_until_their_disk_returns(mirrored, earlier, network):
     us, _ = mirrored
+    network.is_cut = True
     unmount(us.directory / "a")
     check_disks(us)
     assert (read_versions(us), lost_keys(us)) == ([503] * 4, ["history", "key", "lock", "lock"])
     assert us.api("GET", "disks/")["results"][0]["objects_at_risk"] == 4
+    network.is_cut = False
     restore(us, earlier)
     replicate(*mirrored)
     remount(us.directory / "a")
@@ -147,19 +149,20 @@ def test_standby_takes_over_from_region_that_lost_a_disk(mirrored, earlier):
     restore(eu, earlier)
     replicate(eu, us)
     assert read_versions(eu) == RESTORED
-    # The restored versions have brought back the bytes that they share with the old ones.
-    assert read_versions(us) == [500, *RESTORED[1:4], 500, RESTORED[5]]
-    assert lost_keys(us) == ["key", "lock"]
+    assert (read_versions(us), lost_keys(us)) == (RESTORED, [])
 
 
 @pytest.mark.long
-def test_standby_that_lost_a_disk_gets_bytes_back_when_they_are_written_again(mirrored):
+def test_standby_that_lost_a_disk_gets_bytes_back_when_they_are_written_again(mirrored, network):
     us, eu = mirrored
+    network.is_cut = True
     unmount(eu.directory / "a")
     check_disks(eu)
     assert lost_keys(eu) == ["history", "key", "lock", "lock"]
     assert us.put("photos/other", large("locked")) == 200
+    network.is_cut = False
     replicate(us, eu)
+    network.is_cut = True
     assert read_versions(eu) == [503, 503, 503, "photos/locked", "photos/locked"]
 
 
@@ -169,7 +172,8 @@ def test_main_region_and_failover_plan_warn_while_the_standby_lacks_a_disk(mirro
     monkeypatch.setattr(status_socket, "is_role_running", lambda *_: True)
 
     def warnings():
-        check_disks(eu)
+        with eu.entered():
+            disk_probes.check_all()
         with us.entered():
             region_watch.probe_regions()
         state = us.api("GET", "overview")

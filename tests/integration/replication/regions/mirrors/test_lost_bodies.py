@@ -1,0 +1,264 @@
+"""Bodies that a region cannot read come from a paired region, if the two share them."""
+
+import re
+from base64 import b64encode
+from hashlib import md5, sha256
+
+import pytest
+
+from cluster.errors import PeerRefused
+from replication.log import bodies, region_bodies
+from replication.log.core import encrypted_streams
+from replication.log.core.body_spans import Span
+from replication.log.sending import large_transfers, throttling
+from replication.log.transfers.stream_encoding import link_keys
+from replication.models import HealingItem, HealingJob, JobKind
+from replication.regions.lost_bodies import body_reads, body_sources
+from replication.repair.healing import disk_jobs, fetch_and_rebalance, healing_jobs
+from rs3gw.storage.models import InlineBody
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    AP,
+    EU,
+    VERSIONING,
+    findings,
+    mirror,
+    pair,
+)
+from tests.integration.replication.regions.mirrors.test_mirrors_with_disks import (
+    add_disk,
+    check_disks,
+    large,
+    replicate,
+)
+from tests.integration.storage.disks.disk_helpers import run_jobs, unmount
+from tests.property.regions.sites import key_of
+
+pytestmark = pytest.mark.long
+ALICE = key_of("alice")
+TEXT = "".join(map(str, range(8000)))
+SSE = "x-amz-server-side-encryption"
+OWN_KEY = {
+    f"{SSE}-customer-algorithm": "AES256",
+    f"{SSE}-customer-key": b64encode(b"k" * 32).decode(),
+    f"{SSE}-customer-key-md5": b64encode(md5(b"k" * 32).digest()).decode(),
+}
+
+
+@pytest.fixture
+def sites(regions, monkeypatch, settings):
+    settings.RS3GW_SCRUB_TRANQUILITY = 0
+    monkeypatch.setattr(large_transfers, "wake_streams", lambda _: None)
+    for region in regions:
+        add_disk(region, "a")
+    assert regions[0].put("photos") == regions[0].put("photos/key", TEXT) == 200
+    return regions
+
+
+@pytest.fixture
+def mirrored(sites):
+    mirror(*sites, exclude=["private*"])
+    replicate(*sites)
+    return sites
+
+
+def files(region):
+    found = (region.directory / "a").rglob("*")
+    return [path for path in found if re.fullmatch("[0-9a-f]{64}", path.name)]
+
+
+def rot(region):
+    for path in files(region):
+        with path.open("r+b") as file:
+            file.seek(1000)
+            file.write(b"rotten")
+
+
+def heal(region):
+    with region.entered():
+        for _ in range(3):
+            healing_jobs.heal_round()
+
+
+def add_rule(region, bucket, **options):
+    region.api("POST", "rules/", {"name": bucket, "bucket": bucket, "region": EU, **options})
+
+
+def ask_by_hash(caller, server, text, query=""):
+    """Return what a region answers to a request for the body with this text."""
+    span = Span(sha256(text.encode()).hexdigest(), len(text), 0, len(text))
+    with caller.entered():
+        client = next(body_sources.nodes_to_try(server.region))
+        with client.open_stream(f"{region_bodies.PATH}?spans={span.name}{query}") as stream:
+            keys = link_keys(server.region)
+            chunks = encrypted_streams.decode(stream, about=span.name, keys=keys, needs_key=True)
+            return b"".join(chunks).decode()
+
+
+def write_each_kind(region):
+    """Return the key, query, headers and text of a read of each kind of object."""
+    assert region.put("photos", VERSIONING, {"versioning": ""}) == 200
+    assert region.put("photos/key", TEXT * 70) == 200
+    for key, headers in (("sse", {SSE: "AES256"}), ("own-key", OWN_KEY)):
+        assert region.s3(ALICE, "PUT", f"/photos/{key}", body=TEXT, headers=headers).status == 200
+    begun = region.s3(ALICE, "POST", "/photos/parts", {"uploads": ""}).body.decode()
+    upload, part = {"uploadId": re.search("<UploadId>(.*?)<", begun)[1]}, large("part")
+    assert region.put("photos/parts", part, upload | {"partNumber": "1"}) == 200
+    listed = f"<Part><PartNumber>1</PartNumber><ETag>{md5(part.encode()).hexdigest()}</ETag></Part>"
+    listed = f"<CompleteMultipartUpload>{listed}</CompleteMultipartUpload>"
+    assert region.s3(ALICE, "POST", "/photos/parts", upload, body=listed).status == 200
+    return [
+        ("key", {}, {}, TEXT * 70),
+        ("key", {}, {"range": "bytes=5-1500000"}, (TEXT * 70)[5:1500001]),
+        ("key", {"versionId": "null"}, {}, TEXT),
+        ("sse", {}, {"range": "bytes=900-1099"}, TEXT[900:1100]),
+        ("own-key", {}, OWN_KEY, TEXT),
+        ("parts", {}, {}, part),
+    ]
+
+
+def failing(region, reads):
+    return [
+        key
+        for key, query, headers, text in reads
+        if region.s3(ALICE, "GET", f"/photos/{key}", query, headers=headers).body != text.encode()
+    ]
+
+
+def test_rotten_files_are_read_from_the_other_region_and_repaired(mirrored, network):
+    reads = write_each_kind(mirrored[0])
+    replicate(*mirrored)
+    for region in mirrored:
+        network.is_cut = False
+        rot(region)
+        assert failing(region, reads) == []
+        heal(region)
+        network.is_cut = True
+        assert failing(region, reads) == []
+        assert "readable" not in findings(region)
+
+
+def test_only_disk_is_refilled_by_a_job_in_both_directions(mirrored, network):
+    reads = write_each_kind(mirrored[0])
+    replicate(*mirrored)
+    for region, other in (mirrored, mirrored[::-1]):
+        network.is_cut = False
+        unmount(region.directory / "a")
+        check_disks(region)
+        assert failing(region, reads) == []
+        assert "5 objects are unreadable here" in findings(region)
+        lost = region.api("GET", "disks/lost-objects/")["results"]
+        assert [one["other_region"] for one in lost] == [other.region] * 5
+        with region.entered():
+            disk_jobs.replace(str(region.directory / "a"))
+            run_jobs()
+            job = HealingJob.objects.get(kind=JobKind.REFILL)
+        assert (job.moved_bodies, job.done_bodies, job.total_bodies) == (5, 5, 5)
+        network.is_cut = True
+        assert failing(region, reads) == []
+
+
+def test_scrub_repairs_both_ends_of_an_ordinary_rule(sites, network):
+    add_rule(sites[0], "photos", destination_bucket="copies")
+    assert sites[0].put("photos/small", "small") == 200
+    replicate(*sites)
+    for region, bucket in zip(sites, ("photos", "copies"), strict=True):
+        network.is_cut = False
+        rot(region)
+        with region.entered():
+            InlineBody.objects.update(data=b"wrong")
+            healing_jobs.start_scrub("a test")
+            healing_jobs.scrub_round()
+        heal(region)
+        network.is_cut = True
+        assert [region.get(f"{bucket}/{key}") for key in ("key", "small")] == [TEXT, "small"]
+
+
+def test_missing_file_can_be_copied_and_read_in_a_small_range(mirrored, monkeypatch):
+    us, _ = mirrored
+    monkeypatch.setattr(body_reads, "EXTRA_BYTES_MAX", 0)
+    files(us)[0].unlink()
+    for key, headers in (("same", {}), ("encrypted", {SSE: "AES256"})):
+        source = {"x-amz-copy-source": "/photos/key"}
+        assert us.s3(ALICE, "PUT", f"/photos/{key}", headers=headers | source).status == 200
+        assert failing(us, [(key, {}, {"range": "bytes=7-9"}, "789")]) == []
+
+
+def test_body_that_both_regions_lack_costs_one_request(mirrored, network):
+    for region in mirrored:
+        rot(region)
+    before = network.requests
+    assert (mirrored[0].get("photos/key"), network.requests - before) == (500, 1)
+
+
+def test_body_that_was_given_up_is_fetched_when_the_region_returns(mirrored, network):
+    us, _ = mirrored
+    rot(us)
+    network.is_cut = True
+    assert us.get("photos/key") == 503
+    heal(us)
+    with us.entered():
+        assert HealingItem.objects.update(attempts=fetch_and_rebalance.ATTEMPTS_MAX)
+    network.is_cut = False
+    heal(us)
+    network.is_cut = True
+    assert us.get("photos/key") == TEXT
+
+
+def test_wrong_bytes_are_neither_served_nor_stored(mirrored, monkeypatch):
+    us, _ = mirrored
+    read = bodies.read_body_range
+
+    def read_wrongly(*span, asks_regions=True):
+        return read(*span) if asks_regions else iter([b"x" * span[3]])
+
+    monkeypatch.setattr(bodies, "read_body_range", read_wrongly)
+    files(us)[0].unlink()
+    assert us.get("photos/key") == 500
+    assert us.s3(ALICE, "GET", "/photos/key", headers={"range": "bytes=0-9"}).status == 500
+    heal(us)
+    assert files(us) == []
+
+
+def test_region_of_an_earlier_release_serves_nothing(mirrored, monkeypatch):
+    monkeypatch.setattr(region_bodies, "PATH", "/_cluster/unknown")
+    rot(mirrored[0])
+    assert mirrored[0].get("photos/key") == 500
+
+
+def test_mirror_serves_only_its_own_buckets_to_its_own_region(mirrored, new_region):
+    us, eu = mirrored
+    pair(us, ap := new_region(AP))
+    for region in mirrored:
+        assert region.put("private") == region.put("private/key", large(region.region)) == 200
+    # Naming the hash of a private object in a write of its own gives a region no access.
+    assert us.put("photos/same-hash", large(EU)) == 200
+    replicate(us, eu)
+    assert (ask_by_hash(eu, us, TEXT), ask_by_hash(ap, us, TEXT)) == (TEXT, "")
+    assert ask_by_hash(eu, us, large(us.region)) == ask_by_hash(us, eu, large(EU)) == ""
+    us.api("POST", f"mirrors/{EU}/leave-out", {"bucket": "photos"})
+    assert ask_by_hash(eu, us, TEXT) == ""
+
+
+def test_rule_serves_nothing_that_it_withholds_or_transforms(sites, network):
+    us, eu = sites
+    assert us.put("logs") == us.put("logs/key", large("log")) == 200
+    assert us.put("photos/public/key", large("public")) == 200
+    add_rule(us, "photos", filter={"prefix": "public/"})
+    add_rule(us, "logs", transforms=[{"kind": "recompress", "encoding": "gzip"}])
+    answers = [ask_by_hash(eu, us, text) for text in (large("public"), TEXT, large("log"))]
+    assert answers == [large("public"), "", ""]
+    rot(us)
+    before = network.requests
+    assert (us.get("photos/key"), network.requests) == (500, before)
+
+
+def test_bandwidth_limit_holds_back_jobs_but_not_clients(mirrored, monkeypatch):
+    us, eu = mirrored
+    monkeypatch.setattr(throttling, "meter", throttling.Meter())
+    text = TEXT * 30
+    assert us.put("photos/large", text) == 200
+    us.api("PUT", "bandwidth", {"scope": "region", "name": EU, "bytes_per_second": 1024})
+    assert ask_by_hash(eu, us, text, "&paced=1") == text
+    with pytest.raises(PeerRefused, match="bandwidth limit"):
+        ask_by_hash(eu, us, text, "&paced=1")
+    assert ask_by_hash(eu, us, text) == text
