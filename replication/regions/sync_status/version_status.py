@@ -168,11 +168,11 @@ def _may_lack(counted: _Counted, rule: Rule, entry: Entry) -> bool:
 def _has_receipt_without_lane(counted: _Counted, rule: Rule, entry: Entry) -> bool:
     """Return whether a region has counted or returned a version whose writer has no lanes."""
     writer = entry.actor & ~SHARD_MASK
-    if counted.receipt is None or writer in _writers.get() or entry.hlc < rule.since_hlc:
+    if counted.receipt is None or writer in _writers.get():
         return False
     stamp = Stamp(entry.actor, entry.seq, entry.hlc)
     has_returned = rule.is_mirror and region_identity.load_own().has_lost(stamp)
-    return has_returned or writer in counted.receipt.retired
+    return has_returned or (writer in counted.receipt.retired and entry.hlc >= rule.since_hlc)
 
 
 def _read_misplaced_copy_rules() -> frozenset[str]:

@@ -17,6 +17,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     Region,
     mirror,
     pair,
+    repair,
     work,
 )
 from tests.property.regions.sites import key_of
@@ -132,6 +133,17 @@ def test_region_of_an_ordinary_rule_is_rebuilt_and_paired_again(regions, network
     work(survivor, rebuilt)
     expected = (ALL - {"copied"}, "old") if lost == EU else (set(), 404)
     assert (claims(survivor), rebuilt.get("books/a")) == expected
+
+
+def test_rebuilt_main_region_counts_only_after_its_refill(mirrored, network, tmp_path):
+    _, eu = mirrored
+    network.sites[US] = us = Region(US, tmp_path / "new", connection.connection).set_up()
+    promote(eu, force=True)
+    us.api("POST", "mirrors/join", {"token": eu.api("POST", "mirrors/invite")["token"]})
+    assert claims(eu) == set()
+    repair(us, eu, rounds=4)
+    assert fail_over(eu, us)["main_site"] == US
+    assert claims(us) == ALL
 
 
 def test_standby_without_its_main_region_shows_only_what_was_reported_complete(mirrored, network):
