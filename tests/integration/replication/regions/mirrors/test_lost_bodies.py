@@ -252,6 +252,17 @@ def test_rule_serves_nothing_that_it_withholds_or_transforms(sites, network):
     assert (us.get("photos/key"), network.requests) == (500, before)
 
 
+def test_object_whose_tag_no_longer_matches_is_not_served(sites):
+    us, eu = sites
+    add_rule(us, "photos", filter={"tags": {"copy": "yes"}})
+    for value, expected in (("yes", TEXT), ("no", "")):
+        tags = (
+            f"<Tagging><TagSet><Tag><Key>copy</Key><Value>{value}</Value></Tag></TagSet></Tagging>"
+        )
+        assert us.put("photos/key", tags, {"tagging": ""}) == 200
+        assert ask_by_hash(eu, us, TEXT) == expected
+
+
 def test_bandwidth_limit_holds_back_jobs_but_not_clients(mirrored, monkeypatch):
     us, eu = mirrored
     monkeypatch.setattr(throttling, "meter", throttling.Meter())
