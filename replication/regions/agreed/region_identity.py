@@ -15,7 +15,7 @@ from replication.log.visibility.promise_table import FEATURE
 from replication.log.writes.register_writes import put_register
 from replication.log.writes.write_modes import wait_for_members
 from replication.models import AppliedActor, Register
-from replication.regions.core.identity import ALL, Identity
+from replication.regions.core.region_life import ALL, Identity
 from rs3gw.common import cache, clock, hlc, identity
 from rs3gw.storage import clock_shards, commit
 from rs3gw.storage.models import ObjectVersion
