@@ -83,5 +83,6 @@ urlpatterns = [
     *grants.urlpatterns,
     *mirrors.urlpatterns,
     *held_changes.urlpatterns,
+    *held_deletes.urlpatterns,
     *router.urls,
 ]

@@ -47,6 +47,7 @@ TASK_MODULES = [
     "replication.clocks.tasks",
     "replication.regions.failover.tasks",
     "replication.regions.mirrors.tasks",
+    "replication.regions.delete_undo.tasks",
     "replication.regions.tasks",
     "replication.repair.catch_up",
     "replication.tasks",

@@ -28,6 +28,7 @@ TONES = {
     BucketState.DELETED: "off",
     BucketState.DELETE_CONFLICT: "warn",
     BucketState.RENAMED: "warn",
+    BucketState.INTERNAL: "off",
 }
 
 

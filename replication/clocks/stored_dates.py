@@ -29,7 +29,17 @@ NUMBER_COLUMNS = {
     "replication.StorageClass": ("counted_ms",),
 }
 # These lie ahead on purpose.
-DEADLINES = frozenset({"ends_at", "expire_date", "expires_at", "force_until", "lifted_until"})
+DEADLINES = frozenset(
+    {
+        "ends_at",
+        "expire_date",
+        "expires_at",
+        "force_until",
+        "kept_until",
+        "lifted_until",
+        "work_due",
+    }
+)
 # A token keeps its lifetime.
 TOKENS = ("cluster.JoinToken", "people.ApiToken", "replication.PairingInvite")
 # A chart has one row for each time, so these are deleted.

@@ -65,6 +65,8 @@ COPIED = "copied"
 PLACED = "placed"
 # Key of a payload: a copy job sends the version although the copy's bucket was deleted with it.
 REFILLS = "refills"
+# Key of a payload: this is no change, but a deleted version that the receiver is to write again.
+RESTORES = "restores"
 # Key of a payload: a mirror sends this change of a bucket. The receiver's gate checks that.
 MIRRORED = "mirrored"
 # Key of a payload: time and text of the last values that a protective setting had at its sender.

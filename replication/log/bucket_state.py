@@ -35,6 +35,7 @@ from rs3gw.common.database import fetch_all, fetch_one
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import bucket_rows, commit
 from rs3gw.storage import selectors as storage_selectors
+from rs3gw.storage.core.bucket_name_rules import INTERNAL_BUCKET
 from rs3gw.storage.core.objects import NULL_VERSION
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket, BucketState
@@ -87,7 +88,7 @@ class ResolvedBucket:
 def apply_create(*, name: str, incarnation: str, owner: str, region: str, stamp: Stamp) -> Bucket:
     """Apply the creation of a bucket on any node; return its home row."""
     row = _find_generation_or_lock_name(name, incarnation)
-    if row is None and stamp.seq and _is_unused_name(name, incarnation):
+    if row is None and stamp.seq and name != INTERNAL_BUCKET and _is_unused_name(name, incarnation):
         return _insert_first_generation(name, incarnation, owner, region, stamp)
     if row is None:
         _insert_generation(name, incarnation, owner, region, stamp)
@@ -339,6 +340,9 @@ def _merge_into_primary_row(family: BucketFamily, rows: Mapping[str, Bucket]) ->
             bucket_rows.move_versions(rows[incarnation], home, but=family.seen)
     is_alive = not home.delete_hlc
     if not is_alive and not bucket_rows.has_objects_beyond_clock(home, family.seen):
+        if bucket_rows.live_versions(home).exists() and home.region != settings.RS3GW_REGION:
+            # The row of a deleted copy is never cleaned up, and would keep these bodies.
+            bucket_rows.purge_versions(home, family.seen)
         return False
     if family.seen:
         bucket_rows.purge_versions(home, family.seen)

@@ -23,6 +23,9 @@ class Gate(Protocol):
     def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
         """Return an event as it may be applied here, before the transaction."""
 
+    def restore(self, events: Sequence[ReplicationEvent]) -> tuple[Events, list[ItemResult]]:
+        """Write back the versions of undone deletes; return the other events, and the results."""
+
     def hold_deletes(self, events: Sequence[ReplicationEvent]) -> tuple[Events, Events]:
         """Return the events to apply now, and the deletes that wait for a decision."""
 

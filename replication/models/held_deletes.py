@@ -10,6 +10,8 @@ class HoldState(models.TextChoices):
     HELD = "held", "Held for a decision"
     RELEASED = "released", "Released"
     REJECTED = "rejected", "Rejected"
+    KEPT = "kept", "Can be undone"
+    UNDOING = "undoing", "Being undone"
 
 
 class DeleteHold(models.Model):
@@ -18,13 +20,16 @@ class DeleteHold(models.Model):
     Only that node uses the counters of a window. If it holds deletes back, every node of the region
     gets the row, through two registers of its name: one for what is held, one for the decision.
     `decision` is what an operator asked for and the node has not done yet.
+
+    A row without a node shows a wave of deletes that have taken effect, and can be undone; see
+    `replication.regions.delete_undo`.
     """
 
     name = models.CharField(max_length=255, unique=True)
     node_id = models.CharField("held by", max_length=63)
     region = models.CharField("other region", max_length=63)
     is_outgoing = models.BooleanField("sent there", default=False)
-    bucket = models.CharField(max_length=63)
+    bucket = models.CharField(max_length=63, db_index=True)
     state = models.CharField(
         max_length=8, choices=HoldState.choices, default=HoldState.COUNTING, db_index=True
     )
@@ -37,6 +42,12 @@ class DeleteHold(models.Model):
     decision = models.CharField(max_length=8, blank=True, default="")
     decided_by = models.CharField(max_length=150, blank=True, default="")
     decided_at = models.DateTimeField(null=True, blank=True)
+    kept_bytes = models.BigIntegerField(default=0, db_default=0)
+    kept_until = models.DateTimeField(null=True, blank=True)
+    is_bucket_deleted = models.BooleanField("bucket deleted", default=False, db_default=False)
+    undone = models.BigIntegerField(default=0, db_default=0)
+    problem = models.TextField(blank=True, default="", db_default="")
+    work_due = models.DateTimeField(null=True, blank=True, db_index=True)
 
     class Meta:
         verbose_name = "hold of deletes"
@@ -45,6 +56,10 @@ class DeleteHold(models.Model):
 
     def __str__(self) -> str:
         return f"{self.bucket}, {'to' if self.is_outgoing else 'from'} {self.region}"
+
+    @property
+    def is_wave(self) -> bool:
+        return not self.node_id
 
 
 class HeldDelete(models.Model):

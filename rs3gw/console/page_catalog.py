@@ -201,8 +201,8 @@ CHAPTERS = {
         Page(
             "Held deletes",
             "admin:replication_deletehold_changelist",
-            "Deletes from another region that exceed the safety limit.",
-            keywords="approve guard",
+            "Deletes from another region that you can undo, or that wait for you.",
+            keywords="approve guard undo deleted",
         ),
         Page(
             "Held changes",

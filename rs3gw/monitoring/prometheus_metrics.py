@@ -21,6 +21,7 @@ from replication.log.status import failures, rpo_targets
 from replication.log.status import selectors as replication
 from replication.log.writes import member_backlog
 from replication.models import StorageClass
+from replication.regions.delete_undo import wave_registers
 from replication.regions.failover import drills
 from replication.repair.healing import body_health
 from rs3gw.alerts.measuring import failing_channels
@@ -274,6 +275,11 @@ def _maintenance_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator
         "rs3gw_held_deletes",
         "Deletes of other regions that wait for a decision.",
         failures.held_deletes(),
+    )
+    yield _gauge(
+        "rs3gw_kept_deletes_bytes",
+        "Size of the deleted objects that this region keeps for an undo.",
+        wave_registers.kept_bytes(),
     )
     yield _gauge(
         "rs3gw_replication_targets_missed",

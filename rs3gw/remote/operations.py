@@ -172,8 +172,32 @@ OPERATIONS: Sequence[Operation] = (
     ),
     *_post_operations("held-changes", "/api/held-changes/{change_id}/", {
         "approve": "Let a weaker setting or a bucket's deletion take effect here.",
-        "reject": "Keep the bucket as it is here.",
+        "reject": "Keep the bucket as it is here, or bring back a deleted one.",
     }),
+    Operation(
+        "held-deletes", "GET", "/api/held-deletes/", "List deletes that are held or can be undone.",
+        takes="bucket state",
+        columns="name state held kept_bytes kept_until undone problem",
+    ),
+    Operation(
+        "held-deletes undo", "POST", "/api/held-deletes/{name}/reject/",
+        "Bring back what the deletes have removed, in both regions.",
+        takes="into",
+    ),
+    *_post_operations("held-deletes", "/api/held-deletes/{name}/", {
+        "usual": "Say that so many deletes are usual in this bucket.",
+        "release": "Delete the objects for good.",
+    }),
+    Operation(
+        "held-deletes use-undo", "PUT", _MIRROR + "/deletes",
+        "Let a mirror's deletes take effect at once, and keep what they remove.",
+        fixed={"can_undo": True},
+    ),
+    Operation(
+        "held-deletes use-approval", "PUT", _MIRROR + "/deletes",
+        "Let many deletes of a mirror wait for approval.",
+        fixed={"can_undo": False},
+    ),
     Operation(
         "grants", "GET", "/api/grants/", "List the regions that accounts may replicate to.",
         takes="region account",

@@ -87,8 +87,8 @@ def move_versions(source: Bucket, target: Bucket, *, but: VectorClock) -> None:
     MultipartUpload.objects.filter(bucket=source).update(bucket=target)
     if not _has_values_beyond_clock(source, but):
         return
-    moving = ObjectVersion.objects.filter(bucket=source).exclude(_covered_by_clock(but))
-    stays = ObjectVersion.objects.filter(_covered_by_clock(but), bucket=source).exists()
+    moving = ObjectVersion.objects.filter(bucket=source).exclude(covered_by_clock(but))
+    stays = ObjectVersion.objects.filter(covered_by_clock(but), bucket=source).exists()
     if not stays and not ObjectVersion.objects.filter(bucket=target).exists():
         moving.update(**rows.fields_for_bucket_move(source.pk, target.pk))
         ConflictRecord.objects.filter(bucket=source).update(bucket=target)
@@ -114,12 +114,12 @@ def _has_values_beyond_clock(bucket: Bucket, seen: VectorClock) -> bool:
             return True
         actor = dot[0] - 1
     others = ObjectVersion.objects.filter(bucket=bucket).exclude(state=ObjectState.TOMBSTONE)
-    return others.exclude(_covered_by_clock(seen)).exists()
+    return others.exclude(covered_by_clock(seen)).exists()
 
 
 def has_objects_beyond_clock(bucket: Bucket, seen: VectorClock) -> bool:
     """Return whether a bucket holds an object that `seen` does not cover."""
-    return live_versions(bucket).exclude(_covered_by_clock(seen)).exists()
+    return live_versions(bucket).exclude(covered_by_clock(seen)).exists()
 
 
 def live_versions(bucket: Bucket) -> QuerySet[ObjectVersion]:
@@ -128,7 +128,7 @@ def live_versions(bucket: Bucket) -> QuerySet[ObjectVersion]:
     return listed.filter(state=ObjectState.LIVE)
 
 
-def _covered_by_clock(seen: VectorClock) -> Q:
+def covered_by_clock(seen: VectorClock) -> Q:
     covered = Q(pk__in=[])
     for actor, seq in seen.items():
         # The sum keeps the planner from reading this writer's rows in all other buckets.
@@ -138,7 +138,7 @@ def _covered_by_clock(seen: VectorClock) -> Q:
 
 def purge_versions(bucket: Bucket, seen: VectorClock) -> None:
     """Remove the versions that the deletes of a bucket had seen."""
-    covered = ObjectVersion.objects.filter(_covered_by_clock(seen), bucket=bucket)
+    covered = ObjectVersion.objects.filter(covered_by_clock(seen), bucket=bucket)
     count = covered[: PURGE_ROWS + 1].count()
     if count > PURGE_ROWS:
         short_transactions.prepare_first(partial(_purge_in_steps, bucket.incarnation, seen))
@@ -151,7 +151,7 @@ def _purge_in_steps(incarnation: UUID, seen: VectorClock) -> int:
     bucket = Bucket.objects.filter(incarnation=incarnation).first()
     if bucket is None:
         return 0
-    covered = ObjectVersion.objects.filter(_covered_by_clock(seen), bucket=bucket)
+    covered = ObjectVersion.objects.filter(covered_by_clock(seen), bucket=bucket)
     ids = sorted(covered.values_list("pk", flat=True))
 
     def purge(start: int) -> None:

@@ -24,6 +24,7 @@ class BucketState(models.TextChoices):
     DELETED = "deleted", "Deleted"
     DELETE_CONFLICT = "delete_conflict", "Deleted elsewhere while in use here"
     RENAMED = "renamed", "Hidden: another owner holds its name"
+    INTERNAL = "internal", "Internal"
 
 
 class BucketQuerySet(models.QuerySet["Bucket"]):

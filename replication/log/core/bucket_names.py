@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage.core.bucket_name_rules import INTERNAL_BUCKET
 from rs3gw.storage.core.siblings import Stamp
 
 CONFLICT_SUFFIX_CHARS = 6
@@ -31,6 +32,7 @@ class FamilyState(StrEnum):
     DELETED = "deleted"
     DELETE_CONFLICT = "delete_conflict"
     RENAMED = "renamed"
+    INTERNAL = "internal"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -169,6 +171,8 @@ def _build_family(
     if holders and not any(generation.incarnation in first for generation in holders):
         standing = FamilyState.RENAMED
         name = conflict_name(name, home.incarnation)
+    elif holders and name == INTERNAL_BUCKET:
+        standing = FamilyState.INTERNAL
     elif holders:
         is_alive = not holders[0].deleted_hlc
         standing = FamilyState.LIVE if is_alive else FamilyState.DELETE_CONFLICT

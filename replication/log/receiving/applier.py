@@ -240,6 +240,8 @@ def _validate_events(
         else:
             refused[event.actor, event.seq] = result
     if gate is not None:
+        accepted, restored = gate.restore(accepted)
+        refused |= {(result.actor, result.seq): result for result in restored}
         accepted, held_deletes = gate.hold_deletes(accepted)
         for held in held_deletes:
             # This delete waits for a decision here; the sender has delivered it.

@@ -29,6 +29,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.models.jobs import SAMPLE_MAX
+from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.copying import (
     copy_removal,
     coverage,
@@ -334,11 +335,20 @@ def _repair(
         bucket=selection.bucket, is_latest=True, state=ObjectState.LIVE
     )
     # A bucket that suddenly shows nothing has more likely lost its index than been emptied.
-    if items and not live.exists():
+    if items and not live.exists() and not _may_empty_copy(selection):
         name, region = selection.bucket.name, turn.job.region
         turn.set_error(EMPTY_SOURCE_ERROR.format(bucket=name, count=len(items), region=region))
         return repaired, failed
     return repaired + copy_removal.resend_deletes(selection, items), failed
+
+
+def _may_empty_copy(selection: Selection) -> bool:
+    """A mirror's standby keeps or holds what is deleted, and nobody can delete it there."""
+    rule = selection.ranked[0]
+    mirror = mirror_terms.active_mirror_with(rule.region) if rule.is_mirror else None
+    if mirror is None or lost_changes.is_refilling_here(mirror):
+        return False
+    return mirror_terms.roles(mirror).is_main
 
 
 def _with_refill_flag(parcel: OutgoingEvent) -> OutgoingEvent:

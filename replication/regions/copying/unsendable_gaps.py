@@ -110,7 +110,8 @@ def _unselected_items(
     if not (through and others):
         return
     kept_before = max(bucket_past.original_deletions(selection.bucket), default=0)
-    has_holds = DeleteHold.objects.filter(bucket=rule.bucket, region=job.region).exists()
+    holds = DeleteHold.objects.filter(bucket=rule.bucket, region=job.region)
+    has_holds = holds.exclude(node_id="").exists()
     for entry in page.entries:
         if is_removed(entry.placing) or entry.as_written().actor not in others:
             continue

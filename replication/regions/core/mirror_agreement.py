@@ -11,6 +11,7 @@ from itertools import takewhile
 from typing import Any
 
 from replication.regions.core.drill_names import DRILL_PREFIX
+from rs3gw.storage.core.bucket_name_rules import INTERNAL_BUCKET
 
 # Registers with the offer that is not accepted yet, by the other region.
 OFFER_SCOPE = "mirror-offer"
@@ -36,7 +37,8 @@ class Terms:
     since_ms: int = 0
 
     def covers(self, bucket_name: str) -> bool:
-        if bucket_name.startswith(DRILL_PREFIX) or _matches_any_pattern(bucket_name, self.exclude):
+        is_special = bucket_name == INTERNAL_BUCKET or bucket_name.startswith(DRILL_PREFIX)
+        if is_special or _matches_any_pattern(bucket_name, self.exclude):
             return False
         return not self.include or _matches_any_pattern(bucket_name, self.include)
 

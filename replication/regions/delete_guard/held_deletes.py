@@ -37,6 +37,8 @@ from replication.models import (
 from replication.regions.agreed import own_people
 from replication.regions.delete_guard import core, delete_counts
 from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
+from replication.regions.delete_undo import answers
+from replication.regions.delete_undo.core.waves import Action
 from replication.regions.kept_back import bucket_past, marking
 from rs3gw.common import clock, identity, process_state
 from rs3gw.storage import (
@@ -61,12 +63,21 @@ _marked_through: dict[int, int] = process_state.resettable({})
 
 
 def release_deletes(hold: DeleteHold, *, author: str) -> None:
+    if hold.is_wave:
+        answers.give(hold.name, Action.RELEASE, author=author)
+        return
     if not hold.is_outgoing and (bucket := selectors.find_bucket(hold.bucket)):
         own_people.require("release held deletes", bucket)
     _record_decision(hold, HoldState.RELEASED, author)
 
 
-def reject_deletes(hold: DeleteHold, *, author: str) -> None:
+def reject_deletes(hold: DeleteHold, *, author: str, into: str = "") -> None:
+    """Keep the objects or bring them back; those of a wave can go `into` another bucket."""
+    if hold.is_wave:
+        answers.give(hold.name, Action.UNDO, author=author, into=into)
+        return
+    if into:
+        raise ControlError("These objects are still in their bucket. Leave out the other bucket.")
     _record_decision(hold, HoldState.REJECTED, author)
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from django.conf import settings
-from django.db.models import Count
+from django.db.models import Count, QuerySet
 
 from replication.models import DeleteHold, HoldState, JobState, SiteReport
 from replication.regions.agreed import mirror_terms, pairing_keys
@@ -32,6 +32,7 @@ from replication.regions.failover.core import (
     is_mirror_name,
     parse,
 )
+from replication.regions.standby import held_changes
 from replication.regions.sync_status import remote_copies
 from replication.repair.healing import body_health, unreadable_bodies
 from rs3gw.common import clock
@@ -263,11 +264,31 @@ def _is_outside_mirror(report: BucketReport, name: str, inventory: Inventory) ->
     return not (report.is_mirrored or is_mirror_name(name) or name in inventory.mirrored)
 
 
+def _held_deletes(region: str) -> QuerySet[DeleteHold]:
+    held = DeleteHold.objects.filter(region=region, state=HoldState.HELD, is_outgoing=False)
+    return held.exclude(node_id="")
+
+
+def _notes_on_held_deletes(region: str) -> Iterator[str]:
+    if count := sum(_held_deletes(region).values_list("held", flat=True)):
+        yield (
+            f"Deletes from {region} are held here ({count:,}). Their objects will be back after "
+            "a fail-over, unless you release the deletes first."
+        )
+    changes = [one for one in held_changes.awaiting_approval() if one.region == region]
+    if names := [one.bucket for one in changes if one.kind == held_changes.DELETION]:
+        yield (
+            f"Deleted buckets, such as {names[0]}, will be back after a fail-over, unless you "
+            "approve their deletion first."
+        )
+
+
 def _plan_notes(
     region: str, rows: Sequence[FailoverBucket], summary: RegionSummary, *, has_mirror: bool
 ) -> Iterator[str]:
     if left_out := [row.bucket for row in rows if row.is_left_out or (has_mirror and row.unfit)]:
         yield f"A fail-over leaves out: {', '.join(left_out)}."
+    yield from _notes_on_held_deletes(region)
     if body_health.has_objects_at_risk():
         yield (
             "This region has lost copies of some objects, which may be unreadable after a "
@@ -410,7 +431,7 @@ def _bucket_row(
         unfit = f"Its main region is {bucket.writes_held_for}."
     row = _row_from_reports(region, here, there, report_age_seconds)
     notes = list(row.notes)
-    if DeleteHold.objects.filter(bucket=name, region=region, state=HoldState.HELD).exists():
+    if _held_deletes(region).filter(bucket=name).exists():
         notes.append(f"Deletes from {region} wait for approval here.")
     conflicts = 0
     if decision and bucket:

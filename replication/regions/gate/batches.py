@@ -8,7 +8,7 @@ from uuid import UUID
 
 from django.conf import settings
 
-from replication.core.events import MIRRORED, REGISTER_KINDS, EventKind, ReplicationEvent
+from replication.core.events import MIRRORED, REGISTER_KINDS, RESTORES, EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.core.local_only_changes import local_only_reason
 from replication.log import bucket_state, entry_conversion
@@ -23,6 +23,8 @@ from replication.regions.agreed import (
     secrets_between_regions,
 )
 from replication.regions.delete_guard import delete_counts
+from replication.regions.delete_undo import deleted_buckets, restoring
+from replication.regions.delete_undo.arriving_deletes import Keeper
 from replication.regions.gate import (
     change_rights,
     destination_buckets,
@@ -36,7 +38,7 @@ from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.kept_back import delete_notices, marking
 from replication.regions.refusals import services as refusals
-from replication.regions.standby import held_changes
+from replication.regions.standby import held_changes, held_locks
 from rs3gw.common.errors import SealError
 from rs3gw.storage import selectors
 from rs3gw.storage.core.siblings import Dot
@@ -44,6 +46,7 @@ from rs3gw.storage.models import Bucket
 
 # A batch from outside may have anything in the place of a record or a payload.
 _MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
+_NOT_KEPT = "what it deletes cannot be kept for an undo just now"
 
 
 class Gate:
@@ -65,6 +68,10 @@ class Gate:
         self._created: list[tuple[Bucket, ReplicationEvent]] = []
         # Deletes and overwrites whose versions stay here.
         self._kept: list[ReplicationEvent] = []
+        self._keeper = Keeper(self._mirror)
+        self._inline_bodies = batch.inline_bodies
+        self._deletions: list[ReplicationEvent] = []
+        self._held_locks: dict[Dot, tuple[Bucket, ReplicationEvent]] = {}
 
     def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
         try:
@@ -83,10 +90,19 @@ class Gate:
         except _MALFORMED as error:
             return self._result(event, Refusal("parked", Cause.MALFORMED, repr(error)))
 
+    def restore(
+        self, events: Sequence[ReplicationEvent]
+    ) -> tuple[list[ReplicationEvent], list[ItemResult]]:
+        kept = [event for event in events if RESTORES in event.payload]
+        if not kept:
+            return list(events), []
+        others = [event for event in events if RESTORES not in event.payload]
+        return others, restoring.restore_events(self._mirror, kept, self._inline_bodies)
+
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
-        theirs = [event for event in events if not lost_changes.is_trusted(self._mirror, event)]
+        theirs = [event for event in limited if not lost_changes.is_trusted(self._mirror, event)]
         _, held = delete_counts.split_held_deletes(theirs, self._region)
         self._kept += held
         held_dots = {(event.actor, event.seq) for event in held}
@@ -94,11 +110,29 @@ class Gate:
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
         checked = lock_and_history_checks.check_change(event, bucket)
-        if not isinstance(checked, Refusal):
-            return checked
-        if checked.cause == Cause.LOCKED:
+        if isinstance(checked, Refusal) and checked.cause == Cause.LOCKED:
             self._kept.append(event)
-        return self._result(event, checked)
+            checked = self._hold_end_of_lock(event, bucket) or checked
+        if isinstance(checked, Refusal):
+            return self._result(event, checked)
+        if not self._keeper.keep(checked, bucket):
+            return self._result(event, Refusal("retry", Cause.BODY_MISSING, _NOT_KEPT))
+        return checked
+
+    def _hold_end_of_lock(
+        self, event: ReplicationEvent, bucket: Bucket
+    ) -> ReplicationEvent | Refusal | None:
+        """Let an admin here decide about a lock that clients can end only in the other region."""
+        if not lock_and_history_checks.can_be_approved(event, bucket):
+            return None
+        if held_locks.is_approved(bucket, event):
+            return event
+        mirror = self._mirror
+        is_standby = mirror is not None and bucket.writes_held_for == mirror.region
+        if not is_standby or not held_locks.has_room():
+            return None
+        self._held_locks[event.actor, event.seq] = bucket, event
+        return Refusal("superseded")
 
     def protect_setting(self, event: ReplicationEvent) -> ItemResult | None:
         dot = event.actor, event.seq
@@ -118,8 +152,9 @@ class Gate:
         marking.mark_versions(self._kept)
         for event, description in self._held.values():
             held_changes.hold_for_approval(event, region=self._region, description=description)
-        for continued, event in self._created:
-            held_changes.record_creation(continued, event, region=self._region)
+        for locked, event in self._held_locks.values():
+            held_locks.hold(locked, event, region=self._region)
+        self._record_deletions()
         counts: Counter[tuple[str, str, str]] = Counter()
         examples = {}
         for dot, (event, refusal) in self._refused.items():
@@ -142,7 +177,22 @@ class Gate:
             if isinstance(decision, Admitted) and not is_refused:
                 refusals.clear(region=self._region, bucket=source.name, account=source.account)
 
+    def _record_deletions(self) -> None:
+        deleted = set()
+        for event in self._deletions:
+            if self._mirror and (bucket := selectors.find_incarnation(event.bucket_incarnation)):
+                deleted_buckets.receive(self._mirror, bucket, event.hlc, event)
+                deleted.add(bucket)
+        for continued, event in self._created:
+            held_changes.record_creation(continued, event, region=self._region)
+        for bucket in deleted:
+            deleted_buckets.remove_if_small(bucket)
+
     def _check(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
+        if RESTORES in event.payload:
+            if self._mirror is None or event.kind != EventKind.PUT_OBJECT:
+                raise ValueError("only a mirror brings deleted versions back")
+            return event
         if event.kind in REGISTER_KINDS:
             code, reason = pairing_keys.register_refusal(event, self._region)
             if code:
@@ -201,7 +251,7 @@ class Gate:
     def _accept_from_mirror(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
         if event.kind != EventKind.DELETE_BUCKET:
             return event
-        self._held[event.actor, event.seq] = event, held_changes.DELETION_DESCRIPTION
+        self._deletions.append(event)
         return Refusal("superseded")
 
     def _check_key_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:

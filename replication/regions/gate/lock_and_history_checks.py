@@ -61,6 +61,24 @@ def check_change(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | 
     return checked
 
 
+def can_be_approved(event: ReplicationEvent, bucket: Bucket) -> bool:
+    """Return whether only a legal hold or governance retention that it ends has refused a change."""
+    now = _now_iso()
+    if event.kind in entry_conversion.ATTRIBUTE_NAMES:
+        version, attribute = entry_conversion.attribute_from_event(event)
+        entry = _version_at(bucket, event.key, version)
+        return entry is not None and (
+            attribute.name == LEGAL_HOLD or not locks.is_compliance_locked(entry.headers.lock, now)
+        )
+    if event.kind != EventKind.DELETE_OBJECT_VERSION or bucket.history:
+        return False
+    same = key_heads.read_version(bucket.pk, event.key, event.version_id)
+    found = [one.headers.lock for one in rows.read_entries([one.row_id for one in same])]
+    return not any(
+        locks.has_legal_hold(one) or locks.is_compliance_locked(one, now) for one in found
+    )
+
+
 def check_replacement(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | Refusal:
     """Refuse a write or delete that would replace a protected version.
 

@@ -17,6 +17,7 @@ from replication.log import registers
 from replication.models import PairingInvite
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
+from replication.regions.delete_undo import undo_choice, wave_registers
 from replication.regions.mirrors import (
     core,
     mirror_states,
@@ -30,6 +31,7 @@ from replication.regions.mirrors.progress import MirrorStatus, NoSuchMirror
 from replication.regions.standby import held_changes
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 
@@ -105,6 +107,8 @@ def overview(request: HttpRequest) -> HttpResponse:
         "mirrors": [_status_context(status) for status in found],
         "is_standby": any(status.origin == status.region for status in found),
         "invite": _unused_invite(),
+        "regions_without_undo": undo_choice.regions_without_undo(),
+        "kept_size": format_bytes(size) if (size := wave_registers.kept_bytes()) else "",
         "held_count": len(held_changes.awaiting_approval()),
     }
     return respond(request, "replication/mirrors.html", context, live=["mirrors"])

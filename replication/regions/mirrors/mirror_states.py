@@ -10,6 +10,7 @@ from replication.log.writes.write_modes import wait_for_members
 from replication.regions.agreed import mirror_terms
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.shares import MIRROR_SHARES
+from replication.regions.delete_undo import undo_choice
 from replication.regions.gate import third_region_copies
 from replication.regions.mirrors.core import Offer, State, with_announced_standbys
 from replication.regions.sharing import share_agreements
@@ -49,6 +50,8 @@ def save(region: str, former: State, state: State, *, author: str) -> None:
     known = former.mirror.standbys if former.mirror else ()
     if state.mirror and state.mirror.origin == region and state.mirror.standbys != known:
         third_region_copies.record_before_claim(state.mirror)
+    if state.mirror and state.mirror.mirror_id != (former.mirror and former.mirror.mirror_id):
+        undo_choice.start_with_mirror(state.mirror, author=author)
     events = []
     if state.mirror != former.mirror:
         value = state.mirror.to_json() if state.mirror else None

@@ -7,11 +7,13 @@ from django.conf import settings
 from cluster.errors import PeerRefused
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of
+from replication.log import bucket_state
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import local_versions
+from replication.regions.delete_undo import deleted_buckets
 from replication.regions.sending import region_routes
 from replication.regions.standby import held_changes, outgoing_settings
 from rs3gw.common import clock, hlc
@@ -71,9 +73,12 @@ def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> dict[str, int]:
     # Read first: a bucket that is created meanwhile is neither older, nor counts as known.
     now_hlc, written = hlc.pack(clock.now_ms()), local_versions.own_frontiers()
     present = set(Bucket.objects.exclude(state=BucketState.DELETED).values_list("name", "owner"))
+    ended = Bucket.objects.filter(delete_hlc__isnull=False, state=BucketState.DELETED)
+    replaced = set(ended.values_list("create_actor", "create_seq"))
     deleted = {}
     for name, copy in copies.items():
-        if (name, copy["owner"]) in present or not mirror.covers(name):
+        is_replaced = (copy["actor"], copy["seq"]) in replaced
+        if ((name, copy["owner"]) in present and not is_replaced) or not mirror.covers(name):
             continue
         rows = Bucket.objects.filter(name=name, owner=copy["owner"], delete_hlc__isnull=False)
         if last := rows.order_by("delete_hlc").last():
@@ -87,24 +92,21 @@ def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> dict[str, int]:
 
 @serve(DELETIONS)
 def handle_deletions(caller: Caller, request: Deletions) -> Copies:
-    """Hold the reported deletions for approval, and return the remaining copies."""
+    """Take note of the reported deletions, and return the remaining copies."""
     mirror = mirror_terms.active_mirror_with(caller.region)
     if mirror is None or not mirror_terms.roles(mirror).takes_writes(caller.region):
         return Copies(copies={})
     newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
-    details = {
-        "region": caller.region,
-        "author": "",
-        "description": held_changes.DELETION_DESCRIPTION,
-    }
     copies = {}
     for bucket in Bucket.objects.filter(state__in=selectors.SERVED_STATES):
         if not mirror_terms.includes_bucket(mirror, bucket):
             continue
         if 0 < (deleted_hlc := request["deleted_hlc"].get(bucket.name, 0)) <= newest_hlc:
-            held_changes.store(bucket, held_changes.DELETION, deleted_hlc, details)
+            deleted_buckets.receive(mirror, bucket, deleted_hlc)
         elif not held_changes.is_original_deleted(bucket):
+            alive = [one for one in bucket_state.generations(bucket) if one.delete_hlc is None]
+            first = min(alive, key=lambda one: one.create_hlc, default=bucket)
             copies[bucket.name] = Copy(
-                owner=bucket.owner, actor=bucket.create_actor, seq=bucket.create_seq
+                owner=bucket.owner, actor=first.create_actor, seq=first.create_seq
             )
     return Copies(copies=copies)

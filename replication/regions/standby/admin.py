@@ -7,6 +7,7 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
+from replication.regions.delete_undo import undo_choice
 from replication.regions.standby import approvals, held_changes
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.storage.selectors import find_bucket
@@ -17,7 +18,11 @@ PAGE_ROWS = 100
 @page("held-changes/", "held-changes")
 def show_held_changes(request: HttpRequest) -> HttpResponse:
     changes = Paginator(held_changes.list_changes(), PAGE_ROWS).get_page(request.GET.get("page"))
-    context = {"title": "Held changes", "changes": changes}
+    context = {
+        "title": "Held changes",
+        "changes": changes,
+        "regions_without_undo": undo_choice.regions_without_undo(),
+    }
     return respond(request, "replication/held_changes.html", context)
 
 

@@ -12,10 +12,11 @@ HeldChangeSerializer = serializer_of(
     held_changes.HeldChange,
     id="Names exactly this change; a later change of the same setting has another ID.",
     region="The region that sent it.",
-    kind="history, versioning, object_lock, delete_guard, lifecycle or deletion.",
+    kind="history, versioning, object_lock, delete_guard, lifecycle, lock or deletion.",
     description="What an approval does.",
     author="Who made the change in that region, if known.",
-    state="waiting, approved or rejected. A rejected change can still be approved.",
+    state="waiting, approved or rejected. A rejected change can still be approved. "
+    "A deleted bucket that is kept waits for nobody; rejecting brings it back.",
 )
 
 
@@ -31,7 +32,7 @@ class HeldChangesView(APIView):
     @operation("held_changes_list", answer=HeldChangesSerializer)
     def get(self, request: Request) -> object:
         """List the weaker settings and deleted buckets that need an admin's approval here."""
-        return {"results": held_changes.list_changes()}
+        return {"results": approvals.list_all()}
 
 
 class ApproveView(APIView):
@@ -48,7 +49,7 @@ class RejectView(APIView):
 
     @operation("held_changes_reject", answer=HeldChangeSerializer)
     def post(self, request: Request, change_id: str) -> object:
-        """Keep the bucket as it is in this region."""
+        """Keep the bucket as it is in this region, or bring back a deleted one that is kept."""
         return approvals.reject(change_id, author=request.user.get_username())
 
 

@@ -9,6 +9,8 @@ from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.writes import bucket_writes, write_modes
 from replication.regions.agreed import own_people
+from replication.regions.delete_undo import kept_buckets
+from replication.regions.delete_undo.core.waves import Action
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import (
     APPROVED,
@@ -31,20 +33,40 @@ def approve(change_id: str, *, author: str) -> HeldChange:
         ControlError: No such change waits, or it cannot be applied.
         OwnPersonNeeded: The acting login came through the mirror.
     """
+    if kept := kept_buckets.decide(change_id, Action.RELEASE, author=author):
+        return kept
     stored = _find(change_id)
     own_people.require("approve held changes", stored.bucket)
     write_modes.require_writable()
+    if stored.value["kind"] == held_changes.LOCK:
+        return _end_lock(stored, author)
     if stored.value["kind"] == DELETION:
         if selectors.is_bucket_empty(stored.bucket) and not stored.bucket.history:
             bucket_writes.delete_bucket(bucket=stored.bucket)
     elif stored.value["kind"] != LIFECYCLE:
-        _apply_setting(stored)
+        _apply_event(stored)
     return stored.save_decision(APPROVED, author)
 
 
 def reject(change_id: str, *, author: str) -> HeldChange:
-    """Keep a bucket as it is. The change can still be approved later."""
-    return _find(change_id).save_decision(REJECTED, author)
+    """Keep a bucket as it is, or bring it back. A waiting change can still be approved later."""
+    kept = kept_buckets.decide(change_id, Action.UNDO, author=author)
+    return kept or _find(change_id).save_decision(REJECTED, author)
+
+
+def list_all() -> list[HeldChange]:
+    return [*held_changes.list_changes(), *kept_buckets.list_changes()]
+
+
+def _end_lock(stored: Stored, author: str) -> HeldChange:
+    # The gate lets the change pass once it is approved.
+    approved = stored.save_decision(APPROVED, author)
+    try:
+        _apply_event(stored)
+    except ControlError:
+        stored.save_decision(held_changes.WAITING, "")
+        raise
+    return approved
 
 
 def _find(change_id: str) -> Stored:
@@ -57,7 +79,7 @@ def _find(change_id: str) -> Stored:
     )
 
 
-def _apply_setting(stored: Stored) -> None:
+def _apply_event(stored: Stored) -> None:
     """Apply the change with its own time, so that a later one from its region still wins."""
     node_id, region = identity.load().node_id, stored.value["region"]
     event = entry_conversion.as_copy(ReplicationEvent.from_wire(stored.value["event"]))

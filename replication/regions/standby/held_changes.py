@@ -1,7 +1,7 @@
 """Changes from a mirror's other region that take effect here only if an admin approves them.
 
 Each is a register of this region's nodes, which no other region can write. A bucket has at most one
-of each kind: a later change replaces an earlier one, and has another ID.
+of each kind, except for locks: a later change replaces an earlier one, and has another ID.
 """
 
 import functools
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from replication.core.events import EventKind, ReplicationEvent
+from replication.core.events import ReplicationEvent
 from replication.log import bucket_state, registers, write_holds
 from replication.log.writes.bucket_writes import setting_scope
 from replication.log.writes.register_writes import put_register
@@ -22,7 +22,7 @@ from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 SCOPE = held_change_values.SCOPE
-DELETION, LIFECYCLE = held_change_values.DELETION, "lifecycle"
+DELETION, LIFECYCLE, LOCK = held_change_values.DELETION, "lifecycle", "lock"
 WAITING, APPROVED, REJECTED = "waiting", "approved", "rejected"
 DELETION_DESCRIPTION = "Remove the copy of this bucket. The original was deleted."
 
@@ -53,8 +53,9 @@ class Stored:
     @property
     def change(self) -> HeldChange:
         value = self.value
+        subject = value.get("subject") or f"{value['hlc']:x}"
         return HeldChange(
-            id=f"{self.bucket.name}-{value['kind']}-{value['hlc']:x}",
+            id=f"{self.bucket.name}-{value['kind']}-{subject}",
             bucket=self.bucket.name,
             region=value["region"],
             kind=value["kind"],
@@ -82,23 +83,24 @@ def _apply(name: str, value: registers.Value) -> None:
 
 
 def hold_for_approval(event: ReplicationEvent, *, region: str, description: str) -> None:
-    """Store a weaker setting or a bucket's deletion, unless it or a later one is stored."""
+    """Store a weaker setting, unless it or a later one is stored."""
     bucket = selectors.find_incarnation(event.bucket_incarnation)
     if bucket is not None:
-        kind = DELETION if event.kind == EventKind.DELETE_BUCKET else str(event.payload["name"])
+        kind = str(event.payload["name"])
         author = str(event.payload.get("author", ""))
         details = {"region": region, "author": author, "event": event.to_wire()}
         store(bucket, kind, event.hlc, {**details, "description": description})
 
 
 def store(bucket: Bucket, kind: str, changed_hlc: int, details: Mapping[str, object]) -> None:
-    """Store a held change with its `region`, `author` and `description`."""
-    known = read(bucket, kind)
-    if known is None or known["hlc"] < changed_hlc:
+    """Store a held change with its `region`, `author` and `description`; a lock has a `subject`."""
+    place = f"{kind}/{details['subject']}" if kind == LOCK else kind
+    known = read(bucket, place)
+    if known is None or (known["hlc"] < changed_hlc and kind != LOCK):
         value = {**details, "kind": kind, "hlc": changed_hlc, "state": WAITING}
         value["incarnation"] = str(bucket.incarnation)
         put_register(
-            scope=SCOPE, name=register_name(bucket, kind), value=value, author=str(value["region"])
+            scope=SCOPE, name=register_name(bucket, place), value=value, author=str(value["region"])
         )
 
 
@@ -151,7 +153,7 @@ def _is_still_relevant(bucket: Bucket, value: Mapping[str, Any]) -> bool:
         return False
     if kind == LIFECYCLE:
         return changed_hlc in (setting_hlc(bucket, "lifecycle"), setting_hlc(bucket, "history"))
-    return setting_hlc(bucket, kind) < changed_hlc
+    return kind == LOCK or setting_hlc(bucket, kind) < changed_hlc
 
 
 def stored_changes() -> Iterator[Stored]:

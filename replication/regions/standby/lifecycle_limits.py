@@ -94,7 +94,7 @@ class ExpiryLimit:
         if held is not None and held["hlc"] >= rules.hlc:
             return True
         holds = DeleteHold.objects.filter(bucket=self._bucket.name, region=region)
-        return holds.filter(state=HoldState.HELD, is_outgoing=False).exists()
+        return holds.filter(state=HoldState.HELD, is_outgoing=False).exclude(node_id="").exists()
 
 
 def _unapproved_rules(bucket: Bucket) -> _Rules | None:

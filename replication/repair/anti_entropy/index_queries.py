@@ -15,7 +15,7 @@ from replication.repair.anti_entropy import index_sums
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range
 from replication.repair.index_repair import is_valid_text
 from rs3gw.common.database import Row, fetch_all
-from rs3gw.storage.models import Bucket
+from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.selectors import SERVED_STATES
 
 # In place of a bucket's name, this asks for `control_state_checksum`.
@@ -107,7 +107,7 @@ def run_query(question: IndexQuery) -> dict[str, Any]:
 
 def compared_buckets(name: str = "") -> dict[int, str]:
     """Return the names of all buckets, or of one, by id; aliases are part of another bucket."""
-    buckets = Bucket.objects.filter(state__in=SERVED_STATES, alias_of=None)
+    buckets = Bucket.objects.filter(state__in=(*SERVED_STATES, BucketState.INTERNAL), alias_of=None)
     return dict((buckets.filter(name=name) if name else buckets).values_list("pk", "name"))
 
 

@@ -179,7 +179,7 @@ def _replication_findings(links: Sequence[LinkFacts], signals: ProblemSignals) -
         yield Finding(
             "bad",
             f"{signals.held_deletes:,} deletes from another region wait for your decision",
-            "They exceed the safety limit for deletes. Release them or reject them.",
+            "They are unusually many. If nobody meant to delete so much, undo them.",
             [changelist_button("Decide", "replication_deletehold", "?state__exact=held")],
         )
     yield from (_blocked_link_finding(link) for link in links if link.blocked)

@@ -33,7 +33,7 @@ HINTS = {
     "replication.damagedbody": "All stored data that was checked so far is intact.",
     "replication.deletehold": (
         "When another region deletes more than the safety limit allows, its deletes wait "
-        "here for your decision."
+        "here for your decision. A mirror's deletes can be undone here."
     ),
     "replication.delivery": "No change needed a second attempt.",
     "replication.eviction": "No node was down for so long that it must join again.",

@@ -4,6 +4,8 @@ import re
 from datetime import UTC, datetime
 
 RESERVED_NAMES = frozenset({"admin", "api", "metrics", "healthz", "static"})
+# Has what a mirror's deletes have removed. The name is invalid, so no client or region can use it.
+INTERNAL_BUCKET = "(kept deletes)"
 # Amazon reserves these for access points and special buckets, and SDKs treat them so.
 AMAZON_PREFIXES = ("xn--", "sthree-", "amzn-s3-demo-")
 AMAZON_SUFFIXES = ("-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3")

@@ -13,6 +13,8 @@ from rs3gw.storage.core.objects import Entry
 CONDITION = "condition"
 # A lifecycle rule or a bucket's history deleted it.
 EXPIRY = "expiry"
+# An undo of deletes has removed or rewritten this delete marker.
+UNDO = "undo"
 
 
 def expiry_by_tags(changes: Iterable[Attribute]) -> str:

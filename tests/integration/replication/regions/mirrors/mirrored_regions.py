@@ -6,6 +6,7 @@ from django.contrib.auth import get_user_model
 from django.test import Client
 
 from replication.regions.connections import region_writes
+from replication.regions.delete_undo.tasks import work_on_kept_deletes
 from replication.regions.failover import report_exchange
 from replication.regions.mirrors import tasks
 from replication.regions.tasks import fetch_statements
@@ -89,6 +90,8 @@ def work(*regions):
             with region.entered():
                 tasks.keep_mirror_rules()
             region.skip_waits()
+            with region.entered():
+                work_on_kept_deletes()
             region.work()
         if not any(region.has_work() for region in regions):
             return

@@ -1,0 +1,98 @@
+"""Keeps what the deletes of a batch remove, in the transaction that applies them."""
+
+from collections.abc import Sequence
+
+from django.db.models import QuerySet
+
+from replication.core.events import EventKind, ReplicationEvent
+from replication.log import bodies, entry_conversion
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.mirror_terms import Mirror
+from replication.regions.delete_guard import delete_counts
+from replication.regions.delete_guard.delete_counts import DELETE_KINDS
+from replication.regions.delete_undo import kept_versions, undo_choice, wave_registers
+from replication.regions.delete_undo.core.waves import Wave
+from rs3gw.common import hlc
+from rs3gw.storage import key_heads, rows, selectors, versions
+from rs3gw.storage.core import write_causes
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.siblings import join
+from rs3gw.storage.errors import BodyLost, StorageError
+from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
+
+
+class Keeper:
+    """The deletes of one batch from a mirror's other region."""
+
+    def __init__(self, mirror: Mirror | None) -> None:
+        self._mirror = mirror
+        # By incarnation; None where the deletes were found to remove nothing.
+        self._waves: dict[str, Wave | None] = {}
+        self._unreadable: set[str] = set()
+
+    def prepare(self, events: Sequence[ReplicationEvent]) -> Sequence[ReplicationEvent]:
+        """Find the waves, before the transaction; return the events of other buckets."""
+        mirror, deletes = self._mirror, [one for one in events if one.kind in DELETE_KINDS]
+        if not deletes or mirror is None or not undo_choice.is_in_effect(mirror):
+            return events
+        written = {one.key for one in events if one.kind == EventKind.PUT_OBJECT}
+        for incarnation, name in {one.bucket_incarnation: one.bucket for one in deletes}.items():
+            bucket = selectors.find_bucket(name)
+            if bucket is None or not mirror_terms.includes_bucket(mirror, bucket):
+                continue
+            if not (limits := delete_counts.bucket_limits(bucket)).count:
+                continue
+            own = [one for one in deletes if one.bucket_incarnation == incarnation]
+            keys = {one.key for one in own}
+            stored = ObjectVersion.objects.filter(bucket=bucket, key__in=keys)
+            self._waves[incarnation] = None
+            if keys & written or stored.exclude(state=ObjectState.TOMBSTONE).exists():
+                named = stored.filter(version_id__in={one.version_id for one in own})
+                self._unreadable |= fetch_moved_bodies(named)
+                kept_versions.ensure_store()
+                self._waves[incarnation] = wave_registers.record_arrival(
+                    bucket, incarnation, mirror.region, pause_ms=round(limits.window_seconds * 1000)
+                )
+        return [one for one in events if one.bucket_incarnation not in self._waves]
+
+    def keep(self, event: ReplicationEvent, bucket: Bucket) -> bool:
+        """Keep what an event deletes; return False if it has to be sent again for that."""
+        if event.kind not in DELETE_KINDS or event.bucket_incarnation not in self._waves:
+            return True
+        wave = self._waves[event.bucket_incarnation]
+        delete = entry_conversion.entry_from_event(event, bucket)
+        heads = key_heads.read_heads(bucket.pk, event.key, [event.version_id])
+        same = [one for one in heads if one.version_id == event.version_id]
+        if join(same, versions.sibling_of(delete)).outcome != "applied":
+            return True
+        # An undo removes and rewrites markers. No such claim keeps an object from being kept.
+        is_undo = delete.headers.cause == write_causes.UNDO
+        removed = [one for one in same if not one.is_tombstone and not (is_undo and one.is_marker)]
+        if wave is None or event.key in self._unreadable:
+            return not removed
+        for entry in rows.read_entries([one.row_id for one in removed]):
+            kept_versions.keep(wave, bucket, entry, delete)
+        if delete.is_delete_marker and not is_undo and self._is_new(event, delete):
+            shown = [one for one in heads if one.is_latest and not one.is_delete()]
+            hides = shown[0].stamp.hlc if shown and not removed else 0
+            kept_versions.keep(wave, bucket, delete, delete, hides=hides)
+        return True
+
+    def _is_new(self, event: ReplicationEvent, marker: Entry) -> bool:
+        """Return False for a marker that comes with the first copy of its bucket."""
+        since_ms = self._mirror.covered_since_ms(event.bucket) if self._mirror else 0
+        return not entry_conversion.is_copy(event) or hlc.physical_ms(marker.hlc) >= since_ms
+
+
+def fetch_moved_bodies(found: QuerySet[ObjectVersion]) -> set[str]:
+    """Fetch bodies from storage classes, which drop them; return the keys for which that fails."""
+    failed = set()
+    moved = found.filter(state=ObjectState.LIVE, headers__has_key="tier")
+    for entry in rows.read_entries(list(moved.values_list("pk", flat=True))):
+        try:
+            bodies.fetch_tiered_bodies(entry)
+        except BodyLost:
+            continue
+        except StorageError:
+            failed.add(entry.key)
+    return failed

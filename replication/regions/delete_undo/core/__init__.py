@@ -1,0 +1,1 @@
+"""Decisions about waves of deletes and their undoing, without I/O."""

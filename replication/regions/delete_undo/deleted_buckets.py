@@ -1,0 +1,209 @@
+"""Removes the copy of a deleted bucket, and keeps its settings and what it still has.
+
+The deletion arrives as a held change, and stays one while anything protects the copy. It can
+overtake the deletes of the objects, and a new bucket of the name can overtake it.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from django.conf import settings
+from django.db.models import Max, Q, QuerySet
+
+from replication.core.events import EventKind, ReplicationEvent
+from replication.core.setting_table import SETTINGS
+from replication.log import bucket_state, event_log, registers
+from replication.log.writes.bucket_writes import setting_scope
+from replication.log.writes.register_writes import delete_register, local_event
+from replication.models import DeleteHold, HoldState, Register
+from replication.regions.agreed import mirror_terms
+from replication.regions.agreed.held_change_values import register_name
+from replication.regions.agreed.mirror_terms import Mirror
+from replication.regions.delete_undo import kept_versions, undo_choice, wave_registers
+from replication.regions.delete_undo.arriving_deletes import fetch_moved_bodies
+from replication.regions.delete_undo.core.waves import DAY_MS, DeletedBucket, Wave
+from replication.regions.gate.core import locks
+from replication.regions.standby import held_changes
+from replication.regions.standby.held_changes import DELETION, WAITING
+from rs3gw.common import clock, hlc, stopping
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import bucket_rows, clock_shards, rows, selectors, short_transactions
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.models import Bucket, MultipartUpload, ObjectState, ObjectVersion
+
+# A larger bucket is left to the worker.
+AT_ONCE_ROWS_MAX = 1000
+Held = Mapping[str, Any]
+
+
+def receive(
+    mirror: Mirror, bucket: Bucket, deleted_hlc: int, event: ReplicationEvent | None = None
+) -> None:
+    """Take note that a mirror's other region has deleted a bucket."""
+    can_undo = undo_choice.is_in_effect(mirror)
+    if can_undo and not _deleted_generations(bucket, deleted_hlc):
+        return
+    details = {
+        "region": mirror.region,
+        "author": str(event.payload.get("author", "")) if event else "",
+        "description": held_changes.DELETION_DESCRIPTION,
+        "can_undo": can_undo,
+        **({"event": event.to_wire()} if event else {}),
+    }
+    held_changes.store(bucket, DELETION, deleted_hlc, details)
+
+
+def remove_if_small(bucket: Bucket) -> None:
+    if not ObjectVersion.objects.filter(bucket=bucket)[AT_ONCE_ROWS_MAX:].exists():
+        remove_copy(bucket.name)
+
+
+def waiting_names() -> list[str]:
+    found = Register.objects.filter(
+        scope=held_changes.SCOPE, value__can_undo=True, value__state=WAITING
+    )
+    return [name.partition("/")[0] for name in found.values_list("name", flat=True)]
+
+
+def remove_copy(name: str) -> None:
+    """Carry out the held deletion of a bucket, unless a person has to decide."""
+    bucket = selectors.find_bucket(name)
+    held = held_changes.read(bucket, DELETION) if bucket else None
+    if bucket is None or held is None or not _may_remove(bucket, held):
+        return
+    generations = bucket_state.undeleted_generations(bucket)
+    deleted = _deleted_generations(bucket, held["hlc"])
+    if not deleted or _is_protected(bucket):
+        return
+    is_made_again = len(deleted) < len(generations)
+    seen = _deleted_changes(bucket, held, is_made_again=is_made_again)
+    if not is_made_again and bucket_rows.has_objects_beyond_clock(bucket, seen):
+        return
+    kept_versions.ensure_store()
+    incarnation = str(deleted[-1].incarnation)
+    wave = wave_registers.record_arrival(bucket, incarnation, held["region"], pause_ms=None)
+    left = ObjectVersion.objects.filter(bucket_rows.covered_by_clock(seen), bucket=bucket)
+    left = left.exclude(state=ObjectState.TOMBSTONE)
+    ids = sorted(left.values_list("pk", flat=True))
+    if not _keep_versions(wave, bucket, ids, held["hlc"]):
+        return
+    wave_registers.save(wave.name, _describe(deleted, held["hlc"]))
+    # Keeping may have taken long, and the wave has to be counted again.
+    wave_registers.save(wave.name, replace(wave.arrivals, last_ms=clock.now_ms()))
+    unkept = left.filter(pk__gt=max(ids, default=0))
+    delete = partial(_delete, bucket, generations, unkept, seen, held["hlc"])
+    is_deleted = short_transactions.run_with_preparation(delete)
+    if is_deleted and registers.read(held_changes.SCOPE, register_name(bucket, DELETION)) == held:
+        delete_register(scope=held_changes.SCOPE, name=register_name(bucket, DELETION))
+    kept_versions.wake_lanes()
+
+
+def _deleted_generations(bucket: Bucket, deleted_hlc: int) -> list[Bucket]:
+    found = sorted(bucket_state.generations(bucket), key=lambda one: one.create_hlc)
+    return [one for one in found if one.delete_hlc is None and one.create_hlc < deleted_hlc]
+
+
+def _may_remove(bucket: Bucket, held: Held) -> bool:
+    mirror = mirror_terms.active_mirror_with(held["region"])
+    return (
+        bool(held.get("can_undo"))
+        and held["state"] == WAITING
+        and held.get("created_hlc", 0) < held["hlc"] <= _newest_hlc()
+        and mirror is not None
+        and undo_choice.is_in_effect(mirror)
+        and mirror_terms.includes_bucket(mirror, bucket)
+    )
+
+
+def _skew_hlc() -> int:
+    return hlc.pack(int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
+
+
+def _newest_hlc() -> int:
+    return hlc.pack(clock.now_ms()) + _skew_hlc()
+
+
+def _is_protected(bucket: Bucket) -> bool:
+    live, now = bucket_rows.live_versions(bucket), clock.utcnow().isoformat()
+    found = live.filter(headers__has_key="lock").values_list("headers__lock", flat=True)
+    holds = DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD, is_outgoing=False)
+    return (
+        holds.exclude(node_id="").exists()
+        or (bool(bucket.history) and live.exists())
+        or any(locks.describe_lock(lock, now) for lock in found.iterator())
+    )
+
+
+def _deleted_changes(bucket: Bucket, held: Held, *, is_made_again: bool) -> VectorClock:
+    """Return a clock that covers this node's rows of the deleted bucket."""
+    earlier = Q(hlc__lte=held["hlc"])
+    if "event" in held:
+        context = ReplicationEvent.from_wire(held["event"]).payload.get("context", {})
+        if is_made_again:
+            # A node whose clock is behind may have written to the new bucket.
+            earlier = Q(hlc__lte=held["hlc"] - _skew_hlc())
+        earlier |= bucket_rows.covered_by_clock(VectorClock.from_json(context))
+    found = ObjectVersion.objects.filter(earlier, bucket=bucket).order_by()
+    return VectorClock(dict(found.values_list("actor").annotate(last=Max("seq"))))
+
+
+def _keep_versions(wave: Wave, bucket: Bucket, ids: Sequence[int], deleted_hlc: int) -> bool:
+    delete = Entry(bucket_id=bucket.pk, key="", hlc=deleted_hlc, is_tombstone=True)
+    for start in range(0, len(ids), kept_versions.PAGE_ROWS):
+        page = ids[start : start + kept_versions.PAGE_ROWS]
+        if stopping.is_stopping() or fetch_moved_bodies(ObjectVersion.objects.filter(pk__in=page)):
+            return False
+        entries = rows.intact_entries(rows.read_rows(page))
+        entries = sorted(entries, key=lambda one: clock_shards.shard_of(bucket.name, one.key))
+        short_transactions.run_each(
+            entries, partial(kept_versions.keep, wave, bucket, delete=delete)
+        )
+    return True
+
+
+def _describe(deleted: Sequence[Bucket], deleted_hlc: int) -> DeletedBucket:
+    values = registers.read_all(map(setting_scope, deleted))
+    # The access settings of an earlier bucket of this name had ended with it.
+    last = registers.read_all([setting_scope(deleted[-1])])
+    return DeletedBucket(
+        hlc=deleted_hlc,
+        is_short_lived=clock.now_ms() - hlc.physical_ms(deleted[0].create_hlc) < DAY_MS,
+        settings={
+            name: str(value["text"])
+            for name, value in values.items()
+            if name in SETTINGS and (name in last or not SETTINGS[name].grants_access)
+        },
+    )
+
+
+def _delete(
+    bucket: Bucket,
+    generations: Sequence[Bucket],
+    unkept: QuerySet[ObjectVersion],
+    seen: VectorClock,
+    deleted_hlc: int,
+) -> bool:
+    for other in range(clock_shards.shard_count()):
+        rows.observe_clock(other, 0)
+    deleted = [str(one.incarnation) for one in _deleted_generations(bucket, deleted_hlc)]
+    is_same = set(bucket_state.undeleted_generations(bucket)) == set(generations)
+    if (
+        not deleted
+        or not is_same
+        or selectors.find_bucket(bucket.name) != bucket
+        or unkept.exists()
+    ):
+        return False
+    shard = clock_shards.shard_of(bucket.name, "")
+    stamp, position = rows.allocate_stamp(shard, clock.now_ms())
+    payload = {"context": seen.to_json(), "incarnations": deleted}
+    event = local_event(EventKind.DELETE_BUCKET, stamp, payload)
+    # With the time of the original's deletion, it comes before a new bucket of this name.
+    event = replace(event, bucket=bucket.name, bucket_incarnation=deleted[-1], hlc=deleted_hlc)
+    if len(deleted) == len(generations):
+        MultipartUpload.objects.filter(bucket=bucket).delete()
+    bucket_state.apply_delete(event, deleted, seen)
+    event_log.append(event, shard=shard, position=position)
+    return True

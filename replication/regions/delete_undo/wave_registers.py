@@ -1,0 +1,157 @@
+"""Stores waves on all nodes of this region, and shows each as a `DeleteHold` without a node."""
+
+import hashlib
+from collections.abc import Mapping
+from dataclasses import asdict, fields, replace
+from typing import Any
+
+from django.conf import settings
+from django.db.models import QuerySet, Sum
+
+from replication.log import registers
+from replication.log.writes.register_writes import put_register, put_registers
+from replication.models import DeleteHold, HoldState
+from replication.regions.delete_undo.core import waves
+from replication.regions.delete_undo.core.waves import (
+    Action,
+    Answer,
+    Arrivals,
+    DeletedBucket,
+    Progress,
+    Tally,
+    Wave,
+)
+from rs3gw.common import clock
+from rs3gw.storage.models import Bucket
+
+SCOPE = "delete-wave"
+EARLIER_MAX = 50
+Part = Arrivals | Tally | DeletedBucket | Answer | Progress
+_PARTS: Mapping[Any, str] = {
+    Arrivals: "arrivals",
+    Tally: "tally",
+    DeletedBucket: "deletion",
+    Answer: "answer",
+    Progress: "progress",
+}
+
+
+def define_registers() -> None:
+    registers.define(SCOPE, lambda name, _: _update_row(name.rpartition("/")[0]))
+
+
+def rows() -> QuerySet[DeleteHold]:
+    return DeleteHold.objects.filter(node_id="")
+
+
+def kept_bytes() -> int:
+    return int(rows().aggregate(total=Sum("kept_bytes"))["total"] or 0)
+
+
+def read(name: str) -> Wave | None:
+    parts = {
+        part: kind(**{one.name: value[one.name] for one in fields(kind) if one.name in value})
+        for kind, part in _PARTS.items()
+        if (value := registers.read(SCOPE, f"{name}/{part}"))
+    }
+    if "arrivals" not in parts:
+        return None
+    wave = Wave(name=name, **parts)
+    if wave.answer and wave.progress.answer_ms != wave.answer.at_ms:
+        return replace(wave, progress=Progress(answer_ms=wave.answer.at_ms))
+    return wave
+
+
+def save(name: str, part: Part, *, author: str = "mirror") -> None:
+    register, value = f"{name}/{_PARTS[type(part)]}", asdict(part)
+    if registers.read(SCOPE, register) != value:
+        put_register(scope=SCOPE, name=register, value=value, author=author)
+
+
+def forget(name: str) -> None:
+    names = [f"{name}/{part}" for part in _PARTS.values()]
+    put_registers(scope=SCOPE, values={one: None for one in names if registers.read(SCOPE, one)})
+
+
+def record_arrival(bucket: Bucket, incarnation: str, region: str, *, pause_ms: int | None) -> Wave:
+    """Return the wave for deletes that arrive now; without `pause_ms`, any open one continues.
+
+    Waves are numbered, so that two nodes which begin one at the same time begin the same.
+    """
+    digest = hashlib.sha256(f"{incarnation} {bucket.owner} {region}".encode()).hexdigest()
+    series, now_ms = f"{bucket.name}:{digest[:8]}:", clock.now_ms()
+    known = rows().filter(bucket=bucket.name, name__startswith=series)
+    last = known.values_list("name", flat=True).first()
+    number = int(last.removeprefix(series)) if last else 1
+    while wave := read(f"{series}{number}"):
+        continues = wave.is_open if pause_ms is None else wave.continues_at(now_ms, pause_ms)
+        if continues and wave.arrivals.owner == bucket.owner:
+            if now_ms - wave.arrivals.last_ms > min(waves.REFRESH_MS, (pause_ms or 0) // 4):
+                save(wave.name, replace(wave.arrivals, last_ms=now_ms))
+            return wave
+        number += 1
+    arrivals = Arrivals(
+        bucket=bucket.name,
+        owner=bucket.owner,
+        region=region,
+        began_ms=now_ms,
+        last_ms=now_ms,
+        keep_ms=round(settings.RS3GW_DELETE_UNDO_PERIOD_SECONDS * 1000),
+    )
+    save(f"{series}{number}", arrivals)
+    return Wave(name=f"{series}{number}", arrivals=arrivals)
+
+
+def earlier_waves(wave: Wave) -> list[Wave]:
+    """Return the largest and the oldest other waves of a bucket's name and owner."""
+    names = rows().filter(bucket=wave.arrivals.bucket).values_list("name", flat=True)
+    chosen = {*names.order_by("-held")[:EARLIER_MAX], *names.order_by("held_since")[:1]}
+    found = filter(None, map(read, chosen - {wave.name}))
+    return [one for one in found if one.arrivals.owner == wave.arrivals.owner]
+
+
+def deletion_of(wave: Wave) -> DeletedBucket | None:
+    """Return the deletion of a wave's bucket, which may be part of a later wave."""
+    series = f"{wave.name.rpartition(':')[0]}:"
+    found = rows().filter(bucket=wave.arrivals.bucket, name__startswith=series)
+    row = found.filter(is_bucket_deleted=True).first()
+    last = read(row.name) if row else None
+    return last.deletion if last else None
+
+
+def _state(wave: Wave) -> HoldState:
+    if not wave.tally.deletes and not wave.deletion:
+        return HoldState.COUNTING
+    if wave.is_released:
+        return HoldState.RELEASED
+    if wave.needs_person:
+        return HoldState.HELD
+    if wave.action == Action.UNDO:
+        return HoldState.UNDOING if wave.has_work else HoldState.REJECTED
+    return HoldState.KEPT
+
+
+def _update_row(name: str) -> None:
+    wave = read(name)
+    if wave is None:
+        rows().filter(name=name).delete()
+        return
+    until_ms = None if wave.is_released else wave.kept_until_ms
+    values = {
+        "region": wave.arrivals.region,
+        "bucket": wave.arrivals.bucket,
+        "state": _state(wave),
+        "held": wave.tally.deletes,
+        "sample": list(wave.tally.sample),
+        "held_since": clock.from_ms(wave.arrivals.began_ms),
+        "decision": wave.action,
+        "decided_by": wave.answer.author if wave.answer else "",
+        "decided_at": clock.from_ms(wave.answer.at_ms) if wave.answer else None,
+        "kept_bytes": 0 if wave.is_released else wave.tally.size_bytes,
+        "kept_until": clock.from_ms(until_ms) if until_ms else None,
+        "is_bucket_deleted": wave.deletion is not None,
+        "undone": wave.progress.done,
+        "problem": wave.progress.problem,
+        "work_due": None if wave.due_ms is None else clock.from_ms(wave.due_ms),
+    }
+    DeleteHold.objects.update_or_create(name=name, defaults=values)

@@ -1,0 +1,336 @@
+"""A mirror's deletes take effect at its standby, where they can be undone for 14 days."""
+
+import json
+import re
+from unittest.mock import patch
+
+import pytest
+from django.contrib.auth.models import User
+from django.test import Client
+
+from cluster import selectors as cluster
+from replication.log.core.batch_encoding import ItemResult
+from replication.regions.copying import job_scheduler
+from replication.regions.delete_undo import undo_choice, undoing, wave_registers
+from replication.regions.gate.batches import Gate
+from replication.regions.mirrors import missed_deletions
+from replication.regions.agreed import mirror_terms
+from replication.core.job_state import JobSpec
+from replication.jobs import controls
+from rs3gw.common import clock
+from rs3gw.people import services as people
+from rs3gw.storage import unused_bodies
+from rs3gw.storage.models import InlineBody, ObjectVersion
+from tests.integration.replication.regions.mirrors.contents import ALICE, HOLD, TAGS, contents
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    EU,
+    US,
+    VERSIONING,
+    exchange_reports,
+    findings,
+    mirror,
+    repair,
+    restore,
+    work,
+)
+from tests.mirrors import fail_over
+
+pytestmark = pytest.mark.long
+KEYS = "abcd"
+READ = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}
+PUBLIC = json.dumps({"Statement": [{**READ, "Resource": "arn:aws:s3:::files/*"}]})
+
+
+@pytest.fixture
+def mirrored(regions, settings):
+    settings.RS3GW_DELETE_GUARD_COUNT = 2
+    us, eu = regions
+    assert us.put("files") == 200
+    write(us, KEYS)
+    mirror(us, eu)
+    return us, eu
+
+
+@pytest.fixture
+def pass_days(monkeypatch):
+    def move(days):
+        now, now_ms, ms = clock.now, clock.now_ms, round(days * 86_400_000)
+        start, start_ms, began = now() + ms / 1000, now_ms() + ms, clock.monotonic()
+        monkeypatch.setattr(clock, "now", lambda: start + clock.monotonic() - began)
+        monkeypatch.setattr(clock, "now_ms", lambda: start_ms + int((clock.now() - start) * 1000))
+        monkeypatch.setattr(clock, "utcnow", lambda: clock.from_ms(clock.now_ms()))
+
+    return move
+
+
+def write(region, keys):
+    assert {region.put(f"files/{key}", key) for key in keys} == {200}
+
+
+def delete(region, keys):
+    assert {region.delete(f"files/{key}") for key in keys} == {204}
+
+
+def shown(region, bucket="files"):
+    found = [region.get(f"{bucket}/{key}") for key in KEYS]
+    return "".join(text for text in found if isinstance(text, str))
+
+
+def versions(region):
+    listing = region.s3(ALICE, "GET", "/files", {"versions": ""}).body.decode()
+    return re.findall("<Key>(.*?)</Key>.*?<VersionId>(.*?)<", listing)
+
+
+def waves(region):
+    return region.api("GET", "held-deletes/")["results"]
+
+
+def answer(region, action, *others, **value):
+    region.api("POST", f"held-deletes/{waves(region)[0]['name']}/{action}/", value)
+    work(region, *others)
+    return waves(region)[0]
+
+
+def collect(region):
+    with region.entered():
+        for hours in (1, 2):
+            unused_bodies.collect(now=clock.now() + hours * 3600, grace_seconds=1)
+        return InlineBody.objects.count()
+
+
+def take_over(us, eu):
+    for region, other in ((us, EU), (eu, US)):
+        with region.entered():
+            fail_over(other, main=EU)
+    work(eu, us)
+
+
+def lose_log(region):
+    def drop(_, event):
+        return ItemResult(actor=event.actor, seq=event.seq, code="superseded")
+
+    with patch.object(Gate, "admit", drop):
+        work(region)
+
+
+def test_whole_wave_returns_to_both_regions_but_never_over_a_newer_write(mirrored):
+    us, eu = mirrored
+    headers = {"x-amz-server-side-encryption": "AES256", "x-amz-meta-by": "me"}
+    assert us.s3(ALICE, "PUT", "/files/z", body="z" * 50_000, headers=headers).status == 200
+    assert us.put("files/z", TAGS.format("me"), {"tagging": ""}) == 200
+    before = contents(us)["files", "z", "null"]
+    for keys, state in (("a", "kept"), ("bcz", "held")):
+        delete(us, keys)
+        work(us, eu)
+        assert [one["state"] for one in waves(eu)] == [state]
+    assert (shown(eu), waves(eu)[0]["kept_bytes"]) == ("d", 50_003)
+    assert "4 deletes" in findings(eu)
+    assert (collect(us), collect(eu)) == (1, 4)
+
+    assert us.put("files/b", "B") == 200
+    wave = answer(eu, "reject", us)
+    assert (wave["state"], wave["undone"], wave["problem"]) == ("rejected", 4, "")
+    for region in mirrored:
+        assert (shown(region), contents(region)["files", "z", "null"]) == ("aBcd", before)
+        assert headers.items() <= dict(region.s3(ALICE, "HEAD", "/files/z").headers).items()
+        assert region.api("GET", "conflicts/")["results"] == []
+        assert [one["name"] for one in region.api("GET", "buckets/")["results"]] == ["files"]
+
+
+@pytest.mark.parametrize("is_bucket_deleted", [False, True])
+def test_versions_and_markers_return_in_their_order(mirrored, is_bucket_deleted, pass_days):
+    us, eu = mirrored
+    assert us.put("files", VERSIONING, {"versioning": ""}) == 200
+    assert us.put("files", PUBLIC, {"policy": ""}) < 300
+    write(us, "aab")
+    delete(us, "d")
+    work(us, eu)
+    pass_days(1)
+    before, order = contents(us), versions(us)
+    delete(us, "bc")
+    work(us, eu)
+    for key, version in versions(us) if is_bucket_deleted else [o for o in order if "a" in o][1:]:
+        assert us.delete(f"files/{key}", {"versionId": version}) == 204
+    assert (us.delete("files") == 204) == is_bucket_deleted
+    work(us, eu)
+    assert contents(eu) == contents(us) != before
+    answer(eu, "reject", us)
+    assert contents(us) == contents(eu) == before
+    assert versions(us) == versions(eu) == order
+    assert us.s3("", "GET", "/files/a").status == 200
+    assert len(waves(eu)) == 2
+
+
+def test_history_keeps_its_markers_when_they_are_undone(mirrored):
+    us, eu = mirrored
+    us.api("PUT", "buckets/files/history/", {"days": 3})
+    delete(us, "a")
+    work(us, eu)
+    before = set(versions(us))
+    for _ in range(2):
+        answer(eu, "reject", us)
+        assert shown(us) == shown(eu) == KEYS
+        assert before < set(versions(eu))
+        assert len(versions(eu)) == len(before) + 1
+
+
+def test_only_an_unusual_wave_outlasts_14_days_until_it_is_called_usual(mirrored, pass_days):
+    us, eu = mirrored
+    for keys, days, states, bodies in (
+        ("a", 13, ["kept"], 4),
+        ("bcd", 15, ["held", "released"], 3),
+    ):
+        delete(us, keys)
+        work(us, eu)
+        pass_days(days)
+        work(eu)
+        assert ([one["state"] for one in waves(eu)], collect(eu)) == (states, bodies)
+    assert (answer(eu, "usual")["state"], collect(eu)) == ("released", 0)
+    write(us, KEYS)
+    work(us, eu)
+    delete(us, KEYS)
+    work(us, eu)
+    assert waves(eu)[0]["state"] == "kept"
+    assert (answer(eu, "release")["kept_bytes"], collect(eu)) == (0, 0)
+
+
+@pytest.mark.parametrize("account", ["alice", "bob"])
+@pytest.mark.parametrize("is_missed", [False, True])
+def test_objects_of_a_deleted_bucket_gain_no_readers(mirrored, account, is_missed):
+    us, eu = mirrored
+    delete(us, KEYS)
+    assert us.delete("files") == 204
+    if is_missed:
+        lose_log(us)
+    assert us.put("files", account=account) == us.put("files/new", "n", account=account) == 200
+    assert us.put("files", PUBLIC, {"policy": ""}, account) < 300
+    work(us, eu)
+    with us.entered():
+        missed_deletions.send(mirror_terms.active_mirror_with(EU))
+    work(eu, us)
+    assert (shown(eu), eu.get("files/new", account)) == ("", "n")
+    [change] = eu.api("GET", "held-changes/")["results"]
+    assert change["state"] == waves(eu)[0]["state"] == "kept"
+    eu.api("POST", f"held-changes/{change['id']}/reject/")
+    work(eu, us)
+    bucket = "files"
+    if account == "bob":
+        assert "Another account" in waves(eu)[0]["problem"]
+        answer(eu, "reject", us, into=(bucket := "saved"))
+    for region in mirrored:
+        assert shown(region, bucket) == KEYS
+        assert region.get(f"{bucket}/a", "bob") == 403
+
+
+def test_main_region_cannot_release_or_switch_off_what_is_kept(mirrored):
+    us, eu = mirrored
+    with us.entered():
+        _, token = people.make_token(people.make_person(username="eve", role="admin", password="x"))
+    us.api("PUT", "buckets/files/delete-guard/", {"count": 0})
+    work(us, eu)
+    delete(us, KEYS)
+    work(us, eu)
+    assert eu.rest("PUT", f"mirrors/{US}/deletes", {"can_undo": False}, token).status_code == 403
+    us.api("DELETE", f"mirrors/{EU}")
+    for action in ("release", "usual", "reject"):
+        path = f"held-deletes/{waves(eu)[0]['name']}/{action}/"
+        assert eu.rest("POST", path, token=token).status_code == 403
+    answer(eu, "reject")
+    assert shown(eu) == KEYS
+
+
+def test_deletes_stay_after_a_fail_over_and_both_regions_can_undo(mirrored):
+    us, eu = mirrored
+    delete(us, "abc")
+    work(us, eu)
+    take_over(us, eu)
+    assert shown(us) == shown(eu) == "d"
+    answer(eu, "reject", us)
+    assert shown(us) == KEYS
+    delete(eu, KEYS)
+    assert eu.delete("files") == 204
+    work(eu, us)
+    assert contents(us) == {}
+    answer(us, "reject", eu)
+    assert shown(us) == shown(eu) == KEYS
+
+
+def test_undo_from_a_backup_goes_on_in_turns_after_an_outage(mirrored, network, monkeypatch):
+    us, eu = mirrored
+    delete(us, KEYS)
+    work(us, eu)
+    eu = restore(network, eu, eu.back_up())
+    repair(eu, us, rounds=3)
+    monkeypatch.setattr(undoing, "PAGE_BYTES", 0)
+    eu.api("POST", f"held-deletes/{waves(eu)[0]['name']}/reject/")
+    with eu.entered():
+        undoing.take_turn(wave_registers.read(waves(eu)[0]["name"]), is_over=lambda: True)
+    del network.sites[US]
+    work(eu)
+    [wave] = waves(eu)
+    assert (wave["state"], wave["undone"], wave["kept_until"]) == ("undoing", 1, None)
+    assert "main region answers" in wave["problem"]
+    network.sites[US] = us
+    work(eu, us)
+    assert shown(us) == shown(eu) == KEYS
+
+
+def test_bucket_that_was_emptied_during_a_long_absence_is_emptied(mirrored):
+    us, eu = mirrored
+    delete(us, KEYS)
+    lose_log(us)
+    with us.entered():
+        ObjectVersion.objects.all().delete()
+        controls.start(JobSpec(kind="resync", region=EU), "test", restart=True)
+    work(us, eu)
+    assert (shown(eu), waves(eu)[0]["held"]) == ("", 4)
+
+
+def test_earlier_mirror_holds_deletes_until_its_standby_chooses(regions, settings):
+    us, eu = regions
+    settings.RS3GW_DELETE_GUARD_COUNT = 1
+    assert us.put("files") == 200
+    write(us, KEYS)
+    with patch.object(undo_choice, "start_with_mirror"):
+        mirror(us, eu)
+    for key in "abc":
+        delete(us, key)
+        work(us, eu)
+    exchange_reports((us, EU), (eu, US))
+    assert "will be back" in str(eu.api("GET", f"failover/plan?region={EU}"))
+    with eu.entered():
+        browser = Client()
+        browser.force_login(User.objects.get(username=f"admin-{EU}"))
+        assert "Switch to undo" in browser.get("/admin/mirrors/").text
+        with patch.object(cluster, "nodes_without", lambda _: ["old"]):
+            refused = eu.rest("PUT", f"mirrors/{US}/deletes", {"can_undo": True})
+        assert "Upgrade these nodes" in refused.text
+        browser.post("/admin/held-deletes/choose/", {"region": US})
+    delete(us, "d")
+    assert us.delete("files") == 204
+    work(us, eu)
+    assert (shown(eu), [one["state"] for one in waves(eu)]) == ("bc", ["kept", "held"])
+    with eu.entered():
+        assert "keeps 1 B" in browser.get("/admin/replication/deletehold/").text
+
+
+def test_end_of_an_older_lock_is_a_held_change_after_a_fail_over(regions):
+    us, eu = regions
+    us.s3(ALICE, "PUT", "/files", headers={"x-amz-bucket-object-lock-enabled": "true"})
+    retained = {"mode": "GOVERNANCE", "retain-until-date": "2099-01-01T00:00:00Z"}
+    for key, lock in (("a", {"legal-hold": "ON"}), ("b", retained)):
+        headers = {f"x-amz-object-lock-{name}": text for name, text in lock.items()}
+        assert us.s3(ALICE, "PUT", f"/files/{key}", body=key, headers=headers).status == 200
+    mirror(us, eu)
+    take_over(us, eu)
+    before, bypass = contents(us), {"x-amz-bypass-governance-retention": "true"}
+    assert eu.put("files/a", HOLD.format("OFF"), {"legal-hold": ""}) == 200
+    eu.s3(ALICE, "DELETE", "/files/b", {"versionId": dict(versions(eu))["b"]}, headers=bypass)
+    work(eu, us)
+    changes = us.api("GET", "held-changes/")["results"]
+    assert ([one["kind"] for one in changes], contents(us)) == (["lock", "lock"], before)
+    assert "parked" not in findings(eu)
+    for change in changes:
+        us.api("POST", f"held-changes/{change['id']}/approve/")
+    assert contents(us) == contents(eu)
+    assert us.api("GET", "held-changes/")["results"] == []
