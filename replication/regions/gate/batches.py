@@ -75,7 +75,8 @@ class Gate:
 
     def admit(self, event: ReplicationEvent) -> ReplicationEvent | ItemResult:
         try:
-            checked = self._check(event)
+            # `restore` checks a deleted version that comes back.
+            checked = event if self._is_kept_version(event) else self._check(event)
             if isinstance(checked, Refusal):
                 return self._result(event, checked)
             opened = secrets_between_regions.unseal_from_region(checked, self._secrets)
@@ -102,6 +103,7 @@ class Gate:
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]
     ) -> tuple[list[ReplicationEvent], list[ReplicationEvent]]:
+        limited = self._keeper.prepare(events)
         theirs = [event for event in limited if not lost_changes.is_trusted(self._mirror, event)]
         _, held = delete_counts.split_held_deletes(theirs, self._region)
         self._kept += held
@@ -188,11 +190,13 @@ class Gate:
         for bucket in deleted:
             deleted_buckets.remove_if_small(bucket)
 
+    def _is_kept_version(self, event: ReplicationEvent) -> bool:
+        is_kept = RESTORES in event.payload
+        if is_kept and (self._mirror is None or event.kind != EventKind.PUT_OBJECT):
+            raise ValueError("only a mirror brings deleted versions back")
+        return is_kept
+
     def _check(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
-        if RESTORES in event.payload:
-            if self._mirror is None or event.kind != EventKind.PUT_OBJECT:
-                raise ValueError("only a mirror brings deleted versions back")
-            return event
         if event.kind in REGISTER_KINDS:
             code, reason = pairing_keys.register_refusal(event, self._region)
             if code:

@@ -62,7 +62,7 @@ def check_change(event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | 
 
 
 def can_be_approved(event: ReplicationEvent, bucket: Bucket) -> bool:
-    """Return whether only a legal hold or governance retention that it ends has refused a change."""
+    """Return whether a refused change only ends a legal hold or a governance retention."""
     now = _now_iso()
     if event.kind in entry_conversion.ATTRIBUTE_NAMES:
         version, attribute = entry_conversion.attribute_from_event(event)

@@ -9,14 +9,13 @@ from django.contrib.auth.models import User
 from django.test import Client
 
 from cluster import selectors as cluster
+from replication.core.job_state import JobSpec
+from replication.jobs import controls
 from replication.log.core.batch_encoding import ItemResult
-from replication.regions.copying import job_scheduler
+from replication.regions.agreed import mirror_terms
 from replication.regions.delete_undo import undo_choice, undoing, wave_registers
 from replication.regions.gate.batches import Gate
 from replication.regions.mirrors import missed_deletions
-from replication.regions.agreed import mirror_terms
-from replication.core.job_state import JobSpec
-from replication.jobs import controls
 from rs3gw.common import clock
 from rs3gw.people import services as people
 from rs3gw.storage import unused_bodies
