@@ -9,6 +9,7 @@ from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
 from replication.regions.connections import member_exchange
 from replication.regions.copying import mirror_digests
+from replication.regions.delete_undo import restoring
 from replication.regions.failover import peer_views as failover
 from replication.regions.gate import permission_queries
 from replication.regions.lost_bodies import body_answers
@@ -39,6 +40,7 @@ urlpatterns = [
     *routes(regions.canary, regions.trace, permission_queries.handle_permission_request),
     *routes(state_exchange.handle_state, progress.handle_report),
     *routes(region_catch_up.handle_catch_up, missed_deletions.handle_deletions),
+    *routes(restoring.handle_prepare),
     *routes(region_watch.handle_probe, index_fingerprint.handle_request),
     *routes(share_comparison.handle_summary_request, share_comparison.handle_resend_request),
     *routes(freshness.handle_region_request, freshness.handle_member_request),

@@ -2,6 +2,8 @@
 
 import json
 import re
+import time
+from datetime import datetime
 from unittest.mock import patch
 
 import pytest
@@ -32,6 +34,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     restore,
     work,
 )
+from tests.integration.s3 import signing
 from tests.mirrors import fail_over
 
 pytestmark = pytest.mark.long
@@ -52,14 +55,12 @@ def mirrored(regions, settings):
 
 @pytest.fixture
 def pass_days(monkeypatch):
-    def move(days):
-        now, now_ms, ms = clock.now, clock.now_ms, round(days * 86_400_000)
-        start, start_ms, began = now() + ms / 1000, now_ms() + ms, clock.monotonic()
-        monkeypatch.setattr(clock, "now", lambda: start + clock.monotonic() - began)
-        monkeypatch.setattr(clock, "now_ms", lambda: start_ms + int((clock.now() - start) * 1000))
-        monkeypatch.setattr(clock, "utcnow", lambda: clock.from_ms(clock.now_ms()))
-
-    return move
+    passed = []
+    monkeypatch.setattr(clock, "now", lambda: time.time() + sum(passed) * 86_400)
+    monkeypatch.setattr(clock, "now_ms", lambda: int(clock.now() * 1000))
+    monkeypatch.setattr(clock, "utcnow", lambda *_: clock.from_ms(clock.now_ms()))
+    monkeypatch.setattr(signing, "datetime", type("Later", (datetime,), {"now": clock.utcnow}))
+    return passed.append
 
 
 def write(region, keys):
@@ -117,7 +118,8 @@ def test_whole_wave_returns_to_both_regions_but_never_over_a_newer_write(mirrore
     headers = {"x-amz-server-side-encryption": "AES256", "x-amz-meta-by": "me"}
     assert us.s3(ALICE, "PUT", "/files/z", body="z" * 50_000, headers=headers).status == 200
     assert us.put("files/z", TAGS.format("me"), {"tagging": ""}) == 200
-    before = contents(us)["files", "z", "null"]
+    work(us, eu)
+    before = contents(eu)["files", "z", "null"]
     for keys, state in (("a", "kept"), ("bcz", "held")):
         delete(us, keys)
         work(us, eu)
@@ -221,10 +223,13 @@ def test_objects_of_a_deleted_bucket_gain_no_readers(mirrored, account, is_misse
         assert region.get(f"{bucket}/a", "bob") == 403
 
 
-def test_main_region_cannot_release_or_switch_off_what_is_kept(mirrored):
-    us, eu = mirrored
+def test_main_region_cannot_release_or_switch_off_what_is_kept(regions):
+    us, eu = regions
+    assert us.put("files") == 200
+    write(us, KEYS)
     with us.entered():
         _, token = people.make_token(people.make_person(username="eve", role="admin", password="x"))
+    mirror(us, eu)
     us.api("PUT", "buckets/files/delete-guard/", {"count": 0})
     work(us, eu)
     delete(us, KEYS)
@@ -296,7 +301,7 @@ def test_earlier_mirror_holds_deletes_until_its_standby_chooses(regions, setting
         delete(us, key)
         work(us, eu)
     exchange_reports((us, EU), (eu, US))
-    assert "will be back" in str(eu.api("GET", f"failover/plan?region={EU}"))
+    assert "will be back" in str(eu.api("GET", "failover"))
     with eu.entered():
         browser = Client()
         browser.force_login(User.objects.get(username=f"admin-{EU}"))
