@@ -9,9 +9,8 @@ from replication.log.visibility import peer_views as visibility
 from replication.regions import peer_views as regions
 from replication.regions.connections import member_exchange
 from replication.regions.copying import mirror_digests
-from replication.regions.delete_undo import restoring
 from replication.regions.failover import peer_views as failover
-from replication.regions.gate import permission_queries
+from replication.regions.gate import permission_queries, restoring
 from replication.regions.lost_bodies import body_answers
 from replication.regions.mirrors import missed_deletions, progress, region_catch_up, state_exchange
 from replication.regions.read_through import allowed_buckets, read_answers

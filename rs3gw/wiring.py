@@ -59,7 +59,12 @@ from replication.regions.copying.job_scheduler import (
     with_region_connection,
 )
 from replication.regions.failover import bucket_copies, drills, main_sites, report_exchange
-from replication.regions.gate import s3_rules, shared_login_checks, shared_settings
+from replication.regions.gate import (
+    arriving_deletes,
+    s3_rules,
+    shared_login_checks,
+    shared_settings,
+)
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
 from replication.regions.lost_bodies import body_reads, body_sources
@@ -177,6 +182,7 @@ def _connect_log() -> None:
     region_hooks.shared_event_filter.connect(pairing_keys.shared_event_filter)
     region_hooks.start_resync.connect(partial(start_resync, author=""))
     region_hooks.accepted_secrets.connect(pairing_keys.accepted_secrets)
+    region_hooks.keep_deleted.connect(arriving_deletes.keep_for_member)
     region_hooks.mirror_holds.connect(held_changes.write_hold_lookup)
     region_hooks.mirror_reasons.connect(mirror_terms.reason_lookup)
     region_hooks.check_new_bucket.connect(mirror_terms.check_new_bucket)

@@ -67,6 +67,8 @@ PLACED = "placed"
 REFILLS = "refills"
 # Key of a payload: this is no change, but a deleted version that the receiver is to write again.
 RESTORES = "restores"
+# Key of a payload: the region whose delete reached a node that lacked the deleted version.
+UNKEPT = "unkept"
 # Key of a payload: a mirror sends this change of a bucket. The receiver's gate checks that.
 MIRRORED = "mirrored"
 # Key of a payload: time and text of the last values that a protective setting had at its sender.

@@ -54,6 +54,8 @@ mirror_reasons: Slot[[], Callable[[Bucket], str]] = Slot()
 # Raises an error if a bucket of this name must be created in another region.
 check_new_bucket: Slot[[str], None] = Slot()
 gate: Slot[[Batch, str], Gate] = Slot()
+# Keeps what deletes that are marked `UNKEPT` are about to remove on this node.
+keep_deleted: Slot[[Sequence[ReplicationEvent]], None] = Slot()
 # Called after this node has created a bucket.
 bucket_created: Slot[[Bucket], None] = Slot()
 # These raise an error if the acting person may not give a setting this text, or delete a bucket.

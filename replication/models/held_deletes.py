@@ -22,7 +22,7 @@ class DeleteHold(models.Model):
     `decision` is what an operator asked for and the node has not done yet.
 
     A row without a node shows a wave of deletes that have taken effect, and can be undone; see
-    `replication.regions.delete_undo`.
+    `replication.regions.kept_deletes`.
     """
 
     name = models.CharField(max_length=255, unique=True)

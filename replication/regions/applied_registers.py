@@ -20,8 +20,8 @@ from replication.regions.delete_guard.hold_registers import (
     apply_decision,
     apply_hold,
 )
-from replication.regions.delete_undo import undo_choice, wave_registers
 from replication.regions.grants import earlier_rules
+from replication.regions.kept_deletes import undo_choice, wave_registers
 from rs3gw.common import cache, clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket

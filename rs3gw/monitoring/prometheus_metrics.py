@@ -21,8 +21,8 @@ from replication.log.status import failures, rpo_targets
 from replication.log.status import selectors as replication
 from replication.log.writes import member_backlog
 from replication.models import StorageClass
-from replication.regions.delete_undo import wave_registers
 from replication.regions.failover import drills
+from replication.regions.kept_deletes import wave_registers
 from replication.repair.healing import body_health
 from rs3gw.alerts.measuring import failing_channels
 from rs3gw.common import node_confirmation

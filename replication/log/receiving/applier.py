@@ -19,6 +19,7 @@ from replication.core.events import (
     PLACED,
     REFILLS,
     REGISTER_KINDS,
+    UNKEPT,
     EventKind,
     ReplicationEvent,
 )
@@ -150,6 +151,8 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     """
     gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
     accepted, results = (list(batch.events), {}) if is_admitted else _validate_events(batch, gate)
+    if gate is None and (unkept := [event for event in accepted if UNKEPT in event.payload]):
+        region_hooks.keep_deleted(unkept)
     applied: list[ItemResult] = []
     shards: set[int] = set()
     for start, end in _transaction_ranges(accepted):

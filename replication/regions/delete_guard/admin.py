@@ -14,7 +14,7 @@ from django.views.decorators.http import require_POST
 from replication.jobs.admin import apply_to_selected
 from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import held_deletes
-from replication.regions.delete_undo import answers, undo_choice, wave_registers
+from replication.regions.kept_deletes import answers, undo_choice, wave_registers
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, truncated_cell
 from rs3gw.common.web.pages import errors_as_messages, page

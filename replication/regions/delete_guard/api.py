@@ -12,7 +12,7 @@ from rest_framework.views import APIView
 from replication.jobs.api import ServiceActionViewSet
 from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import held_deletes
-from replication.regions.delete_undo import answers, undo_choice
+from replication.regions.kept_deletes import answers, undo_choice
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import ModelSerializer, Serializer
 from rs3gw.common.rest.api_paths import api_path

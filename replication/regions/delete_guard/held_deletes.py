@@ -37,9 +37,9 @@ from replication.models import (
 from replication.regions.agreed import own_people
 from replication.regions.delete_guard import core, delete_counts
 from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
-from replication.regions.delete_undo import answers
-from replication.regions.delete_undo.core.waves import Action
 from replication.regions.kept_back import bucket_past, marking
+from replication.regions.kept_deletes import answers
+from replication.regions.kept_deletes.core.waves import Action
 from rs3gw.common import clock, identity, process_state
 from rs3gw.storage import (
     clock_shards,

@@ -1,1 +1,1 @@
-"""Keeps what the other region of a mirror deletes, so that the deletes can be undone."""
+"""The worker's part in `kept_deletes`: it counts waves, undoes them and releases them."""

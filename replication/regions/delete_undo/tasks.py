@@ -8,14 +8,10 @@ from django.db.models import Min
 
 from replication.log.status import member_progress
 from replication.regions.copying import job_scheduler
-from replication.regions.delete_undo import (
-    deleted_buckets,
-    kept_versions,
-    undoing,
-    wave_counts,
-    wave_registers,
-)
-from replication.regions.delete_undo.core.waves import Action, Wave
+from replication.regions.delete_undo import undoing, wave_counts
+from replication.regions.gate import deleted_buckets
+from replication.regions.kept_deletes import kept_versions, wave_registers
+from replication.regions.kept_deletes.core.waves import Action, Wave
 from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.background_tasks import idle
 from rs3gw.common.background_tasks.declarations import Every, background_task

@@ -20,10 +20,11 @@ from replication.log.writes import bucket_writes
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.secrets_between_regions import seal_for_region
-from replication.regions.delete_undo import kept_versions, restoring, wave_registers
-from replication.regions.delete_undo.core.waves import Progress, Wave
-from replication.regions.delete_undo.kept_versions import Deleted
-from replication.regions.delete_undo.restoring import Wanted
+from replication.regions.gate import restoring
+from replication.regions.gate.restoring import Wanted
+from replication.regions.kept_deletes import kept_versions, wave_registers
+from replication.regions.kept_deletes.core.waves import Progress, Wave
+from replication.regions.kept_deletes.kept_versions import Deleted
 from replication.regions.sending import region_routes
 from rs3gw.common import clock, hlc
 from rs3gw.common.errors import Rs3gwError

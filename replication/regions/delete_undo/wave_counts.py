@@ -3,10 +3,10 @@
 from django.db.models import Count, Q, Sum
 
 from replication.regions.delete_guard import delete_counts
-from replication.regions.delete_undo import kept_versions, wave_registers
-from replication.regions.delete_undo.core import waves
-from replication.regions.delete_undo.core.waves import Tally, Wave
-from replication.regions.delete_undo.kept_versions import Deleted
+from replication.regions.kept_deletes import kept_versions, wave_registers
+from replication.regions.kept_deletes.core import waves
+from replication.regions.kept_deletes.core.waves import Tally, Wave
+from replication.regions.kept_deletes.kept_versions import Deleted
 from rs3gw.common import clock, hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ObjectState, ObjectVersion

@@ -23,16 +23,17 @@ from replication.regions.agreed import (
     secrets_between_regions,
 )
 from replication.regions.delete_guard import delete_counts
-from replication.regions.delete_undo import deleted_buckets, restoring
-from replication.regions.delete_undo.arriving_deletes import Keeper
 from replication.regions.gate import (
     change_rights,
+    deleted_buckets,
     destination_buckets,
     lock_and_history_checks,
     mirror_changes,
+    restoring,
     shared_settings,
     third_region_copies,
 )
+from replication.regions.gate.arriving_deletes import Keeper
 from replication.regions.gate.core.bucket_admission import AdmissionMode, Refused, Source
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.destination_buckets import Admitted
@@ -108,7 +109,8 @@ class Gate:
         _, held = delete_counts.split_held_deletes(theirs, self._region)
         self._kept += held
         held_dots = {(event.actor, event.seq) for event in held}
-        return [event for event in events if (event.actor, event.seq) not in held_dots], held
+        passing = [event for event in events if (event.actor, event.seq) not in held_dots]
+        return self._keeper.mark_unkept(passing), held
 
     def protect(self, event: ReplicationEvent, bucket: Bucket) -> ReplicationEvent | ItemResult:
         checked = lock_and_history_checks.check_change(event, bucket)

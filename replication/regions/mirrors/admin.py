@@ -17,7 +17,7 @@ from replication.log import registers
 from replication.models import PairingInvite
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
-from replication.regions.delete_undo import undo_choice, wave_registers
+from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.mirrors import (
     core,
     mirror_states,

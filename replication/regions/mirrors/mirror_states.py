@@ -10,8 +10,8 @@ from replication.log.writes.write_modes import wait_for_members
 from replication.regions.agreed import mirror_terms
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.shares import MIRROR_SHARES
-from replication.regions.delete_undo import undo_choice
 from replication.regions.gate import third_region_copies
+from replication.regions.kept_deletes import undo_choice
 from replication.regions.mirrors.core import Offer, State, with_announced_standbys
 from replication.regions.sharing import share_agreements
 from rs3gw.common import clock

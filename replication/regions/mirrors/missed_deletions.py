@@ -13,7 +13,7 @@ from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import local_versions
-from replication.regions.delete_undo import deleted_buckets
+from replication.regions.gate import deleted_buckets
 from replication.regions.sending import region_routes
 from replication.regions.standby import held_changes, outgoing_settings
 from rs3gw.common import clock, hlc

@@ -7,7 +7,7 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
-from replication.regions.delete_undo import undo_choice
+from replication.regions.kept_deletes import undo_choice
 from replication.regions.standby import approvals, held_changes
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.storage.selectors import find_bucket

@@ -9,9 +9,8 @@ from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.writes import bucket_writes, write_modes
 from replication.regions.agreed import own_people
-from replication.regions.delete_undo import kept_buckets
-from replication.regions.delete_undo.core.waves import Action
-from replication.regions.standby import held_changes
+from replication.regions.kept_deletes.core.waves import Action
+from replication.regions.standby import held_changes, kept_buckets
 from replication.regions.standby.held_changes import (
     APPROVED,
     DELETION,

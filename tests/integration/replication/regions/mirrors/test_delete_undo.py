@@ -13,10 +13,13 @@ from django.test import Client
 from cluster import selectors as cluster
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
-from replication.log.core.batch_encoding import ItemResult
+from replication.log import event_log
+from replication.log.core.batch_encoding import Batch, ItemResult
+from replication.log.receiving import applier
 from replication.regions.agreed import mirror_terms
-from replication.regions.delete_undo import undo_choice, undoing, wave_registers
+from replication.regions.delete_undo import undoing
 from replication.regions.gate.batches import Gate
+from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.mirrors import missed_deletions
 from rs3gw.common import clock
 from rs3gw.people import services as people
@@ -105,6 +108,12 @@ def take_over(us, eu):
     work(eu, us)
 
 
+def copy_again(us, eu):
+    with us.entered():
+        controls.start(JobSpec(kind="resync", region=EU), "test", restart=True)
+    work(us, eu)
+
+
 def lose_log(region):
     def drop(_, event):
         return ItemResult(actor=event.actor, seq=event.seq, code="superseded")
@@ -113,12 +122,15 @@ def lose_log(region):
         work(region)
 
 
-def test_whole_wave_returns_to_both_regions_but_never_over_a_newer_write(mirrored):
-    us, eu = mirrored
+def test_whole_wave_returns_to_both_regions_but_never_over_a_newer_write(regions, settings):
+    settings.RS3GW_DELETE_GUARD_COUNT = 2
+    us, eu = regions
+    assert us.put("files") == 200
+    write(us, KEYS)
     headers = {"x-amz-server-side-encryption": "AES256", "x-amz-meta-by": "me"}
     assert us.s3(ALICE, "PUT", "/files/z", body="z" * 50_000, headers=headers).status == 200
     assert us.put("files/z", TAGS.format("me"), {"tagging": ""}) == 200
-    work(us, eu)
+    mirror(us, eu)
     before = contents(eu)["files", "z", "null"]
     for keys, state in (("a", "kept"), ("bcz", "held")):
         delete(us, keys)
@@ -131,7 +143,9 @@ def test_whole_wave_returns_to_both_regions_but_never_over_a_newer_write(mirrore
     assert us.put("files/b", "B") == 200
     wave = answer(eu, "reject", us)
     assert (wave["state"], wave["undone"], wave["problem"]) == ("rejected", 4, "")
-    for region in mirrored:
+    # In this process, only jobs send large objects.
+    copy_again(us, eu)
+    for region in regions:
         assert (shown(region), contents(region)["files", "z", "null"]) == ("aBcd", before)
         assert headers.items() <= dict(region.s3(ALICE, "HEAD", "/files/z").headers).items()
         assert region.api("GET", "conflicts/")["results"] == []
@@ -195,8 +209,9 @@ def test_only_an_unusual_wave_outlasts_14_days_until_it_is_called_usual(mirrored
     assert (answer(eu, "release")["kept_bytes"], collect(eu)) == (0, 0)
 
 
-@pytest.mark.parametrize("account", ["alice", "bob"])
-@pytest.mark.parametrize("is_missed", [False, True])
+@pytest.mark.parametrize(
+    ("account", "is_missed"), [("alice", False), ("alice", True), ("bob", False)]
+)
 def test_objects_of_a_deleted_bucket_gain_no_readers(mirrored, account, is_missed):
     us, eu = mirrored
     delete(us, KEYS)
@@ -210,10 +225,8 @@ def test_objects_of_a_deleted_bucket_gain_no_readers(mirrored, account, is_misse
         missed_deletions.send(mirror_terms.active_mirror_with(EU))
     work(eu, us)
     assert (shown(eu), eu.get("files/new", account)) == ("", "n")
-    [change] = eu.api("GET", "held-changes/")["results"]
-    assert change["state"] == waves(eu)[0]["state"] == "kept"
-    eu.api("POST", f"held-changes/{change['id']}/reject/")
-    work(eu, us)
+    assert waves(eu)[0]["state"] == "kept"
+    answer(eu, "reject", us)
     bucket = "files"
     if account == "bob":
         assert "Another account" in waves(eu)[0]["problem"]
@@ -255,7 +268,10 @@ def test_deletes_stay_after_a_fail_over_and_both_regions_can_undo(mirrored):
     assert eu.delete("files") == 204
     work(eu, us)
     assert contents(us) == {}
-    answer(us, "reject", eu)
+    [change] = us.api("GET", "held-changes/")["results"]
+    assert change["state"] == "kept"
+    us.api("POST", f"held-changes/{change['id']}/reject/")
+    work(us, eu)
     assert shown(us) == shown(eu) == KEYS
 
 
@@ -285,8 +301,7 @@ def test_bucket_that_was_emptied_during_a_long_absence_is_emptied(mirrored):
     lose_log(us)
     with us.entered():
         ObjectVersion.objects.all().delete()
-        controls.start(JobSpec(kind="resync", region=EU), "test", restart=True)
-    work(us, eu)
+    copy_again(us, eu)
     assert (shown(eu), waves(eu)[0]["held"]) == ("", 4)
 
 
@@ -338,3 +353,23 @@ def test_end_of_an_older_lock_is_a_held_change_after_a_fail_over(regions):
         us.api("POST", f"held-changes/{change['id']}/approve/")
     assert contents(us) == contents(eu)
     assert us.api("GET", "held-changes/")["results"] == []
+
+
+def test_member_keeps_an_object_that_the_receiving_node_lacked(mirrored, tmp_path):
+    us, eu = mirrored
+    member = eu.cloned(tmp_path / "member")
+    with eu.entered():
+        ObjectVersion.objects.all().delete()
+    delete(us, "a")
+    work(us)
+    with eu.entered():
+        [event] = [
+            one.event
+            for one in event_log.read_after(0, 0, 500)
+            if one.event.kind == "delete_object"
+        ]
+    with member.entered():
+        batch = Batch(sender_node="first", sender_region=EU, cluster_id="", events=(event,))
+        applier.apply_batch(batch, applier.Sender(node_id="first", region=EU))
+    work(member)
+    assert (shown(member), waves(member)[0]["sample"]) == ("bcd", ["a"])

@@ -34,6 +34,7 @@ LOCK = (
 @pytest.fixture(autouse=True)
 def low_limit(settings):
     settings.RS3GW_DELETE_GUARD_COUNT = 1
+    settings.RS3GW_DELETE_UNDO_PERIOD_SECONDS = 0
 
 
 def allow(region, principal="*", actions=("s3:Get*", "s3:List*"), account="alice"):

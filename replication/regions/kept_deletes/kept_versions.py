@@ -20,9 +20,9 @@ from replication.core.setting_table import ACCESS_SETTINGS
 from replication.log import bucket_state, entry_conversion, event_log
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.writes.register_writes import local_event
-from replication.regions.delete_undo.core.key_plan import first_hlc
-from replication.regions.delete_undo.core.waves import Wave
 from replication.regions.kept_back import bucket_past
+from replication.regions.kept_deletes.core.key_plan import first_hlc
+from replication.regions.kept_deletes.core.waves import Wave
 from rs3gw.common import clock, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (

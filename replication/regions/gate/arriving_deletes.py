@@ -1,22 +1,26 @@
 """Keeps what the deletes of a batch remove, in the transaction that applies them."""
 
 from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
 
 from django.db.models import QuerySet
 
-from replication.core.events import EventKind, ReplicationEvent
+from replication.core.events import UNKEPT, EventKind, ReplicationEvent
 from replication.log import bodies, entry_conversion
+from replication.log.status import member_progress
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.delete_guard import delete_counts
 from replication.regions.delete_guard.delete_counts import DELETE_KINDS
-from replication.regions.delete_undo import kept_versions, undo_choice, wave_registers
-from replication.regions.delete_undo.core.waves import Wave
+from replication.regions.kept_deletes import kept_versions, undo_choice, wave_registers
+from replication.regions.kept_deletes.core.waves import Wave
 from rs3gw.common import hlc
-from rs3gw.storage import key_heads, rows, selectors, versions
+from rs3gw.common.vector_clock import VectorClock
+from rs3gw.storage import clock_shards, key_heads, rows, selectors, short_transactions, versions
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.siblings import join
+from rs3gw.storage.core.siblings import NULL_VERSION, Dot, join
 from rs3gw.storage.errors import BodyLost, StorageError
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -29,6 +33,7 @@ class Keeper:
         # By incarnation; None where the deletes were found to remove nothing.
         self._waves: dict[str, Wave | None] = {}
         self._unreadable: set[str] = set()
+        self._unkept: set[Dot] = set()
 
     def prepare(self, events: Sequence[ReplicationEvent]) -> Sequence[ReplicationEvent]:
         """Find the waves, before the transaction; return the events of other buckets."""
@@ -45,15 +50,28 @@ class Keeper:
             own = [one for one in deletes if one.bucket_incarnation == incarnation]
             keys = {one.key for one in own}
             stored = ObjectVersion.objects.filter(bucket=bucket, key__in=keys)
+            named = stored.filter(version_id__in={one.version_id for one in own})
+            self._unkept |= _of_unknown_versions(own, named)
             self._waves[incarnation] = None
             if keys & written or stored.exclude(state=ObjectState.TOMBSTONE).exists():
-                named = stored.filter(version_id__in={one.version_id for one in own})
                 self._unreadable |= fetch_moved_bodies(named)
                 kept_versions.ensure_store()
                 self._waves[incarnation] = wave_registers.record_arrival(
                     bucket, incarnation, mirror.region, pause_ms=round(limits.window_seconds * 1000)
                 )
         return [one for one in events if one.bucket_incarnation not in self._waves]
+
+    def mark_unkept(self, events: list[ReplicationEvent]) -> list[ReplicationEvent]:
+        """Ask the members to keep the versions that have reached them, but not this node."""
+        if not self._unkept or self._mirror is None:
+            return events
+        mark = {UNKEPT: self._mirror.region}
+        return [
+            replace(one, payload={**one.payload, **mark})
+            if (one.actor, one.seq) in self._unkept
+            else one
+            for one in events
+        ]
 
     def keep(self, event: ReplicationEvent, bucket: Bucket) -> bool:
         """Keep what an event deletes; return False if it has to be sent again for that."""
@@ -82,6 +100,40 @@ class Keeper:
         """Return False for a marker that comes with the first copy of its bucket."""
         since_ms = self._mirror.covered_since_ms(event.bucket) if self._mirror else 0
         return not entry_conversion.is_copy(event) or hlc.physical_ms(marker.hlc) >= since_ms
+
+
+def _of_unknown_versions(
+    deletes: Sequence[ReplicationEvent], named: QuerySet[ObjectVersion]
+) -> set[Dot]:
+    columns = named.values_list("key", "version_id", "actor", "seq", "context")
+    known = {
+        (key, version_id): VectorClock.from_json(context).with_dot(actor, seq)
+        for key, version_id, actor, seq, context in columns
+    }
+
+    def is_unknown(delete: ReplicationEvent) -> bool:
+        seen = known.get((delete.key, delete.version_id))
+        if delete.version_id != NULL_VERSION:
+            return seen is None and delete.kind != EventKind.PUT_DELETE_MARKER
+        return seen is None or not all(seen.covers(*dot) for dot in delete.context.items())
+
+    return {(one.actor, one.seq) for one in deletes if is_unknown(one)}
+
+
+def keep_for_member(deletes: Sequence[ReplicationEvent]) -> None:
+    """Keep what these deletes remove, because the member that passes them on could not."""
+
+    def keep(keeper: Keeper, event: ReplicationEvent) -> None:
+        if bucket := selectors.find_incarnation(event.bucket_incarnation):
+            keeper.keep(event, bucket)
+
+    for mirror in mirror_terms.active_mirrors() if member_progress.is_active_member() else ():
+        keeper = Keeper(mirror)
+        own = [one for one in deletes if one.payload[UNKEPT] == mirror.region]
+        own.sort(key=lambda one: clock_shards.shard_of(one.bucket, one.key))
+        keeper.prepare(own)
+        short_transactions.run_each(own, partial(keep, keeper))
+    kept_versions.wake_lanes()
 
 
 def fetch_moved_bodies(found: QuerySet[ObjectVersion]) -> set[str]:

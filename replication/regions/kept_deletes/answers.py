@@ -4,8 +4,8 @@ from django.db.models import Max
 
 from replication.log.errors import ControlError
 from replication.models import DeleteHold
-from replication.regions.delete_undo import kept_versions, wave_registers
-from replication.regions.delete_undo.core.waves import Action, Answer
+from replication.regions.kept_deletes import kept_versions, wave_registers
+from replication.regions.kept_deletes.core.waves import Action, Answer
 from rs3gw.common import clock
 from rs3gw.people import current_login
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
@@ -21,6 +21,8 @@ def give(name: str, action: Action, *, author: str, into: str = "") -> None:
     """Answer a wave, or raise `ControlError` or `OwnPersonNeeded`."""
     current_login.require_own_person("decide about kept deletes")
     wave = wave_registers.read(name)
+    if wave and wave.is_released and action is Action.RELEASE:
+        return
     if wave is None or wave.is_released:
         raise ControlError("These deletes were released, so nothing of them is kept any more.")
     if action is Action.USUAL and not wave.is_open:

@@ -11,8 +11,8 @@ from django.db.models import QuerySet, Sum
 from replication.log import registers
 from replication.log.writes.register_writes import put_register, put_registers
 from replication.models import DeleteHold, HoldState
-from replication.regions.delete_undo.core import waves
-from replication.regions.delete_undo.core.waves import (
+from replication.regions.kept_deletes.core import waves
+from replication.regions.kept_deletes.core.waves import (
     Action,
     Answer,
     Arrivals,

@@ -21,12 +21,12 @@ from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes, write_modes
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
-from replication.regions.delete_undo import kept_versions, undo_choice
-from replication.regions.delete_undo.arriving_deletes import fetch_moved_bodies
-from replication.regions.delete_undo.core import key_plan
-from replication.regions.delete_undo.kept_versions import Deleted
 from replication.regions.gate import s3_rules
+from replication.regions.gate.arriving_deletes import fetch_moved_bodies
 from replication.regions.kept_back import bucket_past
+from replication.regions.kept_deletes import kept_versions, undo_choice
+from replication.regions.kept_deletes.core import key_plan
+from replication.regions.kept_deletes.kept_versions import Deleted
 from rs3gw.common import clock, ids
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.vector_clock import VectorClock

@@ -21,10 +21,10 @@ from replication.models import DeleteHold, HoldState, Register
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.held_change_values import register_name
 from replication.regions.agreed.mirror_terms import Mirror
-from replication.regions.delete_undo import kept_versions, undo_choice, wave_registers
-from replication.regions.delete_undo.arriving_deletes import fetch_moved_bodies
-from replication.regions.delete_undo.core.waves import DAY_MS, DeletedBucket, Wave
+from replication.regions.gate.arriving_deletes import fetch_moved_bodies
 from replication.regions.gate.core import locks
+from replication.regions.kept_deletes import kept_versions, undo_choice, wave_registers
+from replication.regions.kept_deletes.core.waves import DAY_MS, DeletedBucket, Wave
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import DELETION, WAITING
 from rs3gw.common import clock, hlc, stopping

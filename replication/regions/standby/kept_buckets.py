@@ -3,17 +3,19 @@
 from dataclasses import replace
 
 from replication.models import DeleteHold, HoldState
-from replication.regions.delete_undo import answers, wave_registers
-from replication.regions.delete_undo.core.waves import Action
+from replication.regions.kept_deletes import answers, wave_registers
+from replication.regions.kept_deletes.core.waves import Action
 from replication.regions.standby.held_changes import APPROVED, DELETION, REJECTED, HeldChange
 from rs3gw.common import clock
+from rs3gw.storage.selectors import find_bucket
 
 DESCRIPTION = "Release what is kept of this deleted bucket. Rejecting brings the bucket back."
 
 
 def list_changes() -> list[HeldChange]:
     kept = wave_registers.rows().filter(state__in=(HoldState.KEPT, HoldState.HELD))
-    return list(map(_as_change, kept.filter(is_bucket_deleted=True)))
+    deleted = kept.filter(is_bucket_deleted=True)
+    return [_as_change(one) for one in deleted if find_bucket(one.bucket) is None]
 
 
 def decide(change_id: str, action: Action, *, author: str) -> HeldChange | None:
