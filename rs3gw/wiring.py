@@ -67,6 +67,7 @@ from replication.regions.gate import (
 )
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
+from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.lost_bodies import body_reads, body_sources
 from replication.regions.mirrors import mirror_states
 from replication.regions.openings import services as openings
@@ -269,6 +270,8 @@ def _define_registers() -> None:
     mirror_notices.define_registers()
     receipts.define_registers()
     held_changes.define_registers()
+    undo_choice.define_registers()
+    wave_registers.define_registers()
     drills.define_registers()
     grant_rows.define_registers()
     openings.define_registers()

@@ -21,7 +21,6 @@ from replication.regions.delete_guard.hold_registers import (
     apply_hold,
 )
 from replication.regions.grants import earlier_rules
-from replication.regions.kept_deletes import undo_choice, wave_registers
 from rs3gw.common import cache, clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket
@@ -39,8 +38,6 @@ def define_registers() -> None:
     registers.define(BANDWIDTH_SCOPE, apply_limit)
     registers.define(HOLD_SCOPE, apply_hold)
     registers.define(DECISION_SCOPE, apply_decision)
-    undo_choice.define_registers()
-    wave_registers.define_registers()
     registers.define(write_holds.SCOPE, write_holds.apply_hold)
 
 

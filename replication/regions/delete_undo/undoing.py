@@ -20,8 +20,8 @@ from replication.log.writes import bucket_writes
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.secrets_between_regions import seal_for_region
-from replication.regions.gate import restoring
-from replication.regions.gate.restoring import Wanted
+from replication.regions.gate import returning_versions
+from replication.regions.gate.returning_versions import Wanted
 from replication.regions.kept_deletes import kept_versions, wave_registers
 from replication.regions.kept_deletes.core.waves import Progress, Wave
 from replication.regions.kept_deletes.kept_versions import Deleted
@@ -84,8 +84,8 @@ def _connect(wave: Wave) -> Restore:
         )
         if is_in and not mirror_terms.roles(mirror).is_main:
             return _connect_to(mirror.region, wanted, has_history=has_history)
-    bucket = restoring.prepare_bucket(wanted)
-    return partial(restoring.restore, bucket, inline={}, has_history=has_history)
+    bucket = returning_versions.prepare_bucket(wanted)
+    return partial(returning_versions.restore, bucket, inline={}, has_history=has_history)
 
 
 def _wanted_bucket(wave: Wave) -> Wanted:
@@ -116,11 +116,11 @@ def _was_owner_deleted(wave: Wave) -> bool:
 def _connect_to(region: str, wanted: Wanted, *, has_history: bool) -> Restore:
     destination = region_routes.region_destination(ReplicationRegion.objects.get(name=region))
     client = event_transport.reachable_client(destination)
-    prepared = call(client, restoring.PREPARE, wanted)
+    prepared = call(client, returning_versions.PREPARE, wanted)
     if prepared["problem"]:
         raise ControlError(prepared["problem"])
     there = Bucket(name=wanted["name"], incarnation=prepared["incarnation"])
-    rule = Rule(name=restoring.AUTHOR, bucket=there.name, region=region, encryption=True)
+    rule = Rule(name=returning_versions.AUTHOR, bucket=there.name, region=region, encryption=True)
     coding = encoding_for([rule], destination.secret)
     mark, own = {RESTORES: {"has_history": has_history}}, settings.RS3GW_REGION
 

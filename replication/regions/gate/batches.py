@@ -29,7 +29,7 @@ from replication.regions.gate import (
     destination_buckets,
     lock_and_history_checks,
     mirror_changes,
-    restoring,
+    returning_versions,
     shared_settings,
     third_region_copies,
 )
@@ -99,7 +99,7 @@ class Gate:
         if not kept:
             return list(events), []
         others = [event for event in events if RESTORES not in event.payload]
-        return others, restoring.restore_events(self._mirror, kept, self._inline_bodies)
+        return others, returning_versions.restore_events(self._mirror, kept, self._inline_bodies)
 
     def hold_deletes(
         self, events: Sequence[ReplicationEvent]

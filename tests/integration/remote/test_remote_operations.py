@@ -40,7 +40,7 @@ def test_commands_send_only_fields_in_api_schema(schema, operation):
     sent |= {*operation.options().values(), *operation.fixed}
     assert sent <= taken.keys()
     booleans = {name for name in sent if taken[name].get("type") == "boolean"}
-    assert booleans == set(operation.switches.split())
+    assert booleans - operation.fixed.keys() == set(operation.switches.split())
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ HOLDERS = {
     "jobs": ["CopyJob.bucket", "CopyJob.cursor_bucket", "job:", "job-progress:"],
     "bandwidth limit": ["BandwidthLimit.name", "bandwidth:"],
     "main region": ["SiteReport.buckets", "main-site:", "write-hold:", "drill:"],
-    "held deletes": ["DeleteHold.bucket", "delete-hold:", "delete-decision:"],
+    "held deletes": ["DeleteHold.bucket", "delete-hold:", "delete-decision:", "delete-wave:"],
     "held changes": ["held-change:"],
     "copy from a third region": ["third-region-copy:"],
     "read-through": ["ReplicationRegion.read_through_buckets"],
@@ -56,6 +56,7 @@ ELSEWHERE = {
     "storage_class:",
 }
 SCOPES_WITHOUT_BUCKETS = {
+    "delete-undo:",
     "dismissed-conflict:",
     "alert:",
     "alert_channel:",
