@@ -81,7 +81,7 @@ def other_regions_text() -> str:
     """Return what paired regions do for unreadable objects; "" if there are none."""
     regions = " or ".join(region_bodies.partners())
     return regions and (
-        f"Those shared with {regions} are read from there and fetched back, while it answers."
+        f"Objects shared with {regions} are read from there and fetched back, while it answers."
     )
 
 

@@ -102,7 +102,8 @@ STEPS = {
     "replace": Step(
         title="Replace {}",
         intro="Do this only when the new disk is mounted: the node writes to this folder from now "
-        "on, and no longer waits for the old disk. Objects that were only there are lost.",
+        "on, and no longer waits for the old disk. Objects that no other node or paired region has "
+        "are lost.",
         success="Replaced {}. Objects are moving to the new disk.",
         form=PathForm,
         permission=ADMIN_ONLY,

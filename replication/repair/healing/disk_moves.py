@@ -47,13 +47,13 @@ Move = tuple[Folder, Body]
 
 
 def is_due(job: HealingJob) -> bool:
-    """Return False while a job waits for a refill, or to try again with an unchanged disk."""
+    """Return False while a job waits for a refill, or to try again with unchanged disks."""
     if job.kind != JobKind.REFILL and _is_refill_urgent():
         return False
     if job.phase < PASSES_WITHOUT_PAUSE or job.cursor or job.worked_at is None:
         return True
-    disk = disk_list.find(job.disk)
-    has_changed = disk is not None and clock.from_ms(disk.since_ms) > job.worked_at
+    disks = [disk for disk in disk_list.all_disks() if disk.id == job.disk or disk.takes_writes]
+    has_changed = any(clock.from_ms(disk.since_ms) > job.worked_at for disk in disks)
     return has_changed or clock.utcnow() >= job.worked_at + timedelta(seconds=RETRY_SECONDS)
 
 
@@ -113,7 +113,11 @@ def _fetch_from_others(
     if asks_regions:
         found.update(region_bodies.holders([body for body in needed if body[0] not in found]))
     bodies.queue_for_healing(ItemKind.FETCH, [body for body in counted if body[0] in found])
+    job = turn.job
+    before = job.done_bodies, job.done_bytes
     fetch_and_rebalance.fetch_missing(turn)
+    # That has shown each arrival at once. The caller counts those that were on this disk.
+    job.done_bodies, job.done_bytes = before
 
 
 def _still_on(disk_id: str, batch: Sequence[Body]) -> list[Body]:

@@ -105,7 +105,6 @@ def _seconds_left(disk: Disk, job: HealingJob) -> float | None:
         return None
     return estimate_seconds_left(
         total=(job.total_bodies, job.total_bytes),
-        # A refill counts a batch as done only at its end.
         done=(max(job.done_bodies, job.moved_bodies), max(job.done_bytes, job.moved_bytes)),
         worked_seconds=job.worked_seconds,
         limit_bytes_per_second=job.limit_bytes_per_second or settings.RS3GW_HEAL_BYTES_PER_SECOND,

@@ -32,6 +32,7 @@ from replication.models import (
     HealingItem,
     HealingJob,
     ItemKind,
+    JobKind,
     StorageClass,
 )
 from replication.repair.core.healing_schedule import retry_seconds
@@ -253,9 +254,19 @@ def _record_outcomes(turn: Turn[HealingJob], outcomes: Sequence[FetchOutcome]) -
     commit.run(write)
     turn.job.moved_bodies += len(fetched)
     turn.job.moved_bytes += size_bytes
+    if fetched and turn.job.kind == JobKind.REFILL:
+        _show_refill_progress(turn, len(fetched), size_bytes)
     for outcome in outcomes:
         if outcome.problem:
             turn.set_error(f"{outcome.item.sha256[:16]}…: {outcome.problem}")
+
+
+def _show_refill_progress(turn: Turn[HealingJob], count: int, size_bytes: int) -> None:
+    """A batch from another region may take hours, and may follow passes that found no source."""
+    turn.job.done_bodies += count
+    turn.job.done_bytes += size_bytes
+    turn.job.phase = min(turn.job.phase, 1)
+    turn.set_error("")
 
 
 def _schedule_retry(outcome: FetchOutcome) -> None:

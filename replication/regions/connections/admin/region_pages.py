@@ -194,13 +194,12 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
     def known_addresses(self, region: ReplicationRegion) -> SafeString:
         rows = [
             (
-                one.address,
-                "Learnt" if one.is_learnt else "Endpoint",
+                f"{one.address} (learnt)" if one.is_learnt else one.address,
                 badge(*ADDRESS_BADGES[one.state]),
             )
             for one in address_file.addresses_of(region).describe()
         ]
-        return table(["Address", "Source", "State"], rows, "None yet.")
+        return table(["Address", "State"], rows, "None yet.")
 
     @admin.display(description="Connection")
     def tested(self, region: ReplicationRegion) -> SafeString | str:

@@ -143,7 +143,8 @@ def test_only_disk_is_refilled_by_a_job_in_both_directions(mirrored, network):
     for region, other in (mirrored, mirrored[::-1]):
         network.is_cut = False
         unmount(region.directory / "a")
-        check_disks(region)
+        for _ in range(3):
+            check_disks(region)
         assert failing(region, reads) == []
         assert "5 objects are unreadable here" in findings(region)
         lost = region.api("GET", "disks/lost-objects/")["results"]
