@@ -50,6 +50,7 @@ OWN_VIEWS = {
     "cluster/peer/join_requests.py",
     "replication/log/peer_views.py",
     "replication/log/visibility/peer_views.py",
+    "replication/regions/lost_bodies/body_answers.py",
 }
 
 

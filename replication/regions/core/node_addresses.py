@@ -86,7 +86,7 @@ class KnownAddresses:
         if list(endpoints) == list(self.entered):
             return self
         changed = replace(self, entered=list(endpoints), behind=None).with_members(self.members)
-        return changed.with_route_decided() if self.members and self.entered else changed
+        return changed.with_route_decided(self.entered) if self.members else changed
 
     def with_members(self, members: Iterable[str], left: Iterable[str] = ()) -> "KnownAddresses":
         valid = valid_addresses(members)
@@ -95,11 +95,11 @@ class KnownAddresses:
         behind = [] if of_nodes else self.behind
         return replace(self, members=valid, of_nodes=of_nodes, behind=behind)
 
-    def with_route_decided(self) -> "KnownAddresses":
+    def with_route_decided(self, replaced: Sequence[str] = ()) -> "KnownAddresses":
         """Unless an entered address is a node's own, the present nodes are not called directly."""
         if self.behind is not None:
             return self
-        return replace(self, behind=list(map(host_and_port, self.members)))
+        return replace(self, behind=sorted(set(map(host_and_port, (*self.members, *replaced)))))
 
     def after_calls(self, answered: Collection[str], failed: Collection[str]) -> "KnownAddresses":
         proven = {*self.proven, *answered} & {*self.entered, *self.learnt}

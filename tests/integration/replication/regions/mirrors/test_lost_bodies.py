@@ -24,7 +24,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     pair,
 )
-from tests.integration.replication.regions.mirrors.test_mirrors_with_disks import (
+from tests.integration.replication.regions.mirrors.regions_with_disks import (
     add_disk,
     check_disks,
     large,

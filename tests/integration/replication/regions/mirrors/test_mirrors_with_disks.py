@@ -11,8 +11,14 @@ from replication.repair.healing import disk_jobs
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import status_socket
 from rs3gw.storage import unused_bodies
-from rs3gw.storage.disks import disk_changes, disk_probes
+from rs3gw.storage.disks import disk_probes
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror, work
+from tests.integration.replication.regions.mirrors.regions_with_disks import (
+    add_disk,
+    check_disks,
+    large,
+    replicate,
+)
 from tests.integration.storage.disks.disk_helpers import remount, run_jobs, unmount
 from tests.property.regions.sites import key_of
 from tests.servers import wait_until
@@ -24,32 +30,6 @@ LOCK = (
 )
 WRITTEN = ["again/new", "photos/deleted", "photos/current", "photos/locked"]
 RESTORED = ["again/new", *["photos/deleted"] * 2, "photos/locked", *WRITTEN[2:]]
-
-
-def large(text):
-    return text.ljust(20_000)
-
-
-def add_disk(region, name):
-    path = region.directory / name
-    path.mkdir()
-    with region.entered():
-        disk_changes.add(str(path))
-
-
-def check_disks(region):
-    with region.entered():
-        disk_probes.check_all()
-        disk_jobs.disk_round()
-
-
-def replicate(*regions):
-    for _ in range(2):
-        work(*regions)
-        for region in regions:
-            with region.entered():
-                for lane_id, stream in large_transfers.due_streams():
-                    large_transfers.send_stream(lane_id, stream)
 
 
 def read_versions(region):
