@@ -9,6 +9,7 @@ from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
+from django.utils.text import Truncator
 from django.views.decorators.http import require_POST
 
 from replication.jobs.admin import apply_to_selected
@@ -30,15 +31,7 @@ HOLD_TONES = {
 
 @admin.register(DeleteHold)
 class DeleteHoldAdmin(ReadOnlyModelAdmin):
-    list_display = [
-        "__str__",
-        "status",
-        "deletes_held",
-        "space",
-        "some_keys",
-        "held_since",
-        "kept_until",
-    ]
+    list_display = ["__str__", "status", "deletes_held", "space", "first_keys", "held_since"]
     change_list_template = "replication/held_deletes.html"
     list_filter = ["state", "region"]
     search_fields = ["bucket"]
@@ -80,7 +73,9 @@ class DeleteHoldAdmin(ReadOnlyModelAdmin):
     def status(self, hold: DeleteHold) -> SafeString:
         if hold.is_wave:
             return format_html(
-                "{} {}", badge(_wave_label(hold), HOLD_TONES[HoldState(hold.state)]), hold.problem
+                "{} {}",
+                badge(_wave_label(hold), HOLD_TONES[HoldState(hold.state)]),
+                hold.problem and truncated_cell(hold.problem),
             )
         if hold.state == HoldState.HELD and hold.decision:
             return badge(f"Decided: {hold.decision}", "info")
@@ -93,6 +88,10 @@ class DeleteHoldAdmin(ReadOnlyModelAdmin):
     @admin.display(description="Space", ordering="kept_bytes")
     def space(self, hold: DeleteHold) -> str | None:
         return format_bytes(hold.kept_bytes) if hold.is_wave else None
+
+    @admin.display(description="Example keys")
+    def first_keys(self, hold: DeleteHold) -> str:
+        return Truncator(", ".join(hold.sample)).chars(24)
 
     @admin.display(description="Example keys")
     def some_keys(self, hold: DeleteHold) -> SafeString | str:
@@ -112,6 +111,8 @@ class DeleteHoldAdmin(ReadOnlyModelAdmin):
 
 
 def _wave_label(hold: DeleteHold) -> str:
+    if hold.state == HoldState.KEPT and hold.kept_until:
+        return f"Kept until {hold.kept_until:%Y-%m-%d}"
     labels: dict[str, str] = {
         HoldState.HELD: "Undone in part" if hold.problem else "Unusually many",
         HoldState.UNDOING: f"Undoing: {hold.undone:,} of {hold.held:,}",

@@ -108,7 +108,7 @@ def overview(request: HttpRequest) -> HttpResponse:
         "is_standby": any(status.origin == status.region for status in found),
         "invite": _unused_invite(),
         "regions_without_undo": undo_choice.regions_without_undo(),
-        "kept_size": format_bytes(size) if (size := wave_registers.kept_bytes()) else "",
+        "kept_size": wave_registers.rows().exists() and format_bytes(wave_registers.kept_bytes()),
         "held_count": len(held_changes.awaiting_approval()),
     }
     return respond(request, "replication/mirrors.html", context, live=["mirrors"])

@@ -12,6 +12,8 @@ from replication.models import CopyJob, ReplicationEventRecord, ReplicationRegio
 from replication.regions.agreed import mirror_terms
 from replication.regions.copying.job_scheduler import start_resync
 from replication.regions.delete_guard.held_deletes import put_delete_guard
+from replication.regions.delete_undo.tasks import work_on_kept_deletes
+from replication.regions.kept_deletes import undo_choice
 from replication.regions.rules.rule_writes import save_rule
 from replication.regions.standby import approvals, held_changes, outgoing_settings
 from rs3gw.common import clock
@@ -441,3 +443,21 @@ def test_weaker_setting_waits_at_a_node_that_lacks_the_stronger_one(mirrored):
     deliver(WEST)
     with mirrored.at(WEST):
         assert (history_days(), waiting()) == (7, ["history"])
+
+
+def test_deleted_bucket_is_kept_and_brought_back_after_a_fail_over(regions):
+    bucket_writes.create_bucket(name="photos")
+    start_mirror(regions)
+    with regions.at(WEST):
+        undo_choice.choose(EAST, can_undo=True, author="")
+    put(photos(), "a")
+    deliver(WEST)
+    object_writes.delete_object(bucket=photos(), key="a")
+    bucket_writes.delete_bucket(bucket=photos())
+    deliver(WEST)
+    with regions.at(WEST):
+        assert (find_bucket("photos"), waiting()) == (None, [])
+        fail_over(EAST, main=WEST)
+        approvals.reject(approvals.list_all()[0].id, author="")
+        work_on_kept_deletes()
+        assert texts("photos") == {"a": "x"}

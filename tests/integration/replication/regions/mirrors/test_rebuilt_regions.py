@@ -245,3 +245,19 @@ def test_backup_with_earlier_terms_is_reported_and_refilled_after_a_new_offer(re
     repair(us, eu, rounds=3)
     assert us.get("books/a") == "new"
     assert "earlier terms" not in findings(us)
+
+
+def test_deletes_of_a_lost_main_region_are_undone_after_it_was_rebuilt(regions, rebuild):
+    us, eu = regions
+    assert us.put("books") == us.put("books/a", "old") == 200
+    mirror(us, eu)
+    assert us.delete("books/a") == us.delete("books") == 204
+    work(us, eu)
+    us = rebuild(US)
+    force(eu)
+    refill(eu, us)
+    assert us.get("books/a") == eu.get("books/a") == 404
+    [wave] = eu.api("GET", "held-deletes/")["results"]
+    eu.api("POST", f"held-deletes/{wave['name']}/reject/")
+    repair(eu, us, rounds=2)
+    assert us.get("books/a") == eu.get("books/a") == "old"
