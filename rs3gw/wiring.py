@@ -33,6 +33,7 @@ from replication.log import (
     region_hooks,
     registers,
     tiered_bodies,
+    write_holds,
 )
 from replication.log.receiving import applier, copy_on_join
 from replication.log.sending import drain, lane_routes
@@ -58,12 +59,12 @@ from replication.regions.copying.job_scheduler import (
     start_resync,
     with_region_connection,
 )
+from replication.regions.delete_guard import hold_registers
 from replication.regions.failover import bucket_copies, drills, main_sites, report_exchange
 from replication.regions.gate import (
     arriving_deletes,
     s3_rules,
     shared_login_checks,
-    shared_settings,
 )
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
@@ -253,40 +254,62 @@ def _connect_shared_settings() -> None:
     one_time_codes.claim_time_step.connect(used_codes.claim_time_step)
     share_agreements.mark_shared_people.connect(people_registers.publish_changes)
     share_agreements.mark_shared_targets.connect(shared_targets.assign_owning_region)
-    shared_settings.admit_person.connect(arriving_people.validate_remote_person)
-    shared_settings.admit_token.connect(token_registers.validate_remote_token)
-    shared_settings.admit_used_code.connect(used_codes.validate_remote_used_code)
-    shared_settings.admit_target.connect(shared_targets.validate_remote_target)
+    people_registers.admit_person.connect(arriving_people.validate_remote_person)
 
 
 def _define_registers() -> None:
-    """Define the scopes of replicated settings, and how this node applies their values."""
-    applied_registers.define_registers()
-    job_registers.define_registers()
-    main_sites.define_registers()
-    mirror_terms.define_registers()
-    region_identity.define_registers()
-    mirror_states.define_registers()
-    mirror_notices.define_registers()
-    receipts.define_registers()
-    held_changes.define_registers()
-    undo_choice.define_registers()
-    wave_registers.define_registers()
-    drills.define_registers()
-    grant_rows.define_registers()
-    openings.define_registers()
-    refusals.define_registers()
-    refused_buckets.define_registers()
-    alert_registers.define_registers()
-    access_keys.define_registers()
-    groups_and_policies.define_registers()
-    sessions.define_registers()
-    people_registers.define_registers()
-    token_registers.define_registers()
-    used_codes.define_registers()
-    registers.define(targets.SCOPE, targets.apply_register)
-    registers.define(dismissals.SCOPE, dismissals.apply_register)
-    registers.define(classes.SCOPE, classes.apply_register)
+    """List the kinds of replicated settings. Comparisons show the shared ones in this order."""
+    registers.define(
+        users.USERS,
+        access_keys.KEYS,
+        groups_and_policies.GROUPS,
+        groups_and_policies.POLICIES,
+        sessions.REVOCATIONS,
+        people_registers.PEOPLE,
+        token_registers.TOKENS,
+        used_codes.USED_CODES,
+        targets.TARGETS,
+        classes.CLASSES,
+        alert_registers.MAIL_SERVERS,
+        alert_registers.RULES,
+        alert_registers.CHANNELS,
+        alert_registers.STATES,
+        applied_registers.REGIONS,
+        applied_registers.RULES,
+        applied_registers.SHARED,
+        applied_registers.PAIRINGS,
+        applied_registers.PARTNERS,
+        applied_registers.BUCKET_SETTINGS,
+        applied_registers.LIMITS,
+        write_holds.HOLDS,
+        job_registers.JOBS,
+        job_registers.PROGRESS,
+        hold_registers.HOLDS,
+        hold_registers.DECISIONS,
+        grant_rows.GRANTS,
+        grant_rows.CLAIMS,
+        mirror_notices.NOTICES,
+        mirror_terms.MIRRORS,
+        mirror_terms.THIRD_COPIES,
+        receipts.RECEIPTS,
+        receipts.RESETS,
+        receipts.STATEMENTS,
+        region_identity.IDENTITIES,
+        drills.DRILLS,
+        drills.SCHEDULES,
+        main_sites.DECISIONS,
+        main_sites.STANDBY_RULES,
+        undo_choice.CHOICES,
+        wave_registers.WAVE_PARTS,
+        mirror_states.OFFERS,
+        mirror_states.TOKEN_OFFERS,
+        mirror_states.ADDED_SHARES,
+        openings.OPENINGS,
+        refusals.REFUSALS,
+        refused_buckets.REFUSED_BUCKETS,
+        held_changes.HELD_CHANGES,
+        dismissals.DISMISSALS,
+    )
 
 
 def _define_jobs() -> None:

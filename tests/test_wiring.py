@@ -1,6 +1,5 @@
 """Callbacks between the packages are connected in `rs3gw/wiring.py`, and only there."""
 
-import ast
 import importlib
 import re
 from pathlib import Path
@@ -8,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from replication.jobs.turns import kinds
+from replication.log import registers
 from replication.models import CopyKind, JobKind
 from rs3gw.common.slots import Slot
 
@@ -26,7 +26,7 @@ SLOTS = [
 ]
 FILLS_A_TABLE = re.compile(
     r"\b(on_leaving|gossip_sections|kinds)(\.(append|extend|insert|update)\(|\[.*\] = )"
-    r"|(?<!def )\b(register_scope_secret|define_registers)\("
+    r"|(?<!def )\b(register_scope_secret|registers\.define)\("
 )
 # A list of callbacks, a function without a body, and a signal of our own.
 HOMEMADE_SLOT = re.compile(
@@ -61,17 +61,13 @@ def test_callbacks_are_declared_as_slots():
     assert len(HOMEMADE_SLOT.findall(SOURCES["cluster.services.hooks"])) == 1
 
 
-def test_register_scopes_are_defined_through_the_wiring_file():
-    defining = set(modules_with(r"\bregisters\.define\(")) - {WIRING}
-    assert defining == set(modules_with(r"def define_registers\("))
-    imported = {
-        alias.asname or alias.name: f"{node.module}.{alias.name}"
-        for node in ast.parse(SOURCES[WIRING]).body
-        if isinstance(node, ast.ImportFrom)
-        for alias in node.names
-    }
-    called = re.findall(r"(\w+)\.define_registers\(", SOURCES[WIRING])
-    assert {imported[name] for name in called} == defining
+def test_every_scope_of_registers_is_declared_once_and_wired():
+    declared = [
+        getattr(importlib.import_module(module), name)
+        for module, text in SOURCES.items()
+        for name in re.findall(r"^(\w+) = registers\.Kind\(", text, re.MULTILINE)
+    ]
+    assert sorted(kind.scope for kind in declared) == registers.defined_scopes()
 
 
 def test_every_kind_of_job_has_a_function():

@@ -4,13 +4,14 @@ import json
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Generic, TypeVar, cast, get_type_hints
 from urllib.parse import urlencode
 
 from django.core.serializers.json import DjangoJSONEncoder
 
-from cluster.core.json_shapes import build_validator
 from cluster.core.membership import MalformedMessage
+from rs3gw.common import json_codec
 
 T = TypeVar("T")
 U = TypeVar("U")
@@ -55,15 +56,16 @@ class Query(Generic[T]):
 
 
 def json_of(shape: type[T], *, is_compact: bool = False) -> Format[T]:
-    """Return JSON of a shape, usually a `TypedDict`; see `cluster.core.json_shapes`."""
-    check = build_validator(shape)
+    """Return JSON of a shape, usually a `TypedDict`; see `json_codec`."""
+    json_codec.check_shape(shape)
+    check = partial(json_codec.decode, shape)
     encoder = DjangoJSONEncoder(separators=(",", ":") if is_compact else None)
     return Format(lambda value: encoder.encode(value).encode(), lambda d: check(json.loads(d)))
 
 
 def query_of(shape: type[T]) -> Query[T]:
     """Return the query string of a `TypedDict` of `str` and `int`. A bad number is left out."""
-    hints, check = get_type_hints(shape), build_validator(shape)
+    hints = get_type_hints(shape)
 
     def decode(query: Mapping[str, Any]) -> T:
         fields = {}
@@ -72,7 +74,7 @@ def query_of(shape: type[T]) -> Query[T]:
                 fields[name] = query[name]
             elif _NUMBER.fullmatch(query[name]):
                 fields[name] = min(int(query[name]), _NUMBER_MAX)
-        return cast("T", check(fields))
+        return json_codec.decode(shape, fields)
 
     return Query(lambda fields: urlencode(cast("Mapping[str, object]", fields)), decode)
 

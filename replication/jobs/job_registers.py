@@ -1,7 +1,7 @@
 """Replicates the parameters and progress of region-wide jobs to all nodes, as registers."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from replication.core.job_state import DesiredState, effective_state
 from replication.log import registers
@@ -13,9 +13,29 @@ from rs3gw.common import clock
 PROGRESS_SCOPE = "job-progress"
 
 
-def define_registers() -> None:
-    registers.define(JOB_SCOPE, apply_job)
-    registers.define(PROGRESS_SCOPE, apply_progress)
+class JobValue(TypedDict):
+    kind: str
+    region: str
+    bucket: str
+    rule: str
+    reason: str
+    author: str
+    wish: str
+    run: int
+    started_ms: int
+    is_dry_run: bool
+    key: NotRequired[str]
+    owner: NotRequired[str]
+    former: NotRequired[list[Any]]
+    options: NotRequired[dict[str, Any]]
+
+
+class ProgressValue(TypedDict):
+    """It also has the fields that `CopyJob.PROGRESS` names."""
+
+    run: int
+    worked_ms: int
+    is_done: bool
 
 
 def publish_job(name: str, value: Mapping[str, Any], author: str) -> CopyJob:
@@ -40,12 +60,11 @@ def delete_job(name: str, author: str) -> None:
         delete_register(scope=scope, name=name, author=author)
 
 
-def apply_job(name: str, value: registers.Value) -> None:
+def apply_job(name: str, order: JobValue | None) -> None:
     """Update a job's row from its register."""
-    if value is None:
+    if order is None:
         CopyJob.objects.filter(name=name).delete()
         return
-    order: Mapping[str, Any] = value
     job = CopyJob.objects.filter(name=name).first()
     is_new = job is None or job.run != order["run"]
     is_done = job is not None and not is_new and job.state == JobState.DONE
@@ -73,7 +92,7 @@ def apply_job(name: str, value: registers.Value) -> None:
     elif order["wish"] == DesiredState.CANCEL:
         fields["finished_at"] = clock.utcnow()
     CopyJob.objects.update_or_create(name=name, defaults=fields)
-    progress = registers.read(PROGRESS_SCOPE, name)
+    progress = PROGRESS.read(name)
     if is_new and progress is not None:
         apply_progress(name, progress)
 
@@ -91,3 +110,7 @@ def apply_progress(name: str, value: registers.Value) -> None:
         fields["is_equal"] = not fields.get("left")
     state = effective_state(job.wish, is_done=progress["is_done"])
     CopyJob.objects.filter(pk=job.pk).update(**fields, worked_at=worked_at, state=state)
+
+
+JOBS = registers.Kind(JOB_SCOPE, JobValue, apply=apply_job)
+PROGRESS = registers.Kind(PROGRESS_SCOPE, ProgressValue, apply=apply_progress)

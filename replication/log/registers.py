@@ -1,19 +1,23 @@
 """Registers: settings that every node may write.
 
 A register maps a scope and a name to a value. The write with the greatest (hlc, actor, seq) wins,
-and all writes are kept as revisions. Each scope has a function that applies the winning value on
-this node, in the transaction of the write.
+and all writes are kept as revisions. Each scope is declared by a `Kind`, which applies the winning
+value on this node, in the transaction of the write.
 """
 
 import json
+import logging
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import KW_ONLY, dataclass
+from typing import Any, Generic, TypeVar, cast, is_typeddict
 
 from django.db.models import F, Q, QuerySet
 
+from replication.core.register_sharing import Sharing
 from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS, Scope
 from replication.log import notification_hooks
 from replication.models import Register, RegisterRevision
-from rs3gw.common import clock, database
+from rs3gw.common import cache, clock, database, json_codec
 from rs3gw.common.logs import audit_trail
 from rs3gw.storage.core.siblings import Stamp
 
@@ -22,45 +26,87 @@ IN_BUCKET_ROW = {name: setting.column for name, setting in SETTINGS.items() if s
 ACCOUNT_SCOPE = "s3_user"
 REVISIONS_KEPT = 100
 Value = Mapping[str, object] | None
-Apply = Callable[[str, Value], None]
-# Given the current and the new value, returns whether the current one must stay.
-Keeps = Callable[[Value, Value], bool]
+T = TypeVar("T")
+logger = logging.getLogger(__name__)
 _EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
 _VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
 _LAST_DELETE = (
     "SELECT MAX(v.hlc) FROM replication_register r JOIN replication_registerrevision v "
     "ON v.register_id = r.id WHERE r.scope = %s AND r.name = %s AND v.is_deleted"
 )
-_scopes: dict[str, tuple[Apply, Keeps | None]] = {}
-# For each scope with permanent revisions, a text in the names of the registers that have them.
-_permanent: dict[str, str] = {}
 
 
-def define(scope: str, apply: Apply, *, keeps: Keeps | None = None) -> None:
-    """Define how the values of a scope are applied on this node.
+@dataclass(frozen=True, slots=True)
+class Kind(Generic[T]):
+    """The declaration of a scope. `rs3gw.wiring` lists all of them.
 
-    Args:
-        scope: Name of the scope, or its part before the first colon.
+    Attributes:
+        scope: Its name, or its part before the first colon.
+        shape: The type of its values: a `TypedDict`, or a dataclass.
         apply: Called with the name and the winning value, None if it was deleted.
-        keeps: For values that a concurrent change must not overwrite, such as a revoked key. Its
-            result may depend on the two values only.
+        keeps: Returns whether the current value must stay although a later one arrives, such as a
+            revoked key. Its result may depend on the two values only.
+        permanent: Decisions depend on the earlier values of the registers with this text in their
+            names. The cleanup deletes none of them, and snapshots carry them to other nodes.
+        sharing: None if its values stay in this region.
+        encode: For a type whose JSON has other fields than it has itself.
     """
-    _scopes[scope] = (apply, keeps)
+
+    scope: str
+    shape: type[T]
+    _: KW_ONLY
+    apply: Callable[[str, T | None], object] | None = None
+    keeps: Callable[[T | None, T | None], bool] | None = None
+    permanent: str | None = None
+    sharing: Sharing | None = None
+    encode: Callable[[T], Mapping[str, object]] = json_codec.encode
+
+    def read(self, name: str) -> T | None:
+        """Return the value of a register, None if it was never set or was deleted."""
+        return self.decode_optional(read(self.scope, name))
+
+    def read_all(self) -> dict[str, T]:
+        return {name: self.decode(value) for name, value in read_all([self.scope]).items()}
+
+    def decode_optional(self, value: Value) -> T | None:
+        return None if value is None else self.decode(value)
+
+    def decode(self, value: Mapping[str, object]) -> T:
+        try:
+            return json_codec.decode(self.shape, value)
+        except ValueError as error:
+            if not is_typeddict(self.shape):
+                raise
+            # Earlier releases stored values unchecked, and the other fields must stay usable.
+            logger.warning("a register of kind %s has an unexpected value: %s", self.scope, error)
+            return cast("T", value)
 
 
-def keep_all_revisions(scope: str, *, name_contains: str = "") -> None:
-    """Declare that decisions depend on the earlier values of a scope's registers.
+_kinds: dict[str, Kind[Any]] = {}
 
-    The cleanup deletes none of them, and snapshots carry them to other nodes.
-    """
-    _permanent[scope] = name_contains
+
+def define(*kinds: Kind[Any]) -> None:
+    for kind in kinds:
+        json_codec.check_shape(kind.shape)
+        _kinds[kind.scope] = kind
+
+
+def shared_scopes() -> dict[str, Sharing]:
+    """Return the scopes that paired regions can share, in the order of their definition."""
+    return {scope: kind.sharing for scope, kind in _kinds.items() if kind.sharing}
+
+
+def invalidate_cache(name: str, value: object) -> None:
+    """The `apply` of a kind that is read through `cache.cached`."""
+    cache.invalidate()
 
 
 def permanent_revisions() -> QuerySet[RegisterRevision]:
-    """Return the revisions that `keep_all_revisions` covers."""
+    """Return the revisions that `Kind.permanent` covers."""
     wanted = Q(pk__in=[])
-    for scope, text in _permanent.items():
-        wanted |= Q(scope=scope, name__contains=text)
+    for kind in _kinds.values():
+        if kind.permanent is not None:
+            wanted |= Q(scope=kind.scope, name__contains=kind.permanent)
     return RegisterRevision.objects.filter(register__in=Register.objects.filter(wanted))
 
 
@@ -73,11 +119,11 @@ def revisions_for_snapshots() -> QuerySet[RegisterRevision]:
 
 
 def defined_scopes() -> list[str]:
-    return sorted(_scopes)
+    return sorted(_kinds)
 
 
 def is_defined(scope: str) -> bool:
-    return scope.partition(":")[0] in _scopes
+    return scope.partition(":")[0] in _kinds
 
 
 def replicated_registers() -> QuerySet[Register]:
@@ -157,12 +203,13 @@ def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> 
     if database.fetch_one(_EXISTS, (scope, name)):
         register = Register.objects.filter(scope=scope, name=name).first()
     former = None if register is None or register.is_deleted else register.value
-    apply, keeps = _scopes[scope.partition(":")[0]]
+    kind = _kinds[scope.partition(":")[0]]
+    typed = kind.decode_optional(value)
     if register is None:
         register, wins = Register(scope=scope, name=name), True
-    elif keeps is not None and keeps(former, value):
+    elif kind.keeps and kind.keeps(kind.decode_optional(former), typed):
         wins = False
-    elif keeps is not None and keeps(value, former):
+    elif kind.keeps and kind.keeps(typed, kind.decode_optional(former)):
         wins = True
     else:
         wins = stamp.order_key() > Stamp(register.actor, register.seq, register.hlc).order_key()
@@ -180,7 +227,8 @@ def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> 
         register.updated_at = clock.utcnow()
         register.save()
         audit_trail.record_change(scope.replace("_", " "), name, former, value)
-        apply(name if ":" not in scope else f"{scope}/{name}", value)
+        if kind.apply:
+            kind.apply(name if ":" not in scope else f"{scope}/{name}", typed)
     RegisterRevision.objects.create(
         register=register, is_winner=wins, created_at=clock.utcnow(), **fields
     )

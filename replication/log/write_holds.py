@@ -8,6 +8,7 @@ arrive from other regions are not refused.
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable
+from typing import TypedDict
 
 from replication.log import bucket_owners, region_hooks, registers
 from replication.log.errors import WritesHeld
@@ -24,6 +25,10 @@ _UPDATE = (
 )
 
 
+class Hold(TypedDict):
+    region: str
+
+
 def check_accepts_writes(bucket: Bucket) -> None:
     """Raise `WritesHeld` if a bucket's writes must go to another region."""
     if bucket.writes_held_for:
@@ -36,13 +41,11 @@ def region_named_by_hold(bucket_name: str, owner: str | None = None) -> str:
     Args:
         owner: The owner of the bucket; by default of the one that has the name now.
     """
-    return _region_from_register(registers.read(SCOPE, bucket_name), bucket_name, owner)
+    return _region_from_register(HOLDS.read(bucket_name), bucket_name, owner)
 
 
-def _region_from_register(
-    value: registers.Value, bucket_name: str, owner: str | None = None
-) -> str:
-    region = str((value or {}).get("region", ""))
+def _region_from_register(value: Hold | None, bucket_name: str, owner: str | None = None) -> str:
+    region = value["region"] if value else ""
     if not region:
         return ""
     owner = owner or bucket_owners.current_owner(bucket_name)
@@ -55,14 +58,14 @@ def update_bucket(bucket: Bucket, owner: str) -> None:
     _update([(bucket, region_named_by_hold(bucket.name, owner))])
 
 
-def apply_hold(bucket_name: str, value: registers.Value) -> None:
+def apply_hold(bucket_name: str, value: Hold | None) -> None:
     own_hold = _region_from_register(value, bucket_name)
     _update((bucket, own_hold) for bucket in Bucket.objects.filter(name=bucket_name))
 
 
 def update_buckets() -> None:
     """Bring the rows of all buckets up to date; this writes only those that change."""
-    own_holds = registers.read_all([SCOPE])
+    own_holds = HOLDS.read_all()
     _update(
         (one, _region_from_register(own_holds.get(one.name), one.name, one.owner))
         for one in selectors.primary_buckets()
@@ -84,3 +87,6 @@ def _update(with_own_holds: Iterable[tuple[Bucket, str]]) -> None:
             some = keys[start : start + UPDATE_ROWS]
             database.execute(_UPDATE.format(", ".join(["%s"] * len(some))), (*values, *some))
         cache.invalidate()
+
+
+HOLDS = registers.Kind(SCOPE, Hold, apply=apply_hold)

@@ -1,24 +1,28 @@
 """Applies the registers of regions, rules, pairings and limits on this node."""
 
+from typing import Any, NotRequired, TypedDict
+
 from django.db.models import F
 
-from replication.log import bucket_state, registers, write_holds
+from replication.core.register_sharing import Secrets, Sharing
+from replication.log import bucket_state, registers
 from replication.log.sending import throttling
 from replication.log.writes.bandwidth_limits import BANDWIDTH_SCOPE
 from replication.models import BandwidthLimit, RegionPairing
 from replication.regions.agreed import pairing_keys, region_rows, shared_rows
+from replication.regions.core.definition_values import (
+    PairingValue,
+    PartnerValue,
+    RegionValue,
+    RuleValue,
+    SharedValue,
+)
 from replication.regions.core.shares import (
     REGION_SCOPE,
     RULE_SCOPE,
     SHARED_SCOPE,
     Share,
     parse_shares,
-)
-from replication.regions.delete_guard.hold_registers import (
-    DECISION_SCOPE,
-    HOLD_SCOPE,
-    apply_decision,
-    apply_hold,
 )
 from replication.regions.grants import earlier_rules
 from rs3gw.common import cache, clock
@@ -28,20 +32,19 @@ from rs3gw.storage.models import Bucket
 BUCKET_SCOPE = "bucket"
 
 
-def define_registers() -> None:
-    registers.define(REGION_SCOPE, apply_region)
-    registers.define(RULE_SCOPE, apply_rule)
-    registers.define(SHARED_SCOPE, apply_shared_definition)
-    registers.define(pairing_keys.PAIRING_SCOPE, apply_pairing)
-    registers.define(pairing_keys.PARTNER_SCOPE, apply_partner)
-    registers.define(BUCKET_SCOPE, apply_setting)
-    registers.define(BANDWIDTH_SCOPE, apply_limit)
-    registers.define(HOLD_SCOPE, apply_hold)
-    registers.define(DECISION_SCOPE, apply_decision)
-    registers.define(write_holds.SCOPE, write_holds.apply_hold)
+class SettingValue(TypedDict):
+    text: str
 
 
-def apply_setting(name: str, value: registers.Value) -> None:
+class LimitValue(TypedDict):
+    bytes_per_second: int
+    schedule: list[dict[str, Any]]
+    zoned_schedule: NotRequired[list[dict[str, Any]]]
+    lifted_until_ms: NotRequired[int]
+    changed_by: NotRequired[str]
+
+
+def apply_setting(name: str, value: SettingValue | None) -> None:
     """Update a bucket's row after one of its settings changed.
 
     Every write needs versioning, quota and conflict strategy, so the row has copies of them.
@@ -59,14 +62,14 @@ def apply_setting(name: str, value: registers.Value) -> None:
     )
 
 
-def apply_region(name: str, value: registers.Value) -> None:
+def apply_region(name: str, value: RegionValue | None) -> None:
     if value is not None:
         region_rows.write_region(name, value)
     shared_rows.recompute_rows(regions={name})
 
 
-def apply_rule(name: str, value: registers.Value) -> None:
-    if not (value or {}).get("is_mirror"):
+def apply_rule(name: str, value: RuleValue | None) -> None:
+    if not (value and value.get("is_mirror")):
         # The rule may have been in the way of a mirror, which now checks its buckets again.
         cache.invalidate()
     if value is not None:
@@ -76,7 +79,7 @@ def apply_rule(name: str, value: registers.Value) -> None:
         shared_rows.recompute_rows(rules={name})
 
 
-def apply_shared_definition(name: str, value: registers.Value) -> None:
+def apply_shared_definition(name: str, value: SharedValue | None) -> None:
     """Apply a region or rule of a paired region; `name` is `shared:HOME/KIND/NAME`."""
     _, kind, plain_name = name.split("/")
     if kind == REGION_SCOPE:
@@ -85,46 +88,62 @@ def apply_shared_definition(name: str, value: registers.Value) -> None:
         shared_rows.recompute_rows(rules={plain_name})
 
 
-def apply_pairing(name: str, value: registers.Value) -> None:
+def apply_pairing(name: str, value: PairingValue | None) -> None:
     """Record the next pairing key, and the settings that this region offers to share."""
     if value is None:
         RegionPairing.objects.filter(region=name).delete()
     else:
-        sealed, purpose = str(value.get("next_key", "")), pairing_keys.PURPOSE
+        sealed, purpose = value.get("next_key", ""), pairing_keys.PURPOSE
         key = secretbox.unseal_from_cluster(sealed, purpose=purpose) if sealed else b""
         RegionPairing.objects.update_or_create(
             region=name,
             defaults={
                 "sealed_next_key": secretbox.seal(key, purpose=purpose) if key else "",
-                "next_from_ms": int(str(value.get("next_from_ms", 0))),
+                "next_from_ms": value.get("next_from_ms", 0),
                 "shares": parse_shares(value.get("shares")),
             },
         )
     shared_rows.recompute_rows()
 
 
-def apply_partner(name: str, value: registers.Value) -> None:
+def apply_partner(name: str, value: PartnerValue | None) -> None:
     """Record the settings that a paired region offers to share."""
     shares = parse_shares((value or {}).get("shares"))
     RegionPairing.objects.update_or_create(region=name, defaults={"their_shares": shares})
     shared_rows.recompute_rows()
 
 
-def apply_limit(name: str, value: registers.Value) -> None:
+def apply_limit(name: str, value: LimitValue | None) -> None:
     """Update a bandwidth limit's row; `name` is `SCOPE/NAME`."""
     scope, _, limited = name.partition("/")
     if value is None:
         BandwidthLimit.objects.filter(scope=scope, name=limited).delete()
     else:
-        lifted_until_ms = int(str(value.get("lifted_until_ms", 0)))
+        lifted_until_ms = value.get("lifted_until_ms", 0)
         BandwidthLimit.objects.update_or_create(
             scope=scope,
             name=limited,
             defaults={
-                "bytes_per_second": int(str(value["bytes_per_second"])),
+                "bytes_per_second": value["bytes_per_second"],
                 "schedule": value.get("zoned_schedule", value["schedule"]),
                 "lifted_until": clock.from_ms(lifted_until_ms) if lifted_until_ms else None,
-                "changed_by": str(value.get("changed_by", "")),
+                "changed_by": value.get("changed_by", ""),
             },
         )
     throttling.clear_limit_cache()
+
+
+REGIONS = registers.Kind(
+    REGION_SCOPE,
+    RegionValue,
+    apply=apply_region,
+    sharing=Sharing(
+        share=Share.REGIONS, secrets=Secrets("s3-credentials", required=("credentials",))
+    ),
+)
+RULES = registers.Kind(RULE_SCOPE, RuleValue, apply=apply_rule, sharing=Sharing(share=Share.RULES))
+SHARED = registers.Kind(SHARED_SCOPE, SharedValue, apply=apply_shared_definition)
+PAIRINGS = registers.Kind(pairing_keys.PAIRING_SCOPE, PairingValue, apply=apply_pairing)
+PARTNERS = registers.Kind(pairing_keys.PARTNER_SCOPE, PartnerValue, apply=apply_partner)
+BUCKET_SETTINGS = registers.Kind(BUCKET_SCOPE, SettingValue, apply=apply_setting)
+LIMITS = registers.Kind(BANDWIDTH_SCOPE, LimitValue, apply=apply_limit)

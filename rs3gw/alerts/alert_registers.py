@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
@@ -20,11 +20,44 @@ _RULE_FIELDS = tuple(name for name in Rule.__dataclass_fields__ if name != "name
 _ALERT_STATE_FIELDS = ("value", "since", "told_at", "ended_at")
 
 
-def define_registers() -> None:
-    registers.define(MAIL_SCOPE, lambda *_: None)
-    registers.define(RULE_SCOPE, apply_rule)
-    registers.define(CHANNEL_SCOPE, apply_channel)
-    registers.define(ALERT_STATE_SCOPE, apply_alert_state)
+class MailValue(TypedDict):
+    sender: str
+    host: str
+    user: str
+    sealed: str
+    port: int
+    is_secure: bool
+    becomes_secure: bool
+    admin_url: NotRequired[str]
+
+
+class AlertRuleValue(TypedDict):
+    title: str
+    measure: str
+    severity: str
+    changed_by: str
+    threshold: float
+    clears_at: float
+    for_seconds: float
+    repeat_seconds: float
+    is_enabled: bool
+    muted_until: NotRequired[float]
+    channels: NotRequired[list[str]]
+
+
+class ChannelValue(TypedDict):
+    kind: str
+    place: str
+    sealed: str
+    changed_by: str
+    is_enabled: bool
+
+
+class StateValue(TypedDict):
+    value: float
+    since: float
+    told_at: float
+    ended_at: float
 
 
 def apply_rule(name: str, value: registers.Value) -> None:
@@ -36,11 +69,11 @@ def apply_rule(name: str, value: registers.Value) -> None:
     AlertRule.objects.update_or_create(name=name, defaults=fields)
 
 
-def apply_channel(name: str, value: registers.Value) -> None:
+def apply_channel(name: str, value: ChannelValue | None) -> None:
     if value is None:
         AlertChannel.objects.filter(name=name).delete()
         return
-    plaintext = secretbox.unseal_from_cluster(str(value["sealed"]), purpose=PURPOSE)
+    plaintext = secretbox.unseal_from_cluster(value["sealed"], purpose=PURPOSE)
     fields = {field: value[field] for field in ("kind", "place", "is_enabled", "changed_by")}
     sealed = secretbox.seal(plaintext, purpose=PURPOSE)
     AlertChannel.objects.update_or_create(name=name, defaults={**fields, "sealed": sealed})
@@ -81,3 +114,9 @@ def webhook_secrets(channel: AlertChannel) -> Mapping[str, Any]:
     """Return `url` and `secret` of a webhook; empty for other channels."""
     secrets: Mapping[str, Any] = json.loads(secretbox.unseal(channel.sealed, purpose=PURPOSE))
     return secrets
+
+
+MAIL_SERVERS = registers.Kind(MAIL_SCOPE, MailValue)
+RULES = registers.Kind(RULE_SCOPE, AlertRuleValue, apply=apply_rule)
+CHANNELS = registers.Kind(CHANNEL_SCOPE, ChannelValue, apply=apply_channel)
+STATES = registers.Kind(ALERT_STATE_SCOPE, StateValue, apply=apply_alert_state)

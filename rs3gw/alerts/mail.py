@@ -19,10 +19,9 @@ from django.core.mail import EmailMessage, get_connection
 
 from cluster import conf
 from cluster import selectors as cluster
-from replication.log import registers
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.regions import address_checks
-from rs3gw.alerts.alert_registers import MAIL_SCOPE, PURPOSE
+from rs3gw.alerts.alert_registers import MAIL_SCOPE, MAIL_SERVERS, PURPOSE
 from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered
 from rs3gw.alerts.mail_backend import SomeRecipientsRefused
 from rs3gw.common import identity, node_confirmation
@@ -42,7 +41,7 @@ NO_SERVER_MESSAGE = "There is no mail server. Set one up under Alerts, or with R
 
 def saved_settings() -> dict[str, Any]:
     """Return the saved server settings without the password; empty if there are none."""
-    value = registers.read(MAIL_SCOPE, REGION_REGISTER)
+    value = MAIL_SERVERS.read(REGION_REGISTER)
     if value is None:
         return {}
     security = "tls" if value["is_secure"] else "starttls" if value["becomes_secure"] else "none"
@@ -51,7 +50,7 @@ def saved_settings() -> dict[str, Any]:
 
 
 def is_configured() -> bool:
-    return bool(settings.RS3GW_MAIL.host or registers.read_all([MAIL_SCOPE]))
+    return bool(settings.RS3GW_MAIL.host or MAIL_SERVERS.read_all())
 
 
 def admin_url() -> str:
@@ -68,7 +67,7 @@ def save(fields: Mapping[str, Any], *, author: str) -> None:
         becomes_secure=fields["security"] == "starttls",
     )
     if server.user and not server.password:
-        former = registers.read(MAIL_SCOPE, REGION_REGISTER) or {}
+        former: Mapping[str, Any] = MAIL_SERVERS.read(REGION_REGISTER) or {}
         # The stored password goes to no other server than the one it was entered for.
         if any(former.get(name) != getattr(server, name) for name in ("host", "port", "user")):
             raise AlertError("Enter the password of this user.", "password")
@@ -100,7 +99,7 @@ def share_local_smtp_server() -> None:
     if cluster.quorum_size() < 2 or cluster.nodes_without("mail") or cluster.write_refusal_reason():
         return
     name, configured = identity.load().node_id, settings.RS3GW_MAIL
-    offered = registers.read(MAIL_SCOPE, name)
+    offered = MAIL_SERVERS.read(name)
     if configured.host and (offered is None or _from_register_value(offered) != configured):
         put_register(scope=MAIL_SCOPE, name=name, value=_to_register_value(configured))
     elif offered and not configured.host:
@@ -109,7 +108,7 @@ def share_local_smtp_server() -> None:
 
 def send(to: Sequence[str], subject: str, body: str, headers: dict[str, str]) -> None:
     """Send a mail now; raises `ChannelError` when it was not accepted."""
-    stored, server = registers.read_all([MAIL_SCOPE]), settings.RS3GW_MAIL
+    stored, server = MAIL_SERVERS.read_all(), settings.RS3GW_MAIL
     if REGION_REGISTER in stored:
         server = _require_allowed_address(_from_register_value(stored[REGION_REGISTER]))
     elif not server.host:

@@ -5,11 +5,10 @@ from datetime import datetime
 from typing import Any, get_type_hints
 
 from cluster import selectors as cluster
-from cluster.core.json_shapes import build_validator
 from cluster.errors import PeerError, PeerRefused
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call, json_of
-from rs3gw.common import identity
+from rs3gw.common import identity, json_codec
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskStatus
 from rs3gw.common.errors import Rs3gwError
@@ -32,7 +31,7 @@ def _parse_task_status(row: dict[str, Any]) -> TaskStatus:
         if hint == datetime | None:
             values[name] = None if row[name] is None else datetime.fromisoformat(row[name])
         else:
-            values[name] = build_validator(hint)(row[name])
+            values[name] = json_codec.decode(hint, row[name])
     return TaskStatus(**values)
 
 

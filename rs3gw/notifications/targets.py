@@ -2,13 +2,14 @@
 
 import secrets
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from cluster import selectors as cluster
+from replication.core.register_sharing import Comparison, Secrets, Sharing
 from replication.log import registers
 from replication.log.writes import register_writes, write_modes
 from replication.models import Register, RegisterRevision
-from replication.regions.core.shares import TARGET_SCOPE
+from replication.regions.core.shares import TARGET_SCOPE, Share
 from rs3gw.common import clock, identity
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
@@ -33,6 +34,20 @@ SCOPE = TARGET_SCOPE
 FORMATS_FEATURE = "notification_formats"
 _TOKEN = "token_secret"  # noqa: S105  (the name of a field)
 WEBHOOK_SECRET_CHARS_MIN = 16
+
+
+class TargetValue(TypedDict):
+    endpoint: str
+    target_secret: str
+    accounts: list[str]
+    topic: NotRequired[str]
+    exchange: NotRequired[str]
+    message_format: NotRequired[str]
+    token_secret: NotRequired[str]
+    home: NotRequired[str]
+    is_enabled: NotRequired[bool]
+    retention_days: NotRequired[int]
+    queue_limit: NotRequired[int]
 
 
 class NoSuchTarget(Rs3gwError):
@@ -134,8 +149,8 @@ def delete(name: str, *, author: str) -> None:
 
 def revoke_account(account: str, *, author: str) -> None:
     """Remove an account from all targets, so that a later account of its name inherits none."""
-    for name, value in registers.read_all([SCOPE]).items():
-        accounts: Any = value["accounts"]
+    for name, value in TARGETS.read_all().items():
+        accounts = value["accounts"]
         if account in accounts:
             rest = {**value, "accounts": [other for other in accounts if other != account]}
             register_writes.put_register(scope=SCOPE, name=name, value=rest, author=author)
@@ -211,3 +226,17 @@ def skip_oldest_event(target: NotificationTarget) -> None:
         raise BadTarget(f"No event is failing at {target.name} now. Nothing was skipped.")
     queue.mark_done(target.name, head[:1])
     queue_sync.sync_with_members(target.name)
+
+
+TARGETS = registers.Kind(
+    SCOPE,
+    TargetValue,
+    apply=apply_register,
+    sharing=Sharing(
+        share=Share.TARGETS,
+        compared_as=Comparison("targets", "Notification targets"),
+        mark="home",
+        secrets=Secrets(SECRET_PURPOSE, required=("target_secret",), optional=(_TOKEN,)),
+        admit=shared_targets.validate_remote_target,
+    ),
+)

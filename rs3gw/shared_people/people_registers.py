@@ -12,7 +12,7 @@ import json
 import secrets
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NotRequired, TypedDict
 
 from django.conf import settings
 from django.contrib.auth.models import Group, User
@@ -20,6 +20,7 @@ from django.db import transaction
 
 from cluster import selectors as cluster
 from replication.core.events import ReplicationEvent
+from replication.core.register_sharing import Comparison, Secrets, Sharing
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
 from replication.regions.agreed import pairing_keys
@@ -27,6 +28,7 @@ from replication.regions.core.shares import PERSON_SCOPE, Share
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.slots import Slot
 from rs3gw.people import services
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
@@ -37,7 +39,20 @@ PERMISSION_FIELDS = ("is_active", "is_staff", "is_superuser")
 PROFILE_FIELDS = ("password", "email", "first_name", "last_name")
 RECOVERY_CODES = "recovery_codes"
 ROLES = (Role.VIEWER, Role.OPERATOR)
+admit_person: Slot[[str, Any], Any] = Slot()
 Value = Mapping[str, Any]
+
+
+class PersonValue(TypedDict):
+    """`login` is sealed, and "" for a person who was removed."""
+
+    rank: list[int | bool]
+    origin: str
+    login: str
+    replaces: bool
+    removed_origins: NotRequired[list[str]]
+    removed_ms: NotRequired[int]
+    is_shared: NotRequired[bool]
 
 
 class Rank(NamedTuple):
@@ -51,13 +66,6 @@ class Rank(NamedTuple):
     rights_changes: int = 0
     changes: int = 0
     seniority: int = 0
-
-
-def define_registers() -> None:
-    def keeps(current: Any, other: Any) -> bool:
-        return bool(current and other and list(current["rank"]) > list(other["rank"]))
-
-    registers.define(SCOPE, _apply_register, keeps=keeps)
 
 
 def publish_changes() -> list[ReplicationEvent]:
@@ -271,3 +279,20 @@ def decrypt_login(value: Value) -> Any:
 
 def _digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
+
+
+PEOPLE = registers.Kind(
+    SCOPE,
+    PersonValue,
+    apply=_apply_register,
+    keeps=lambda current, other: bool(
+        current and other and list(current["rank"]) > list(other["rank"])
+    ),
+    sharing=Sharing(
+        share=Share.PEOPLE,
+        compared_as=Comparison("people", "People"),
+        mark="is_shared",
+        secrets=Secrets(PURPOSE, optional=("login",)),
+        admit=admit_person,
+    ),
+)

@@ -7,7 +7,7 @@ Revoking deletes the register, and no write can bring it back.
 import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, TypedDict
 
 from django.conf import settings
 from django.contrib.auth.models import User
@@ -15,9 +15,10 @@ from django.db import transaction
 
 from cluster import selectors as cluster
 from replication.core.events import ReplicationEvent
+from replication.core.register_sharing import Comparison, Sharing
 from replication.log import registers
 from replication.log.writes import write_modes
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import pairing_keys
 from replication.regions.core.shares import FEATURE, TOKEN_SCOPE, Share
 from rs3gw.common import clock
@@ -30,8 +31,14 @@ _TEXT_CHARS_MAX = {"person": 64, "username": 150, "name": 100}
 _YEAR_9000_MS = 221_845_392_000_000
 
 
-def define_registers() -> None:
-    registers.define(TOKEN_SCOPE, _apply, keeps=lambda current, other: bool(other and not current))
+class TokenValue(TypedDict):
+    person: str
+    username: str
+    name: str
+    role: str
+    created_ms: int
+    expires_ms: int
+    is_shared: bool
 
 
 def should_replicate_tokens() -> bool:
@@ -46,45 +53,42 @@ def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     """Yield the steps that publish this node's tokens, and create those that it lacks."""
     if not should_replicate_tokens():
         return
-    shared = registers.read_all([TOKEN_SCOPE])
+    shared = TOKENS.read_all()
     tokens = ApiToken.objects.filter(user__person__shared_name__gt="")
     for token in tokens.select_related("user__person"):
-        stored, value = shared.pop(token.digest, {}), _to_register_value(token)
-        is_unmarked = value["is_shared"] and not stored.get("is_shared")
-        if is_unmarked or stored.get("person") != value["person"]:
+        stored, value = shared.pop(token.digest, None), _to_register_value(token)
+        is_unmarked = stored is not None and value["is_shared"] and not stored.get("is_shared")
+        if stored is None or is_unmarked or stored["person"] != value["person"]:
             yield partial(_publish, token.digest, value)
     people = {person.origin: person for person in Person.objects.filter(shared_name__gt="")}
     for digest, stored in shared.items():
-        if _may_own_token(people.get(str(stored["person"])), stored):
+        if _may_own_token(people.get(stored["person"]), stored):
             yield partial(_apply, digest, stored)
 
 
-def _publish(digest: str, value: Value) -> ReplicationEvent | None:
-    if (
-        registers.last_write_hlc(TOKEN_SCOPE, digest)
-        and registers.read(TOKEN_SCOPE, digest) is None
-    ):
+def _publish(digest: str, value: TokenValue) -> ReplicationEvent | None:
+    if registers.last_write_hlc(TOKEN_SCOPE, digest) and TOKENS.read(digest) is None:
         ApiToken.objects.filter(digest=digest).delete()
         return None
-    return put_register(scope=TOKEN_SCOPE, name=digest, value=value)
+    return write_register(TOKENS, digest, value)
 
 
 def publish_revocation(digest: str) -> None:
-    if should_replicate_tokens() or registers.read(TOKEN_SCOPE, digest):
+    if should_replicate_tokens() or TOKENS.read(digest):
         # The audit log names the token itself; its hash would mean nothing there.
         with audit_trail.collect_changes():
-            event = put_register(scope=TOKEN_SCOPE, name=digest, value=None)
+            event = write_register(TOKENS, digest, None)
         transaction.on_commit(partial(write_modes.wait_for_members, event))
 
 
 def apply_tokens_of_person(origin: str) -> None:
     """Create the tokens that arrived before their person."""
-    for digest, value in registers.read_all([TOKEN_SCOPE]).items():
+    for digest, value in TOKENS.read_all().items():
         if value["person"] == origin:
             _apply(digest, value)
 
 
-def _apply(digest: str, value: Any) -> None:
+def _apply(digest: str, value: TokenValue | None) -> None:
     rows = ApiToken.objects.filter(digest=digest)
     if value is None:
         rows.delete()
@@ -110,7 +114,7 @@ def _may_own_token(person: Person | None, value: Value) -> bool:
     return bool(person.is_shared_with_regions or not value["is_shared"])
 
 
-def _to_register_value(token: ApiToken) -> Value:
+def _to_register_value(token: ApiToken) -> TokenValue:
     person = token.user.person
     return {
         "person": person.origin,
@@ -137,3 +141,17 @@ def validate_remote_token(digest: str, value: Any) -> registers.Value:
     if not all(type(time) is int and 0 <= time < _YEAR_9000_MS for time in times.values()):
         raise ValueError("the times of the token cannot be read")
     return {**texts, **times, "role": Role(value["role"]).value, "is_shared": True}
+
+
+TOKENS = registers.Kind(
+    TOKEN_SCOPE,
+    TokenValue,
+    apply=_apply,
+    keeps=lambda current, other: bool(other and not current),
+    sharing=Sharing(
+        share=Share.PEOPLE,
+        compared_as=Comparison("api_tokens", "API tokens"),
+        mark="is_shared",
+        admit=validate_remote_token,
+    ),
+)

@@ -131,7 +131,7 @@ def main():
 
     installation.management_command_line = lambda *words: [sys.executable, __file__, *words]
     protocol_versions.NEWEST = 3
-    registers.define(MOOD, lambda name, value: None)
+    registers.define(registers.Kind(MOOD, dict))
     _know_a_new_kind()
     _say_more()
     _write_a_mood()

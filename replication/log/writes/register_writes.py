@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import TypeVar
 
 from django.conf import settings
 
@@ -16,6 +17,15 @@ from rs3gw.storage import commit, rows
 from rs3gw.storage.core.siblings import Stamp
 
 CONTROL_SHARD = 0
+T = TypeVar("T")
+
+
+def write_register(
+    kind: registers.Kind[T], name: str, value: T | None, *, author: str = ""
+) -> ReplicationEvent:
+    """Set a register of a kind, or delete it with None; see `put_register`."""
+    encoded = None if value is None else kind.encode(value)
+    return put_register(scope=kind.scope, name=name, value=encoded, author=author)
 
 
 def delete_register(*, scope: str, name: str, author: str = "") -> None:

@@ -6,7 +6,7 @@ once. `publish_unsent` writes the registers when every member can read them.
 """
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, TypedDict
 
 from django.apps.registry import Apps
 from django.db import transaction
@@ -26,9 +26,15 @@ CLAIM_SCOPE = "claimed_bucket"
 account_of: Slot[[str], str | None] = Slot()
 
 
-def define_registers() -> None:
-    registers.define(GRANT_SCOPE, _apply_grant, keeps=_keeps_explicit_decision)
-    registers.define(CLAIM_SCOPE, _apply_claim)
+class ClaimValue(TypedDict):
+    """The name of the register says all."""
+
+
+class GrantValue(TypedDict):
+    buckets: list[str]
+    is_from_upgrade: bool
+    granted_by: str
+    granted_ms: int
 
 
 def has_grant_tables(apps: Apps) -> bool:
@@ -47,7 +53,7 @@ def claims() -> QuerySet[ClaimedBucket]:
     return ClaimedBucket.objects.exclude(unsent=Unsent.DELETE)
 
 
-def register_value_of(grant: ReplicationGrant) -> dict[str, Any]:
+def register_value_of(grant: ReplicationGrant) -> GrantValue:
     """Return a grant as its register stores it."""
     return {
         "buckets": grant.buckets,
@@ -81,12 +87,12 @@ def publish_unsent(*, author: str = "") -> bool:
 
 
 def _publish_row(scope: str, row: ReplicationGrant | ClaimedBucket, author: str) -> None:
-    value = register_value_of(row) if isinstance(row, ReplicationGrant) else {}
+    value: registers.Value = register_value_of(row) if isinstance(row, ReplicationGrant) else {}
     is_deleted = row.unsent == Unsent.DELETE
     put_register(scope=scope, name=str(row), value=None if is_deleted else value, author=author)
 
 
-def _keeps_explicit_decision(current: registers.Value, incoming: registers.Value) -> bool:
+def _keeps_explicit_decision(current: GrantValue | None, incoming: GrantValue | None) -> bool:
     """Return whether `current` was granted or revoked on purpose, and `incoming` by the upgrade."""
     return is_created_by_upgrade(incoming) and not is_created_by_upgrade(current)
 
@@ -95,7 +101,7 @@ def is_created_by_upgrade(value: registers.Value) -> bool:
     return bool(value and value.get("is_from_upgrade"))
 
 
-def _apply_grant(name: str, value: Any) -> None:
+def _apply_grant(name: str, value: GrantValue | None) -> None:
     region, account = name.rsplit("/", 1)
     rows = ReplicationGrant.objects.filter(region=region, account=account)
     if value is None:
@@ -122,7 +128,7 @@ def _apply_grant(name: str, value: Any) -> None:
     )
 
 
-def _apply_claim(name: str, value: registers.Value) -> None:
+def _apply_claim(name: str, value: ClaimValue | None) -> None:
     key: dict[str, Any] = dict(
         zip(("region", "account", "bucket"), name.rsplit("/", 2), strict=True)
     )
@@ -130,3 +136,7 @@ def _apply_claim(name: str, value: registers.Value) -> None:
         ClaimedBucket.objects.filter(**key).delete()
     else:
         ClaimedBucket.objects.update_or_create(**key, defaults={"unsent": Unsent.NOTHING})
+
+
+GRANTS = registers.Kind(GRANT_SCOPE, GrantValue, apply=_apply_grant, keeps=_keeps_explicit_decision)
+CLAIMS = registers.Kind(CLAIM_SCOPE, ClaimValue, apply=_apply_claim)

@@ -1,10 +1,10 @@
 """Stores what keeps a mirror from being complete, so that every node can show it."""
 
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from enum import StrEnum
 
 from replication.log import registers
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import put_register, write_register
 from replication.log.writes.write_modes import wait_for_members
 from replication.models import Register
 from replication.regions.agreed import mirror_terms
@@ -62,10 +62,6 @@ class Notice:
         return "was restored from a backup" if self.is_restored else "had deleted objects"
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, lambda *_: cache.invalidate())
-
-
 def _register_name(mirror: mirror_terms.Mirror, kind: Kind) -> str:
     return f"{mirror.region}/{mirror.mirror_id}/{kind}"
 
@@ -75,38 +71,21 @@ def read(mirror: mirror_terms.Mirror, kind: Kind) -> Notice | None:
 
 
 @cache.cached
-def _read_all(_: str) -> dict[str, Notice | None]:
-    return {name: _parse(value) for name, value in registers.read_all([SCOPE]).items()}
-
-
-def _parse(value: registers.Value) -> Notice | None:
-    if value is None:
-        return None
-    buckets = value.get("buckets")
-    return Notice(
-        since_ms=int(str(value["since_ms"])),
-        is_restored=bool(value["is_restored"]),
-        has_rejoined=bool(value.get("has_rejoined")),
-        is_started=bool(value.get("is_started")),
-        is_sent=bool(value["is_sent"]),
-        has_paused_rules=bool(value.get("has_paused_rules")),
-        count=int(str(value["count"])),
-        buckets=tuple(buckets) if isinstance(buckets, list) else (),
-    )
+def _read_all(_: str) -> dict[str, Notice]:
+    return NOTICES.read_all()
 
 
 def save(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice | None) -> None:
     """Store or remove a notice if it has changed."""
     if notice != read(mirror, kind):
-        value = asdict(notice) if notice else None
         name = _register_name(mirror, kind)
-        wait_for_members(put_register(scope=SCOPE, name=name, value=value, author=AUTHOR))
+        wait_for_members(write_register(NOTICES, name, notice, author=AUTHOR))
 
 
 def save_locally(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice) -> None:
     """Store a notice on a node that may take no writes yet; `publish_local` replicates it."""
     name = _register_name(mirror, kind)
-    commit.run(lambda: registers.write_local(SCOPE, name, asdict(notice), AUTHOR))
+    commit.run(lambda: registers.write_local(SCOPE, name, NOTICES.encode(notice), AUTHOR))
 
 
 def publish_local() -> None:
@@ -131,3 +110,6 @@ def catch_up_problem(region: str) -> str:
             behind = region if kind is Kind.BEHIND_THERE else "This region"
             return f"{behind} {notice.cause}. What it lacks is being sent again."
     return ""
+
+
+NOTICES = registers.Kind(SCOPE, Notice, apply=registers.invalidate_cache)

@@ -5,6 +5,7 @@ Each is a register under the other region's name. `replication.regions.mirrors` 
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import TypedDict
 
 from django.conf import settings
 
@@ -35,21 +36,18 @@ _stored_mirrors = prepared(
 )
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, _apply)
-    registers.define(mirror_buckets.THIRD_COPY_SCOPE, _apply_third_copy)
-    # The protection of copies outlasts a mirror, and ends some days after a fail-over.
-    registers.keep_all_revisions(SCOPE)
-    registers.keep_all_revisions(DECISION_SCOPE, name_contains=f"/{MIRROR_DECISION_PREFIX}")
+class ThirdCopy(TypedDict):
+    made_in: str
+    is_agreed: bool
 
 
-def _apply(region: str, value: registers.Value) -> None:
+def _apply(region: str, value: Mirror | None) -> None:
     apply_change()
 
 
-def _apply_third_copy(name: str, _: registers.Value) -> None:
+def _apply_third_copy(name: str, _: ThirdCopy | None) -> None:
     bucket_name = name.rpartition("/")[2]
-    write_holds.apply_hold(bucket_name, registers.read(write_holds.SCOPE, bucket_name))
+    write_holds.apply_hold(bucket_name, write_holds.HOLDS.read(bucket_name))
 
 
 def apply_change() -> None:
@@ -272,3 +270,8 @@ def mirrors_with_bucket(bucket: Bucket) -> Sequence[Mirror]:
 def is_main_for(bucket: Bucket) -> bool:
     """Return whether this region is the main region of all mirrors that a bucket is part of."""
     return all(roles(mirror).is_main for mirror in mirrors_with_bucket(bucket))
+
+
+# The protection of copies outlasts a mirror, so its earlier values are kept.
+MIRRORS = registers.Kind(SCOPE, Mirror, apply=_apply, permanent="", encode=Mirror.to_json)
+THIRD_COPIES = registers.Kind(mirror_buckets.THIRD_COPY_SCOPE, ThirdCopy, apply=_apply_third_copy)

@@ -103,7 +103,9 @@ def is_shared_event(event: ReplicationEvent, region_name: str, shared: Collectio
     value = event.payload.get("value")
     if scope == shares.PERSON_SCOPE and is_removed_between_mirrors(value):
         return False
-    share = shares.share_needed_to_send(scope, name, value, to=region_name)
+    share = shares.share_needed_to_send(
+        registers.shared_scopes(), scope, name, value, to=region_name
+    )
     # This region forwards changes of its own regions and rules, regardless of their origin.
     is_ours = event.origin_region == settings.RS3GW_REGION or share in shares.HOMED
     return share in shared and (is_ours or _relays_to(region_name))
@@ -144,7 +146,9 @@ def keeps_own_settings(*, is_new: bool) -> bool:
 def register_refusal(event: ReplicationEvent, region_name: str) -> tuple[str, str]:
     """Return code and reason if another region may not make this change; else two ""."""
     own, (scope, name) = settings.RS3GW_REGION, _register_key(event)
-    share = shares.share_needed_to_receive(scope, name, own=own, sender=region_name)
+    share = shares.share_needed_to_receive(
+        registers.shared_scopes(), scope, name, own=own, sender=region_name
+    )
     if share is None:
         return "parked", f"{own} accepts no {scope.partition(':')[0]} from another region"
     if share not in agreed_shares(region_name):

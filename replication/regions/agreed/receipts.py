@@ -3,37 +3,21 @@
 import hashlib
 import secrets
 from collections.abc import Mapping
-from dataclasses import asdict
-from typing import Any, TypeVar
 
 from replication.core.rules import Rule
 from replication.log import registers
-from replication.log.writes.register_writes import put_register, put_registers
+from replication.log.writes.register_writes import put_registers, write_register
 from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
 from replication.regions.agreed import mirror_terms, region_identity
 from replication.regions.core.receipt_values import Receipt, Reset, Statement
 from rs3gw.common import cache, clock, hlc
 from rs3gw.storage.models import Bucket
 
-T = TypeVar("T")
 AUTHOR = "receipts"
 RECEIPTS_PER_TRANSACTION = 25
-RECEIPTS, RESETS, STATEMENTS = "receipt", "receipt-reset", "region-statement"
-
-
-def define_registers() -> None:
-    registers.define(RECEIPTS, lambda *_: None)
-    for scope in (RESETS, STATEMENTS):
-        registers.define(scope, lambda *_: cache.invalidate())
-
-
-def _parse(kind: type[T], value: registers.Value) -> T:
-    def tuples(one: Any) -> Any:
-        if isinstance(one, dict):
-            return {k: tuples(v) for k, v in one.items()}
-        return tuple(one) if isinstance(one, list) else one
-
-    return kind(**tuples(value or {}))
+RECEIPTS = registers.Kind("receipt", Receipt)
+RESETS = registers.Kind("receipt-reset", Reset, apply=registers.invalidate_cache)
+STATEMENTS = registers.Kind("region-statement", Statement, apply=registers.invalidate_cache)
 
 
 def counting_regions() -> list[str]:
@@ -61,12 +45,14 @@ def basis_of(rule: Rule, incarnation: object, receiver: str) -> str:
 
 
 def read(rule: str) -> Receipt:
-    return _parse(Receipt, registers.read(RECEIPTS, rule))
+    return RECEIPTS.read(rule) or Receipt()
 
 
 def read_all() -> dict[str, Receipt]:
-    rows = Register.objects.filter(scope=RECEIPTS, is_deleted=False).values_list("name", "value")
-    return {name: _parse(Receipt, value) for name, value in rows}
+    rows = Register.objects.filter(scope=RECEIPTS.scope, is_deleted=False).values_list(
+        "name", "value"
+    )
+    return {name: RECEIPTS.decode(value or {}) for name, value in rows}
 
 
 def save(by_rule: Mapping[str, Receipt | None]) -> None:
@@ -74,15 +60,15 @@ def save(by_rule: Mapping[str, Receipt | None]) -> None:
     for start in range(0, len(listed), RECEIPTS_PER_TRANSACTION):
         some = dict(listed[start : start + RECEIPTS_PER_TRANSACTION])
         put_registers(
-            scope=RECEIPTS,
-            values={n: asdict(r) if r else None for n, r in some.items()},
+            scope=RECEIPTS.scope,
+            values={n: RECEIPTS.encode(r) if r else None for n, r in some.items()},
             author=AUTHOR,
         )
 
 
 @cache.cached
 def last_reset(region: str) -> Reset:
-    return _parse(Reset, registers.read(RESETS, region))
+    return RESETS.read(region) or Reset()
 
 
 def reset(region: str) -> None:
@@ -93,12 +79,12 @@ def reset(region: str) -> None:
     )
     if has_copies and region in counting_regions():
         value = Reset(id=secrets.token_hex(8), at_ms=clock.now_ms())
-        put_register(scope=RESETS, name=region, value=asdict(value), author=AUTHOR)
+        write_register(RESETS, region, value, author=AUTHOR)
 
 
 @cache.cached
 def last_statement(region: str) -> Statement:
-    return _parse(Statement, registers.read(STATEMENTS, region))
+    return STATEMENTS.read(region) or Statement()
 
 
 def current_statement(region: str) -> Statement | None:
@@ -109,4 +95,4 @@ def current_statement(region: str) -> Statement | None:
 
 
 def save_statement(region: str, statement: Statement) -> None:
-    put_register(scope=STATEMENTS, name=region, value=asdict(statement), author=AUTHOR)
+    write_register(STATEMENTS, region, statement, author=AUTHOR)

@@ -1,9 +1,6 @@
 """Stores the identity of this region, and those that its mirrors' regions have reported."""
 
 import secrets
-from collections.abc import Mapping
-from dataclasses import asdict
-from typing import Any
 
 from django.conf import settings
 
@@ -12,7 +9,7 @@ from replication.log import registers
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.status.selectors import frontiers
 from replication.log.visibility.promise_table import FEATURE
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import put_register, write_register
 from replication.log.writes.write_modes import wait_for_members
 from replication.models import AppliedActor, Register
 from replication.regions.core.region_life import ALL, Identity
@@ -24,10 +21,6 @@ SCOPE = "region-identity"
 AUTHOR = "mirror"
 # Of a region that was paired by an earlier release, until it is restored.
 FIRST = Identity(id="first")
-
-
-def define_registers() -> None:
-    registers.define(SCOPE, lambda *_: cache.invalidate())
 
 
 def own() -> str:
@@ -47,11 +40,7 @@ def load_own() -> Identity:
 
 @cache.cached
 def load(region: str) -> Identity:
-    return parse(registers.read(SCOPE, region) or {})
-
-
-def parse(value: Mapping[str, Any]) -> Identity:
-    return Identity(**{**value, "emptied": tuple(value.get("emptied", ()))})
+    return IDENTITIES.read(region) or Identity()
 
 
 def older_nodes() -> list[str]:
@@ -61,8 +50,7 @@ def older_nodes() -> list[str]:
 
 def remember(region: str, reported: Identity) -> None:
     if reported != load(region) and not older_nodes():
-        value = asdict(reported)
-        wait_for_members(put_register(scope=SCOPE, name=region, value=value, author=AUTHOR))
+        wait_for_members(write_register(IDENTITIES, region, reported, author=AUTHOR))
 
 
 def create() -> None:
@@ -78,7 +66,7 @@ def ask_for_lost_changes() -> None:
 
 def record_restore() -> None:
     """Do the same on a restored node, which takes no writes yet; `publish_local` replicates it."""
-    value = asdict(_next_identity({identity.load().actor}))
+    value = IDENTITIES.encode(_next_identity({identity.load().actor}))
     commit.run(lambda: registers.write_local(SCOPE, settings.RS3GW_REGION, value, AUTHOR))
 
 
@@ -119,3 +107,6 @@ def kept_changes() -> dict[str, int]:
 def _own_frontiers() -> dict[int, int]:
     remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
     return {actor: seq for actor, seq in frontiers().items() if actor not in remote}
+
+
+IDENTITIES = registers.Kind(SCOPE, Identity, apply=registers.invalidate_cache)

@@ -18,16 +18,6 @@ from rs3gw.common.crypto import keyring, secretbox
 
 PURPOSE = "object-key"
 
-# The secret fields of each kind of register, and the purpose that they are sealed for.
-_REGISTER_SECRETS: Mapping[str, tuple[Sequence[str], str]] = {
-    "access_key": (["secret"], "access-key"),
-    shares.REGION_SCOPE: (["credentials"], "s3-credentials"),
-    shares.PERSON_SCOPE: (["login"], "person"),
-    shares.TARGET_SCOPE: (["target_secret", "token_secret"], "notification-target"),
-}
-# A removed person has no login, and most targets have no token.
-_OPTIONAL_SECRETS = frozenset({"login", "token_secret"})
-
 
 def seal_for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent:
     """Return an event as it is sent to another region; raises `SealError`."""
@@ -97,8 +87,11 @@ def convert_secrets(
     scope: str, value: Mapping[str, Any], convert: Callable[[str, str], str]
 ) -> dict[str, Any]:
     """Return a register's value after `convert(text, purpose)` has replaced each secret."""
-    fields, purpose = _REGISTER_SECRETS.get(scope, ((), ""))
-    present = [field for field in fields if value.get(field) or field not in _OPTIONAL_SECRETS]
+    sharing = registers.shared_scopes().get(scope)
+    if sharing is None or sharing.secrets is None:
+        return dict(value)
+    purpose, required, optional = sharing.secrets
+    present = [*required, *filter(value.get, optional)]
     return {**value, **{field: convert(str(value.get(field, "")), purpose) for field in present}}
 
 

@@ -3,15 +3,21 @@
 Nothing is written to the key, so the decision reaches the other members as a register.
 """
 
+from typing import TypedDict
+
 from cluster import selectors as cluster_selectors
 from cluster.conf import WRITE_CAUSES
 from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from rs3gw.storage import commit, conflicts
 from rs3gw.storage.models import ConflictRecord, ConflictState
 
 SCOPE = "dismissed-conflict"
+
+
+class Dismissal(TypedDict):
+    author: str
 
 
 def dismiss(record: ConflictRecord, *, author: str) -> None:
@@ -24,14 +30,17 @@ def dismiss(record: ConflictRecord, *, author: str) -> None:
         raise ControlError("The key still holds these writes. Choose the one to keep.")
     if record.state != ConflictState.OPEN:
         return
-    value = {"author": author}
+    value: Dismissal = {"author": author}
     if cluster_selectors.nodes_without(WRITE_CAUSES):
         # They would refuse the register.
         commit.run(lambda: apply_register(record.identity, value))
     else:
-        put_register(scope=SCOPE, name=record.identity, value=value, author=author)
+        write_register(DISMISSALS, record.identity, value, author=author)
 
 
-def apply_register(identity: str, value: registers.Value) -> None:
+def apply_register(identity: str, value: Dismissal | None) -> None:
     if value is not None:
-        conflicts.record_dismissal(identity, author=str(value.get("author", "")))
+        conflicts.record_dismissal(identity, author=value.get("author", ""))
+
+
+DISMISSALS = registers.Kind(SCOPE, Dismissal, apply=apply_register)

@@ -11,6 +11,7 @@ from itertools import takewhile
 from typing import Any
 
 from replication.regions.core.drill_names import DRILL_PREFIX
+from rs3gw.common import json_codec
 from rs3gw.storage.core.bucket_name_rules import INTERNAL_BUCKET
 
 # Registers with the offer that is not accepted yet, by the other region.
@@ -66,6 +67,7 @@ class Mirror(Terms):
     """An accepted mirror with the other region `region`; `since_ms` is when it began.
 
     Attributes:
+        region: Not part of the JSON, which both regions share; it is the register's name.
         mirror_id: The same in both regions; a mirror that is offered after an end has a new one.
         revisions: All terms that it has had, oldest first. Empty if they never changed.
         adopted: Incarnations of buckets that the accepting region made itself, and into which a
@@ -80,7 +82,7 @@ class Mirror(Terms):
         announced_standbys: At the origin, also those that the accepting region has yet to confirm.
     """
 
-    region: str
+    region: str = ""
     origin: str
     mirror_id: str = ""
     revisions: tuple[Terms, ...] = ()
@@ -125,43 +127,17 @@ class Mirror(Terms):
 
 
 def parse_terms(value: Mapping[str, Any]) -> Terms:
-    return Terms(
-        include=tuple(value.get("include", ())),
-        exclude=tuple(value.get("exclude", ())),
-        writes=value.get("writes", WRITES_MAIN),
-        since_ms=int(value.get("since_ms", 0)),
-    )
+    return json_codec.decode(Terms, value)
 
 
 def parse_mirror(region: str, value: Mapping[str, Any]) -> Mirror:
-    terms = parse_terms(value)
-    return Mirror(
-        region=region,
-        origin=value["origin"],
-        include=terms.include,
-        exclude=terms.exclude,
-        writes=terms.writes,
-        since_ms=terms.since_ms,
-        mirror_id=value.get("mirror_id", ""),
-        revisions=tuple(map(parse_terms, value.get("revisions", ()))),
-        adopted=frozenset(map(str, value.get("adopted", ()))),
-        foreign=frozenset(map(str, value.get("foreign", ()))),
-        inherited=frozenset(map(str, value.get("inherited", ()))),
-        unrelated=frozenset(map(str, value.get("unrelated", ()))),
-        offer_id=str(value.get("offer_id", "")),
-        standbys=tuple(map(_parse_standby_terms, value.get("standbys", ()))),
-        announced_standbys=tuple(map(_parse_standby_terms, value.get("announced_standbys", ()))),
-    )
+    return json_codec.decode(Mirror, {**value, "region": region})
 
 
 def standby_terms(region: str, terms: Terms) -> StandbyTerms:
     return StandbyTerms(
         region=region, include=terms.include, exclude=terms.exclude, since_ms=terms.since_ms
     )
-
-
-def _parse_standby_terms(value: Mapping[str, Any]) -> StandbyTerms:
-    return standby_terms(str(value["region"]), parse_terms(value))
 
 
 def _matches_any_pattern(name: str, patterns: tuple[str, ...]) -> bool:

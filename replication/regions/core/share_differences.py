@@ -4,22 +4,12 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from replication.regions.core.shares import PERSON_SCOPE, TARGET_SCOPE, TOKEN_SCOPE
+from replication.core.register_sharing import Comparison
+from replication.regions.core.shares import PERSON_SCOPE, TOKEN_SCOPE
 
 CLASS_SCOPE = "storage_class"
 NAMES_MAX = 100
-# The name and the label of each compared scope.
-KINDS = {
-    "s3_user": ("users", "Accounts and users"),
-    "access_key": ("access_keys", "Access keys"),
-    "s3_group": ("groups", "Groups"),
-    "s3_policy": ("policies", "Policies"),
-    "session_end": ("revoked_sessions", "Revoked sessions"),
-    PERSON_SCOPE: ("people", "People"),
-    TOKEN_SCOPE: ("api_tokens", "API tokens"),
-    TARGET_SCOPE: ("targets", "Notification targets"),
-    CLASS_SCOPE: ("storage_classes", "Storage classes"),
-}
+CLASSES = Comparison("storage_classes", "Storage classes")
 
 
 class Summary(NamedTuple):
@@ -65,12 +55,12 @@ class Difference:
     advice: str
 
 
-def compare(scope: str, ours: Summaries, theirs: Summaries) -> Difference:
+def compare(kind: Comparison, ours: Summaries, theirs: Summaries) -> Difference:
     differing = differing_names(ours, theirs)
     taken = {name for name in ours.keys() & theirs if _is_name_conflict(ours[name], theirs[name])}
     return Difference(
-        kind=KINDS[scope][0],
-        label=KINDS[scope][1],
+        kind=kind.name,
+        label=kind.label,
         count_here=sum(
             bool(_shared_digest(one)) for name, one in ours.items() if name not in taken
         ),
@@ -83,7 +73,7 @@ def compare(scope: str, ours: Summaries, theirs: Summaries) -> Difference:
             for name in differing[:NAMES_MAX]
         ],
         taken=sorted(taken)[:NAMES_MAX],
-        advice=_advice(scope, differing, taken),
+        advice=_advice(kind, differing, taken),
     )
 
 
@@ -130,9 +120,9 @@ def _is_name_conflict(ours: Summary, theirs: Summary) -> bool:
     return bool(ours.digest and theirs.digest and is_other)
 
 
-def _advice(scope: str, differing: Sequence[str], taken: Collection[str]) -> str:
+def _advice(kind: Comparison, differing: Sequence[str], taken: Collection[str]) -> str:
     sentences = []
-    if differing and scope == CLASS_SCOPE:
+    if differing and kind == CLASSES:
         sentences.append("Storage classes are not shared. Create each one in both regions.")
     elif differing:
         sentences.append("Changes may be on their way. If the difference stays, send them again.")

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from replication.core.register_sharing import Sharing
 from replication.core.rules import Rule
 from replication.regions.transforms.core.event_rewriting import check_rule
 
@@ -45,6 +46,7 @@ FEATURE = "people-shares"
 _NAME = re.compile(r"[^/\x00-\x1f]{1,63}")
 # The kinds of settings that a region offers to share, each with its start in ms since 1970.
 Shares = Mapping[str, int]
+SharedScopes = Mapping[str, Sharing]
 
 
 def _is_text(value: object, chars_max: int = 63) -> bool:
@@ -133,22 +135,6 @@ NEEDS_FEATURE = frozenset({Share.PEOPLE, Share.TARGETS, Share.SESSIONS})
 # What both regions of a mirror share. Storage classes are left out on purpose: both copies of an
 # object would be at one endpoint, where either region could delete them.
 MIRROR_SHARES = frozenset({Share.USERS, Share.FAILOVER, *NEEDS_FEATURE})
-SCOPES = {
-    "s3_policy": Share.USERS,
-    "s3_group": Share.USERS,
-    "s3_user": Share.USERS,
-    "access_key": Share.USERS,
-    REGION_SCOPE: Share.REGIONS,
-    RULE_SCOPE: Share.RULES,
-    PERSON_SCOPE: Share.PEOPLE,
-    TOKEN_SCOPE: Share.PEOPLE,
-    USED_CODE_SCOPE: Share.PEOPLE,
-    TARGET_SCOPE: Share.TARGETS,
-    "session_end": Share.SESSIONS,
-}
-# A value of these kinds without this field is the region's own: it is not sent, and no other
-# region can change it.
-_MARKS = {Share.PEOPLE: "is_shared", Share.TARGETS: "home"}
 HOMED: Mapping[Share, str] = {Share.REGIONS: REGION_SCOPE, Share.RULES: RULE_SCOPE}
 
 
@@ -209,17 +195,22 @@ def scope_in_home_region(scope: str, name: str) -> str:
     return name.partition("/")[0] if scope.startswith(f"{SHARED_SCOPE}:") else scope
 
 
-def stays_in_region(scope: str, value: Mapping[str, Any] | None) -> bool:
+def stays_in_region(shared: SharedScopes, scope: str, value: Mapping[str, Any] | None) -> bool:
     """Return whether a value is a person, token or target that its region keeps to itself."""
-    mark = _MARKS.get(SCOPES[scope]) if scope in SCOPES else None
-    return value is not None and mark is not None and not value.get(mark)
+    mark = shared[scope].mark if scope in shared else ""
+    return value is not None and mark != "" and not value.get(mark)
+
+
+def _share_of(shared: SharedScopes, scope: str, name: str) -> Share | None:
+    sharing = shared.get(scope_in_home_region(scope, name))
+    return Share(sharing.share) if sharing else None
 
 
 def share_needed_to_send(
-    scope: str, name: str, value: Mapping[str, Any] | None, *, to: str
+    shared: SharedScopes, scope: str, name: str, value: Mapping[str, Any] | None, *, to: str
 ) -> Share | None:
     """Return the kind that must be shared for region `to` to get a change; None for never."""
-    if stays_in_region(scope, value) or (value is not None and value.get("is_withdrawn")):
+    if stays_in_region(shared, scope, value) or (value is not None and value.get("is_withdrawn")):
         return None
     if value is not None and value.get("is_mirror"):
         # A mirror is between two regions, so no other one applies its rules.
@@ -229,12 +220,14 @@ def share_needed_to_send(
     if scope == REGION_SCOPE and value is not None and value.get("kind") != S3_KIND:
         # An rs3gw region is never shared: its pairing key belongs to one pair of regions.
         return None
-    return SCOPES.get(scope_in_home_region(scope, name))
+    return _share_of(shared, scope, name)
 
 
-def share_needed_to_receive(scope: str, name: str, *, own: str, sender: str) -> Share | None:
+def share_needed_to_receive(
+    shared: SharedScopes, scope: str, name: str, *, own: str, sender: str
+) -> Share | None:
     """Return the kind that must be shared for `sender` to change a register; None for never."""
-    share = SCOPES.get(scope_in_home_region(scope, name))
+    share = _share_of(shared, scope, name)
     if share not in HOMED:
         return share
     is_theirs = scope in (f"{SHARED_SCOPE}:{own}", f"{SHARED_SCOPE}:{sender}")

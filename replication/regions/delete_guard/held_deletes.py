@@ -18,14 +18,14 @@ from cluster import conf
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.rules import choose_rule
-from replication.log import bucket_owners, entry_conversion, event_log, registers
+from replication.log import bucket_owners, entry_conversion, event_log
 from replication.log.core.batch_encoding import Batch
 from replication.log.errors import ControlError
 from replication.log.receiving import applier
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.status import selectors as status
 from replication.log.writes.bucket_writes import get_bucket_setting, put_bucket_setting
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import (
     DeleteHold,
     Delivery,
@@ -36,7 +36,12 @@ from replication.models import (
 )
 from replication.regions.agreed import own_people
 from replication.regions.delete_guard import core, delete_counts
-from replication.regions.delete_guard.hold_registers import DECISION_SCOPE, HOLD_SCOPE
+from replication.regions.delete_guard.hold_registers import (
+    DECISIONS,
+    HOLDS,
+    DecisionValue,
+    HoldValue,
+)
 from replication.regions.kept_back import bucket_past, marking
 from replication.regions.kept_deletes import answers
 from replication.regions.kept_deletes.core.waves import Action
@@ -93,8 +98,8 @@ def _record_decision(hold: DeleteHold, decision: HoldState, author: str) -> None
     if hold.decision:
         raise ControlError(f"{hold.decided_by} has already decided; {hold.node_id} carries it out.")
     since_ms = round(hold.held_since.timestamp() * 1000)
-    value = {"since_ms": since_ms, "decision": decision, "author": author}
-    put_register(scope=DECISION_SCOPE, name=hold.name, value=value, author=author)
+    value: DecisionValue = {"since_ms": since_ms, "decision": decision, "author": author}
+    write_register(DECISIONS, hold.name, value, author=author)
     if hold.node_id == identity.load().node_id:
         apply_decisions()
     hold.refresh_from_db()
@@ -254,7 +259,7 @@ def _is_undone(bucket: Bucket, entry: Entry) -> bool:
 
 def _publish_hold(hold: DeleteHold) -> None:
     assert hold.held_since is not None
-    value = {
+    value: HoldValue = {
         "node": hold.node_id,
         "region": hold.region,
         "is_outgoing": hold.is_outgoing,
@@ -264,8 +269,8 @@ def _publish_hold(hold: DeleteHold) -> None:
         "sample": hold.sample,
         "since_ms": round(hold.held_since.timestamp() * 1000),
     }
-    if registers.read(HOLD_SCOPE, hold.name) != value:
-        put_register(scope=HOLD_SCOPE, name=hold.name, value=value, author=hold.node_id)
+    if HOLDS.read(hold.name) != value:
+        write_register(HOLDS, hold.name, value, author=hold.node_id)
 
 
 def get_delete_guard(bucket: Bucket) -> dict[str, object]:

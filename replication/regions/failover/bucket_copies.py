@@ -14,7 +14,8 @@ from replication.log import registers
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.failover.core import Decision, parse
+from replication.regions.failover.core import Decision
+from rs3gw.common import json_codec
 from rs3gw.storage import selectors, usage
 from rs3gw.storage.models import Bucket
 
@@ -83,7 +84,9 @@ class CopyLookup:
             if source not in self._paired_regions or (bucket.name, source) in self._rules:
                 return ""
         decision = self._decisions.get(f"{source}/{bucket.name}")
-        is_main = decision and parse(Decision, decision).current_main == settings.RS3GW_REGION
+        is_main = (
+            decision and json_codec.decode(Decision, decision).current_main == settings.RS3GW_REGION
+        )
         return "" if is_main else source
 
     def _has_sent_writes(self, bucket: Bucket, source: str) -> bool:

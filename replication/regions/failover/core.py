@@ -7,14 +7,13 @@ one report for all its buckets.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Any, TypeVar, get_origin
 
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.mirror_agreement import MIRROR_DECISION_PREFIX
+from rs3gw.common.json_codec import Amount, Count, Text
 
-T = TypeVar("T")
 HOLD_SECONDS = 120
 HOLD_SECONDS_MAX = 3600
 COMPARE_SECONDS_MAX = 86_400
@@ -46,17 +45,17 @@ class Decision:
         note: Why it was cancelled, or the loss that was accepted.
     """
 
-    bucket: str
-    other_bucket: str
-    main: str
-    former: str = ""
-    at_ms: int
+    bucket: Text
+    other_bucket: Text
+    main: Text
+    former: Text = ""
+    at_ms: Count
     phase: Phase
     is_forced: bool = False
-    author: str = ""
-    hold_seconds: int = HOLD_SECONDS
-    held_ms: int = 0
-    note: str = ""
+    author: Text = ""
+    hold_seconds: Count = HOLD_SECONDS
+    held_ms: Count = 0
+    note: Text = ""
 
     @property
     def rank(self) -> tuple[int, str, int]:
@@ -118,37 +117,37 @@ class BucketReport:
         missing: What the new main region would lack, and a fail-over cannot bring.
     """
 
-    bucket: str
-    other_bucket: str
-    owner: str = ""
+    bucket: Text
+    other_bucket: Text
+    owner: Text = ""
     is_sending: bool = False
     is_mirrored: bool = False
     is_deleted: bool = False
     is_held: bool = False
-    waiting: int = 0
-    waiting_bytes: int = 0
-    waiting_seconds: float = 0.0
-    changes_per_minute: int = 0
-    arriving: int = 0
+    waiting: Count = 0
+    waiting_bytes: Count = 0
+    waiting_seconds: Amount = 0.0
+    changes_per_minute: Count = 0
+    arriving: Count = 0
     is_copying: bool = False
-    unfit: str = ""
-    blocker: str = ""
-    notes: tuple[str, ...] = ()
-    compared: str = ""
-    compared_for: int = 0
-    compared_ms: int = 0
-    differing: int = 0
-    left: int = 0
-    left_advice: str = ""
-    compared_percent: int = 0
-    missing: str = ""
-    sample: tuple[str, ...] = ()
+    unfit: Text = ""
+    blocker: Text = ""
+    notes: tuple[Text, ...] = ()
+    compared: Text = ""
+    compared_for: Count = 0
+    compared_ms: Count = 0
+    differing: Count = 0
+    left: Count = 0
+    left_advice: Text = ""
+    compared_percent: Count = 0
+    missing: Text = ""
+    sample: tuple[Text, ...] = ()
     # The rule in the other direction gets these options.
     delete_markers: bool = True
     version_deletes: bool = True
     encryption: bool = False
     read_through: bool = False
-    rpo_seconds: int = 0
+    rpo_seconds: Count = 0
 
     @property
     def subject(self) -> str:
@@ -205,46 +204,18 @@ class RegionSummary:
         unreturned: The writes to its copies that no rule sends back, by bucket.
     """
 
-    admin_url: str = ""
-    bucket_count: int = 0
-    absent_count: int = 0
-    absent: tuple[str, ...] = ()
-    not_needed_count: int = 0
-    copying: tuple[str, ...] = ()
-    other_standbys: tuple[str, ...] = ()
-    rival_standbys: tuple[str, ...] = ()
-    taken_over_from: tuple[str, ...] = ()
-    taken_over_by: str = ""
+    admin_url: Text = ""
+    bucket_count: Count = 0
+    absent_count: Count = 0
+    absent: tuple[Text, ...] = ()
+    not_needed_count: Count = 0
+    copying: tuple[Text, ...] = ()
+    other_standbys: tuple[Text, ...] = ()
+    rival_standbys: tuple[Text, ...] = ()
+    taken_over_from: tuple[Text, ...] = ()
+    taken_over_by: Text = ""
     is_cut_off_from_main: bool = False
-    unreturned: dict[str, int] = field(default_factory=dict)
-
-
-def parse(kind: type[T], value: object) -> T:
-    """Read a flat dataclass that another node sent; unknown fields are ignored.
-
-    Raises:
-        TypeError, ValueError: A field is missing or invalid.
-    """
-    if not isinstance(value, dict):
-        raise TypeError(f"a {kind.__name__} must be an object")
-    hints = {one.name: one.type for one in fields(kind)}  # type: ignore[arg-type]
-    return kind(
-        **{name: _validate_field(hints[name], value[name]) for name in hints if name in value}
-    )
-
-
-def _validate_field(hint: Any, value: Any) -> Any:
-    if get_origin(hint) is dict:
-        return {_validate_field(str, k): _validate_field(int, n) for k, n in dict(value).items()}
-    if get_origin(hint):
-        return tuple(_validate_field(str, one) for one in value)
-    if issubclass(hint, str):
-        is_valid = isinstance(value, str) and b"\0" not in value.encode()
-    else:
-        is_valid = type(value) in (hint, int) and 0 <= value < 2**53
-    if not is_valid:
-        raise ValueError(f"{value!r:.40} is not a valid {hint.__name__}")
-    return hint(value)
+    unreturned: dict[Text, Count] = field(default_factory=dict)
 
 
 def advance_failover(

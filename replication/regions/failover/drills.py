@@ -2,18 +2,16 @@
 
 import secrets
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
-from typing import Any
 
 from django.db import transaction
 
 from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, write_register
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import report_exchange
-from replication.regions.failover.core import parse
 from rs3gw.common import clock, identity
 from rs3gw.common.commit_detection import cached_while_quiet
 
@@ -60,29 +58,22 @@ class DrillSchedule:
     rto_seconds: int = 0
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, lambda *_: None, keeps=_has_ended)
-    registers.define(SCHEDULE_SCOPE, lambda *_: None)
+def _to_json(drill: Drill) -> dict[str, object]:
+    return asdict(drill) | {"started_at": drill.started_at.isoformat()}
 
 
-def _has_ended(current: registers.Value, new: registers.Value) -> bool:
-    return bool(current and new and current["state"] != RUNNING and new["state"] == RUNNING)
-
-
-def _from_json(value: Any) -> Drill:
-    values = {field.name: value[field.name] for field in fields(Drill)}
-    return Drill(**values | {"started_at": datetime.fromisoformat(value["started_at"])})
+def _has_ended(current: Drill | None, new: Drill | None) -> bool:
+    return bool(current and new and current.state != RUNNING and new.state == RUNNING)
 
 
 def find(name: str) -> Drill | None:
-    value = registers.read(SCOPE, name)
-    return _from_json(value) if value else None
+    return DRILLS.read(name)
 
 
 @cached_while_quiet
 def history(region: str = "") -> list[Drill]:
     """Return the drills with one region or all, the newest first."""
-    drills = map(_from_json, registers.read_all([SCOPE]).values())
+    drills = DRILLS.read_all().values()
     matching = (drill for drill in drills if region in ("", drill.other_region))
     return sorted(matching, key=lambda drill: drill.started_at, reverse=True)
 
@@ -98,8 +89,7 @@ def latest() -> dict[str, Drill]:
 
 
 def save(drill: Drill) -> None:
-    value = asdict(drill) | {"started_at": drill.started_at.isoformat()}
-    put_register(scope=SCOPE, name=drill.name, value=value, author=drill.author)
+    write_register(DRILLS, drill.name, drill, author=drill.author)
 
 
 def start(region: str, *, author: str) -> Drill:
@@ -131,8 +121,7 @@ def stop(region: str, *, author: str) -> Drill:
 
 @cached_while_quiet
 def schedules() -> dict[str, DrillSchedule]:
-    values = registers.read_all([SCHEDULE_SCOPE])
-    return {region: parse(DrillSchedule, value) for region, value in values.items()}
+    return SCHEDULES.read_all()
 
 
 def check_schedule(schedule: DrillSchedule) -> None:
@@ -145,7 +134,11 @@ def check_schedule(schedule: DrillSchedule) -> None:
 
 def save_schedule(region: str, schedule: DrillSchedule, *, author: str) -> None:
     check_schedule(schedule)
-    value = None if schedule == DrillSchedule() else asdict(schedule)
+    value = None if schedule == DrillSchedule() else schedule
     if value:
         report_exchange.require_partner(region)
-    put_register(scope=SCHEDULE_SCOPE, name=region, value=value, author=author)
+    write_register(SCHEDULES, region, value, author=author)
+
+
+DRILLS = registers.Kind(SCOPE, Drill, keeps=_has_ended, encode=_to_json)
+SCHEDULES = registers.Kind(SCHEDULE_SCOPE, DrillSchedule)

@@ -41,12 +41,11 @@ from replication.regions.failover.core import (
     NAMES_MAX,
     BucketReport,
     is_mirror_name,
-    parse,
     sum_reports,
 )
 from replication.regions.region_endpoints import NODE_REPORTS, BucketReports
 from replication.regions.transforms.core.event_rewriting import body_steps
-from rs3gw.common import clock, hlc
+from rs3gw.common import clock, hlc, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket
@@ -120,7 +119,7 @@ def _rules_outside_mirror(
 
 
 def _parse_reports(answer: BucketReports) -> dict[str, BucketReport]:
-    reports = [parse(BucketReport, one) for one in answer["buckets"]]
+    reports = [json_codec.decode(BucketReport, one) for one in answer["buckets"]]
     return {one.bucket: one for one in reports}
 
 

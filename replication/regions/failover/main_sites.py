@@ -6,7 +6,7 @@ A decision and its effects are one transaction, so a restart finds both or neith
 from collections.abc import Iterable
 from dataclasses import asdict
 from itertools import filterfalse
-from typing import Any
+from typing import Any, TypedDict
 
 from django.conf import settings
 from django.db import transaction
@@ -14,11 +14,12 @@ from django.db.models import QuerySet
 
 from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log import bucket_owners, registers, write_holds
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, write_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.agreed import mirror_terms, pairing_keys
+from replication.regions.core.mirror_agreement import MIRROR_DECISION_PREFIX
 from replication.regions.core.shares import Share
-from replication.regions.failover.core import BucketReport, Decision, Phase, is_mirror_name, parse
+from replication.regions.failover.core import BucketReport, Decision, Phase, is_mirror_name
 from replication.regions.read_through import allowed_buckets
 from replication.regions.rules import rule_writes
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -29,12 +30,11 @@ STANDBY_SCOPE = "standby-rule"
 AUTHOR = "fail-over"
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, _apply_register, keeps=_outranks)
-    registers.define(STANDBY_SCOPE, lambda *_: None)
+class StandbyRule(TypedDict):
+    is_new: bool
 
 
-def _apply_register(name: str, _: registers.Value) -> None:
+def _apply_register(name: str, _: Decision | None) -> None:
     if is_mirror_name(name.partition("/")[2]):
         mirror_terms.apply_change()
 
@@ -47,8 +47,8 @@ def _to_json(decision: Decision) -> dict[str, object]:
     return {**asdict(decision), **roles, "is_moving": not decision.is_finished}
 
 
-def _outranks(current: registers.Value, new: registers.Value) -> bool:
-    return bool(current and new) and parse(Decision, current).rank > parse(Decision, new).rank
+def _outranks(current: Decision | None, new: Decision | None) -> bool:
+    return current is not None and new is not None and current.rank > new.rank
 
 
 @cached_while_quiet
@@ -58,10 +58,10 @@ def decisions_by_region() -> dict[str, dict[str, Decision]]:
     A decision about a deleted bucket does not count while another account has its name.
     """
     decisions: dict[str, dict[str, Decision]] = {}
-    for name, value in registers.read_all([SCOPE]).items():
+    for name, value in DECISIONS.read_all().items():
         region, _, bucket = name.partition("/")
         if not bucket_owners.is_register_for_former_owner(SCOPE, name, bucket):
-            decisions.setdefault(region, {})[bucket] = parse(Decision, value)
+            decisions.setdefault(region, {})[bucket] = value
     return decisions
 
 
@@ -71,10 +71,10 @@ def decisions_for_region(region: str) -> dict[str, Decision]:
 
 def find_decision(region: str, bucket: str) -> Decision | None:
     name = f"{region}/{bucket}"
-    value = registers.read(SCOPE, name)
+    value = DECISIONS.read(name)
     if not value or bucket_owners.is_register_for_former_owner(SCOPE, name, bucket):
         return None
-    return parse(Decision, value)
+    return value
 
 
 def mirror_decision(mirror: mirror_terms.Mirror) -> Decision | None:
@@ -93,10 +93,10 @@ def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
             if one.bucket in known and one.rank <= known[one.bucket].rank:
                 continue
             name = f"{region}/{one.bucket}"
-            if one.bucket not in known and registers.read(SCOPE, name):
+            if one.bucket not in known and DECISIONS.read(name):
                 # The decision about another account's bucket must not outrank this one.
                 delete_register(scope=SCOPE, name=name, author=AUTHOR)
-            put_register(scope=SCOPE, name=name, value=_to_json(one), author=one.author)
+            write_register(DECISIONS, name, one, author=one.author)
             _apply_decision(region, one)
 
 
@@ -129,13 +129,13 @@ def _apply_decision(region: str, decision: Decision) -> None:
 def _set_write_hold(region: str, bucket: str, *, is_held: bool) -> None:
     # A hold for a third region stays as it is.
     if write_holds.region_named_by_hold(bucket) == ("" if is_held else region):
-        value = {"region": region} if is_held else None
-        put_register(scope=write_holds.SCOPE, name=bucket, value=value, author=AUTHOR)
+        value = write_holds.Hold(region=region) if is_held else None
+        write_register(write_holds.HOLDS, bucket, value, author=AUTHOR)
 
 
 def has_reverse_rule(region: str, bucket: str) -> bool:
     rules = rules_to_region(region).filter(bucket=bucket)
-    return any(rule.is_enabled or registers.read(STANDBY_SCOPE, rule.name) for rule in rules)
+    return any(rule.is_enabled or STANDBY_RULES.read(rule.name) for rule in rules)
 
 
 def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None:
@@ -167,7 +167,7 @@ def prepare_reverse_rule(region: str, theirs: BucketReport, author: str) -> None
         rpo_seconds=theirs.rpo_seconds,
         author=author,
     )
-    put_register(scope=STANDBY_SCOPE, name=name, value={"is_new": True}, author=author)
+    write_register(STANDBY_RULES, name, StandbyRule(is_new=True), author=author)
 
 
 def disable_rules(region: str, bucket: str) -> None:
@@ -177,13 +177,13 @@ def disable_rules(region: str, bucket: str) -> None:
     for rule in rules_to_region(region).filter(
         bucket=bucket, is_enabled=True, forwards=False, home=""
     ):
-        put_register(scope=STANDBY_SCOPE, name=rule.name, value={"is_new": False}, author=AUTHOR)
+        write_register(STANDBY_RULES, rule.name, StandbyRule(is_new=False), author=AUTHOR)
         _set_rule_enabled(rule, is_enabled=False)
 
 
 def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
     for rule in rules_to_region(region).filter(bucket=bucket):
-        if standby := registers.read(STANDBY_SCOPE, rule.name):
+        if standby := STANDBY_RULES.read(rule.name):
             if standby["is_new"] and not keeps_new:
                 rule_writes.delete_rule(rule=rule, author=AUTHOR)
             else:
@@ -206,3 +206,14 @@ def _set_rule_enabled(row: BucketReplicationConfig, *, is_enabled: bool) -> None
     if is_enabled and rule.read_through:
         # No transaction may wait for a region that is cut off.
         transaction.on_commit(lambda: allowed_buckets.send_offer(rule), robust=True)
+
+
+DECISIONS = registers.Kind(
+    SCOPE,
+    Decision,
+    apply=_apply_register,
+    keeps=_outranks,
+    encode=_to_json,
+    permanent=f"/{MIRROR_DECISION_PREFIX}",
+)
+STANDBY_RULES = registers.Kind(STANDBY_SCOPE, StandbyRule)

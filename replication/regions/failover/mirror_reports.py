@@ -19,10 +19,9 @@ from replication.regions.failover.core import (
     Decision,
     Phase,
     RegionSummary,
-    parse,
     sum_reports,
 )
-from rs3gw.common import clock
+from rs3gw.common import clock, json_codec
 
 
 def node_reports(
@@ -141,7 +140,7 @@ def _split_brain_groups() -> Iterator[tuple[str, list[str]]]:
     if not (origins := origins_taken_over()):
         return
     for region, value in SiteReport.objects.values_list("region", "summary"):
-        summary = parse(RegionSummary, value or {})
+        summary = json_codec.decode(RegionSummary, value or {})
         if region in origins and local in summary.rival_standbys:
             yield region, sorted(summary.rival_standbys)
         for origin in set(origins) & set(summary.taken_over_from):

@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from replication.models import SiteReport
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
-from replication.regions.failover.core import RegionSummary, parse
+from replication.regions.failover.core import RegionSummary
+from rs3gw.common import json_codec
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +23,9 @@ def relay_notes() -> Iterator[RelayNote]:
         if not mirror_terms.roles(mirror).relays and mirror.other_standbys:
             reports = SiteReport.objects.filter(region=mirror.origin)
             error, summary = reports.values_list("error", "summary").first() or ("", None)
-            note = _relay_note(mirror, parse(RegionSummary, summary or {}), is_silent=bool(error))
+            note = _relay_note(
+                mirror, json_codec.decode(RegionSummary, summary or {}), is_silent=bool(error)
+            )
             if note:
                 yield note
 

@@ -27,12 +27,11 @@ from replication.regions.failover.core import (
     BucketReport,
     Decision,
     RegionSummary,
-    parse,
 )
 from replication.regions.region_endpoints import FAILOVER
 from replication.regions.sending import region_routes
 from rs3gw.audit import services as audit
-from rs3gw.common import clock
+from rs3gw.common import clock, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.logs import audit_trail
@@ -98,8 +97,10 @@ def exchange_reports(region: str, *, compare: bool = False) -> None:
         reply = call_region(
             region, FAILOVER, {"decisions": _local_decisions(region), "compare": compare}
         )
-        fields["buckets"] = [asdict(parse(BucketReport, one)) for one in reply["buckets"]]
-        fields["summary"] = asdict(parse(RegionSummary, reply.get("summary", {})))
+        fields["buckets"] = [
+            asdict(json_codec.decode(BucketReport, one)) for one in reply["buckets"]
+        ]
+        fields["summary"] = asdict(json_codec.decode(RegionSummary, reply.get("summary", {})))
         _merge_decisions(region, reply)
     except PeerError as error:
         fields = {"error": error.message}
@@ -167,7 +168,7 @@ def _local_decisions(region: str) -> list[dict[str, Any]]:
 def _merge_decisions(region: str, message: Mapping[str, Any]) -> None:
     known, newer = main_sites.decisions_for_region(region), []
     for value in message["decisions"]:
-        decision = parse(Decision, value)
+        decision = json_codec.decode(Decision, value)
         decision = replace(
             decision,
             bucket=decision.other_bucket,

@@ -30,12 +30,11 @@ from replication.regions.failover.core import (
     Phase,
     RegionSummary,
     is_mirror_name,
-    parse,
 )
 from replication.regions.standby import held_changes
 from replication.regions.sync_status import remote_copies
 from replication.repair.healing import body_health, unreadable_bodies
-from rs3gw.common import clock
+from rs3gw.common import clock, json_codec
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ConflictRecord
@@ -169,7 +168,7 @@ def _describe_phase(
 def last_report(region: str) -> tuple[SiteReport, list[BucketReport]]:
     site_report = SiteReport.objects.filter(region=region).first() or SiteReport()
     site_report = report_exchange.LIVE_REPORTS.current(site_report)
-    return site_report, [parse(BucketReport, one) for one in site_report.buckets]
+    return site_report, [json_codec.decode(BucketReport, one) for one in site_report.buckets]
 
 
 def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -> FailoverPlan:
@@ -181,7 +180,7 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
     is_reachable = bool(last.heard_at) and not last.error and age_seconds < FRESH_SECONDS
     report_age_seconds = 0.0 if is_reachable else age_seconds
     ours, inventory = lag_reports.region_reports(region), bucket_inventory.get_inventory(region)
-    summary = parse(RegionSummary, last.summary or {})
+    summary = json_codec.decode(RegionSummary, last.summary or {})
     rows, shown, unreturned = [], [], report_exchange.counts_missing_at_source(region)
     for here, there in _paired_reports(
         {name: one for name, one in ours.items() if _is_outside_mirror(one, name, inventory)},

@@ -6,18 +6,14 @@ unless the region that made the bucket says that it belongs there.
 
 from django.conf import settings
 
-from cluster import selectors as cluster
-from replication.log import registers
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import mirror_buckets, mirror_terms
-from replication.regions.agreed.mirror_buckets import THIRD_COPY_SCOPE
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.gate.core.bucket_admission import Source
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
-FEATURE = "third-region-copies"
 AUTHOR = "mirror"
 
 
@@ -27,15 +23,13 @@ def record_arrival(sender: str, source: Source, *, is_new: bool) -> None:
     for mirror in mirror_terms.active_mirrors():
         if mirror_terms.roles(mirror).relays or made_in in (settings.RS3GW_REGION, mirror.origin):
             continue
-        # An earlier release parks a record. `record_before_claim` covers such a copy later.
-        may_record = mirror.may_have_buckets_of(made_in) or not cluster.nodes_without(FEATURE)
         is_confirmed = sender == made_in and mirror.origin in source.mirrored_with
         if is_confirmed or (is_new and sender == mirror.origin):
             # A standby's bucket may arrive before the origin has named that standby.
-            is_early = is_confirmed and may_record and not mirror.may_have_buckets_of(made_in)
+            is_early = is_confirmed and not mirror.may_have_buckets_of(made_in)
             if is_early or mirror_buckets.is_third_region_copy(mirror, made_in, name):
                 _record(mirror, made_in, name, is_agreed=True)
-        elif is_new and may_record:
+        elif is_new:
             _record(mirror, made_in, name, is_agreed=False)
 
 
@@ -49,13 +43,13 @@ def record_before_claim(mirror: Mirror) -> None:
         if (
             mirror_buckets.would_include(mirror, bucket)
             and not any(mirror_buckets.would_include(one, bucket) for one in reversed(earlier))
-            and registers.read(THIRD_COPY_SCOPE, register) is None
+            and mirror_terms.THIRD_COPIES.read(register) is None
         ):
             _record(mirror, bucket.region, bucket.name, is_agreed=False)
 
 
 def _record(mirror: Mirror, made_in: str, name: str, *, is_agreed: bool) -> None:
     register = mirror_buckets.third_copy_register(mirror, made_in, name)
-    value = {"made_in": made_in, "is_agreed": is_agreed}
-    if not name.startswith(DRILL_PREFIX) and registers.read(THIRD_COPY_SCOPE, register) != value:
-        put_register(scope=THIRD_COPY_SCOPE, name=register, value=value, author=AUTHOR)
+    value = mirror_terms.ThirdCopy(made_in=made_in, is_agreed=is_agreed)
+    if not name.startswith(DRILL_PREFIX) and mirror_terms.THIRD_COPIES.read(register) != value:
+        write_register(mirror_terms.THIRD_COPIES, register, value, author=AUTHOR)

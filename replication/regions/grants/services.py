@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from cluster import selectors as cluster
 from cluster.core.node import GATE_FEATURE
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, write_register
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
@@ -111,7 +111,7 @@ def grant(
         granted_at=clock.utcnow(),
     )
     value = grant_rows.register_value_of(wanted)
-    put_register(scope=grant_rows.GRANT_SCOPE, name=str(wanted), value=value, author=author)
+    write_register(grant_rows.GRANTS, str(wanted), value, author=author)
     return get(account=account, region=region)
 
 

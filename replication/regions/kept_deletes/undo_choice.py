@@ -1,11 +1,13 @@
 """Whether a mirror's deletes can be undone here, or wait for approval. Each region decides."""
 
+from typing import TypedDict
+
 from django.conf import settings
 
 from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from rs3gw.people import current_login
@@ -16,8 +18,8 @@ PERMISSION = "replication.change_replicationregion"
 FEATURE = "promises"
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, lambda *_: None)
+class Choice(TypedDict):
+    mirror_id: str
 
 
 def get_mirror(region: str) -> Mirror:
@@ -28,7 +30,8 @@ def get_mirror(region: str) -> Mirror:
 
 
 def is_chosen(mirror: Mirror) -> bool:
-    return (registers.read(SCOPE, mirror.region) or {}).get("mirror_id") == mirror.mirror_id
+    choice = CHOICES.read(mirror.region)
+    return choice is not None and choice["mirror_id"] == mirror.mirror_id
 
 
 def is_in_effect(mirror: Mirror) -> bool:
@@ -59,8 +62,8 @@ def choose(region: str, *, can_undo: bool, author: str) -> None:
 
 
 def _save(mirror: Mirror, *, can_undo: bool, author: str) -> None:
-    value = {"mirror_id": mirror.mirror_id} if can_undo else None
-    put_register(scope=SCOPE, name=mirror.region, value=value, author=author)
+    value = Choice(mirror_id=mirror.mirror_id) if can_undo else None
+    write_register(CHOICES, mirror.region, value, author=author)
 
 
 def regions_without_undo() -> list[str]:
@@ -70,3 +73,6 @@ def regions_without_undo() -> list[str]:
         for one in mirror_terms.active_mirrors()
         if mirror_terms.roles(one).takes_writes(one.region) and not is_chosen(one)
     ]
+
+
+CHOICES = registers.Kind(SCOPE, Choice)

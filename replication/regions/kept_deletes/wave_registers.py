@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import Mapping
-from dataclasses import asdict, fields, replace
+from dataclasses import asdict, replace
 from typing import Any
 
 from django.conf import settings
@@ -21,7 +21,7 @@ from replication.regions.kept_deletes.core.waves import (
     Tally,
     Wave,
 )
-from rs3gw.common import clock
+from rs3gw.common import clock, json_codec
 from rs3gw.storage.models import Bucket
 
 SCOPE = "delete-wave"
@@ -36,10 +36,6 @@ _PARTS: Mapping[Any, str] = {
 }
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, lambda name, _: _update_row(name.rpartition("/")[0]))
-
-
 def rows() -> QuerySet[DeleteHold]:
     return DeleteHold.objects.filter(node_id="")
 
@@ -50,7 +46,7 @@ def kept_bytes() -> int:
 
 def read(name: str) -> Wave | None:
     parts = {
-        part: kind(**{one.name: value[one.name] for one in fields(kind) if one.name in value})
+        part: json_codec.decode(kind, value)
         for kind, part in _PARTS.items()
         if (value := registers.read(SCOPE, f"{name}/{part}"))
     }
@@ -155,3 +151,9 @@ def _update_row(name: str) -> None:
         "work_due": None if wave.due_ms is None else clock.from_ms(wave.due_ms),
     }
     DeleteHold.objects.update_or_create(name=name, defaults=values)
+
+
+# The end of a register's name says which of the `_PARTS` it has.
+WAVE_PARTS = registers.Kind(
+    SCOPE, dict[str, Any], apply=lambda name, _: _update_row(name.rpartition("/")[0])
+)

@@ -12,7 +12,6 @@ from replication.models import Register
 from replication.regions.agreed import mirror_notices, mirror_terms
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.agreed.mirror_terms import Mirror
-from replication.regions.core.share_differences import KINDS
 from replication.regions.mirrors import missed_deletions, region_catch_up
 from replication.regions.sharing import share_comparison
 from rs3gw.common import clock, process_state
@@ -63,7 +62,7 @@ def compare_if_due(mirror: Mirror) -> bool:
 
 
 def _settings_fingerprint() -> object:
-    shared = Register.objects.filter(scope__in=list(KINDS))
+    shared = Register.objects.filter(scope__in=list(share_comparison.compared_kinds()))
     return shared.aggregate(Count("pk"), Max("hlc"), Sum("seq"))
 
 

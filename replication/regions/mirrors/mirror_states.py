@@ -1,11 +1,12 @@
 """Stores what this region knows of its mirrors and offers, and the shares that they need."""
 
 from dataclasses import replace
+from typing import TypedDict
 
 from django.conf import settings
 
 from replication.log import registers
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, put_register, write_register
 from replication.log.writes.write_modes import wait_for_members
 from replication.regions.agreed import mirror_terms
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
@@ -23,9 +24,23 @@ TOKEN_SCOPE = "mirror-token"  # noqa: S105  (the name of a scope)
 SHARES_SCOPE = "mirror-shares"
 
 
-def define_registers() -> None:
-    for scope in (OFFER_SCOPE, TOKEN_SCOPE, SHARES_SCOPE):
-        registers.define(scope, lambda *_: None)
+class OfferValue(TypedDict):
+    offer_id: str
+    origin: str
+    writes: str
+    include: list[str]
+    exclude: list[str]
+    offered_ms: int
+    is_declined: bool
+
+
+class OfferState(TypedDict):
+    offer: OfferValue | None
+    ended: list[str]
+
+
+class AddedShares(TypedDict):
+    shares: list[str]
 
 
 @cached_while_quiet
@@ -54,8 +69,7 @@ def save(region: str, former: State, state: State, *, author: str) -> None:
         undo_choice.start_with_mirror(state.mirror, author=author)
     events = []
     if state.mirror != former.mirror:
-        value = state.mirror.to_json() if state.mirror else None
-        events += [put_register(scope=mirror_terms.SCOPE, name=region, value=value, author=author)]
+        events += [write_register(mirror_terms.MIRRORS, region, state.mirror, author=author)]
     if (state.offer, state.ended) != (former.offer, former.ended):
         value = replace(state, mirror=None).to_json()
         events += [put_register(scope=OFFER_SCOPE, name=region, value=value, author=author)]
@@ -82,8 +96,8 @@ def offer_shares(region: str, *, author: str) -> None:
     """Add what a mirror needs to this region's offer of shares."""
     offered = set(share_agreements.offered_shares(region)[0])
     if missing := {share.value for share in MIRROR_SHARES} - offered:
-        value = {"shares": sorted(missing | _added_shares(region))}
-        put_register(scope=SHARES_SCOPE, name=region, value=value, author=author)
+        value: AddedShares = {"shares": sorted(missing | _added_shares(region))}
+        write_register(ADDED_SHARES, region, value, author=author)
         share_agreements.save_offer(region, offered | missing, author=author)
 
 
@@ -95,8 +109,8 @@ def _withdraw_shares(region: str, author: str) -> None:
 
 
 def _added_shares(region: str) -> set[str]:
-    shares = (registers.read(SHARES_SCOPE, region) or {}).get("shares")
-    return set(shares) if isinstance(shares, list) else set()
+    added = ADDED_SHARES.read(region)
+    return set(added["shares"]) if added else set()
 
 
 def save_token_offer(invite_id: str, offer: Offer, *, author: str) -> None:
@@ -104,13 +118,18 @@ def save_token_offer(invite_id: str, offer: Offer, *, author: str) -> None:
 
 
 def has_token_offer(invite_id: str) -> bool:
-    return registers.read(TOKEN_SCOPE, invite_id) is not None
+    return TOKEN_OFFERS.read(invite_id) is not None
 
 
 def take_token_offer(invite_id: str, *, author: str) -> Offer | None:
     """Return the offer that a pairing token carries, and forget it."""
-    value = registers.read(TOKEN_SCOPE, invite_id)
+    value = TOKEN_OFFERS.read(invite_id)
     if value is None:
         return None
     delete_register(scope=TOKEN_SCOPE, name=invite_id, author=author)
     return Offer.from_json(value)
+
+
+OFFERS = registers.Kind(OFFER_SCOPE, OfferState)
+TOKEN_OFFERS = registers.Kind(TOKEN_SCOPE, OfferValue)
+ADDED_SHARES = registers.Kind(SHARES_SCOPE, AddedShares)

@@ -169,7 +169,9 @@ def handle_catch_up(caller: Caller, request: Behind) -> CatchUp:
         written = {int(actor): int(seq) for actor, seq in request["written"].items()}
     returns_changes = "identity" in request and not region_identity.older_nodes()
     if returns_changes:
-        region_identity.remember(caller.region, region_identity.parse(request["identity"]))
+        region_identity.remember(
+            caller.region, region_identity.IDENTITIES.decode(request["identity"])
+        )
     notice = mirror_notices.read(mirror, Kind.BEHIND_THERE)
     if (
         notice is None

@@ -58,7 +58,7 @@ def _message(region: str, state: State) -> dict[str, Any]:
 def _read_message(region: str, message: dict[str, Any]) -> State:
     """Return another region's state, and store its identity before anything is sent there."""
     if "identity" in message:
-        region_identity.remember(region, region_identity.parse(message["identity"]))
+        region_identity.remember(region, region_identity.IDENTITIES.decode(message["identity"]))
     return State.from_json(region, message)
 
 

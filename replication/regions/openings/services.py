@@ -5,12 +5,11 @@ bucket's owner, so it does not apply to a bucket of that name that another accou
 """
 
 import re
-from collections.abc import Mapping
-from typing import Any
+from typing import Any, TypedDict
 
 from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, write_register
 from replication.models import BucketOpening, RefusalCause, RegionKind, ReplicationRegion
 from replication.regions.refusals import refusal_registers
 from replication.regions.refusals import services as refusals
@@ -21,8 +20,10 @@ SCOPE = "opening"
 _ACCOUNT = re.compile(r"[^\s/\x00-\x1f\x7f\ud800-\udfff]{1,64}")
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, _apply)
+class OpeningValue(TypedDict):
+    owner: str
+    opened_by: str
+    opened_ms: int
 
 
 def is_open(region: str, account: str, bucket: Bucket) -> bool:
@@ -54,9 +55,13 @@ def open_bucket(*, bucket: Bucket, region: str, account: str, author: str) -> Bu
     _require_paired(region)
     check_account(account)
     if not is_open(region, account, bucket):
-        value = {"owner": bucket.owner, "opened_by": author, "opened_ms": clock.now_ms()}
+        value: OpeningValue = {
+            "owner": bucket.owner,
+            "opened_by": author,
+            "opened_ms": clock.now_ms(),
+        }
         name = _register_name(region, bucket.name, account)
-        put_register(scope=SCOPE, name=name, value=value, author=author)
+        write_register(OPENINGS, name, value, author=author)
     cause = RefusalCause.NOT_ALLOWED
     refusals.dismiss_all(region, bucket=bucket.name, account=account, cause=cause, author=author)
     return BucketOpening.objects.get(region=region, bucket=bucket.name, account=account)
@@ -108,7 +113,7 @@ def _register_name(region: str, bucket: str, account: str) -> str:
     return f"{region}/{bucket}/{account}"
 
 
-def _apply(name: str, value: Mapping[str, Any] | None) -> None:
+def _apply(name: str, value: OpeningValue | None) -> None:
     region, bucket, account = name.split("/", 2)
     identity: dict[str, Any] = {"region": region, "bucket": bucket, "account": account}
     if value is None:
@@ -120,3 +125,6 @@ def _apply(name: str, value: Mapping[str, Any] | None) -> None:
         "opened_at": clock.from_ms(value["opened_ms"]),
     }
     BucketOpening.objects.update_or_create(**identity, defaults=fields)
+
+
+OPENINGS = registers.Kind(SCOPE, OpeningValue, apply=_apply)

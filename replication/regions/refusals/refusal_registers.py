@@ -1,5 +1,8 @@
 """Stores a refusal on all nodes of this region, or on this one alone during an upgrade."""
 
+from collections.abc import Callable
+from typing import Any
+
 from cluster import selectors as cluster
 from cluster.core.node import GATE_FEATURE
 from replication.log import registers
@@ -15,7 +18,12 @@ def nodes_needing_upgrade() -> list[str]:
 
 
 def store_register(
-    scope: str, name: str, value: registers.Value, apply: registers.Apply, *, author: str = ""
+    scope: str,
+    name: str,
+    value: registers.Value,
+    apply: Callable[[str, Any], None],
+    *,
+    author: str = "",
 ) -> None:
     """Write a register whose scope is applied by `apply`; it does not wait for other nodes."""
     if nodes_needing_upgrade():

@@ -6,7 +6,7 @@ While a bucket is refused, no large body is sent for it and copy jobs skip it.
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any
+from typing import TypedDict
 
 from replication.core.rules import Rule
 from replication.log import bucket_owners, registers
@@ -17,8 +17,10 @@ from rs3gw.common import cache, clock
 SCOPE = "refused-bucket"
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, _apply)
+class RefusedValue(TypedDict):
+    destination_bucket: str
+    reason: str
+    since_ms: int
 
 
 def refusal_for_rule(rule: Rule) -> RefusedBucket | None:
@@ -35,7 +37,7 @@ def record_refusal(rule: Rule, reason: str, *, since: datetime) -> None:
         if is_same and known.since <= since:
             return
         since = min(since, known.since)
-    value = {
+    value: RefusedValue = {
         "destination_bucket": rule.target_bucket,
         "reason": reason,
         "since_ms": int(since.timestamp() * 1000) - 1,
@@ -53,7 +55,7 @@ def clear_for_former_owner(region: str, bucket: str) -> None:
     """Clear a refusal that was recorded before the bucket's name passed to another account."""
     name = f"{region}/{bucket}"
     # During an upgrade there is no register, and the region's next answer decides.
-    if registers.read(SCOPE, name) and bucket_owners.is_register_for_former_owner(
+    if REFUSED_BUCKETS.read(name) and bucket_owners.is_register_for_former_owner(
         SCOPE, name, bucket
     ):
         clear_refusal(region, bucket)
@@ -64,7 +66,7 @@ def _refusals_by_bucket(region: str) -> Mapping[str, RefusedBucket]:
     return {row.bucket: row for row in RefusedBucket.objects.filter(region=region)}
 
 
-def _apply(name: str, value: Mapping[str, Any] | None) -> None:
+def _apply(name: str, value: RefusedValue | None) -> None:
     region, _, bucket = name.partition("/")
     if value is None:
         RefusedBucket.objects.filter(region=region, bucket=bucket).delete()
@@ -76,3 +78,6 @@ def _apply(name: str, value: Mapping[str, Any] | None) -> None:
         }
         RefusedBucket.objects.update_or_create(region=region, bucket=bucket, defaults=fields)
     cache.invalidate()
+
+
+REFUSED_BUCKETS = registers.Kind(SCOPE, RefusedValue, apply=_apply)

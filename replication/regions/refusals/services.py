@@ -2,7 +2,7 @@
 
 import logging
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, TypedDict
 
 from django.db import DatabaseError
 from django.db.models import QuerySet
@@ -27,8 +27,15 @@ _denials = prepared(
 )
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, _apply)
+class RefusalValue(TypedDict):
+    bucket: str
+    account: str
+    cause: str
+    message: str
+    key: str
+    count: int
+    first_ms: int
+    last_ms: int
 
 
 def active_refusals() -> QuerySet[Refusal]:
@@ -132,3 +139,6 @@ def _apply(name: str, value: Mapping[str, Any] | None) -> None:
             **{field: value[field] for field in copied},
         )
     cache.invalidate()
+
+
+REFUSALS = registers.Kind(SCOPE, RefusalValue, apply=_apply)

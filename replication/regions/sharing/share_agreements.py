@@ -179,7 +179,7 @@ def _deleted_since_earlier_mirror(region: str) -> list[Register]:
     mirror, end_hlc = mirror_terms.active_mirror_with(region), mirror_terms.last_end_hlc(region)
     if mirror is None or not mirror_terms.roles(mirror).has_originals or not end_hlc:
         return []
-    scopes = [scope for scope, share in core.SCOPES.items() if share is Share.USERS]
+    scopes = [scope for scope, one in registers.shared_scopes().items() if one.share == Share.USERS]
     # A key's deletion may not have been sent before the end. Other names may be in use again.
     is_unsent = Q(hlc__gt=end_hlc) | Q(scope="access_key")
     deleted = Register.objects.filter(is_unsent, scope__in=scopes, is_deleted=True)
@@ -196,13 +196,13 @@ def _may_have_existed(deleted: Register, at_hlc: int) -> bool:
 
 def _republish_settings(begun: Collection[Share], author: str) -> None:
     """Write newly shared settings again, so that lanes send them."""
-    scopes = [scope for scope, share in core.SCOPES.items() if share in begun]
+    scopes = [scope for scope, one in registers.shared_scopes().items() if one.share in begun]
     # Tokens may have been revoked while nothing was shared.
     is_wanted = Q(is_deleted=False) | Q(scope=core.TOKEN_SCOPE)
     for row in list(Register.objects.filter(is_wanted, scope__in=scopes)):
         if row.scope == core.RULE_SCOPE:
             _put_own_rule(row.name, row.value or {}, author)
-        elif not core.stays_in_region(row.scope, row.value):
+        elif not core.stays_in_region(registers.shared_scopes(), row.scope, row.value):
             put_register(scope=row.scope, name=row.name, value=row.value, author=author)
     publish_newly_shared(begun, author)
 

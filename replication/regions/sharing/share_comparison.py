@@ -5,13 +5,14 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from replication.core.register_sharing import Comparison
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
 from replication.models import Register, StorageClass
 from replication.regions.agreed import mirror_terms, pairing_keys
 from replication.regions.agreed.secrets_between_regions import convert_secrets
 from replication.regions.core import share_differences, shares
-from replication.regions.core.share_differences import CLASS_SCOPE, KINDS, Difference, Summary
+from replication.regions.core.share_differences import CLASS_SCOPE, CLASSES, Difference, Summary
 from replication.regions.core.shares import PERSON_SCOPE, TARGET_SCOPE, TOKEN_SCOPE
 from replication.regions.read_through.region_requests import call_region, serve_encrypted
 from replication.regions.region_endpoints import (
@@ -28,10 +29,22 @@ __all__ = ["Difference"]
 ByScope = dict[str, dict[str, Summary]]
 
 
+def compared_kinds() -> dict[str, Comparison]:
+    """Return the kinds of settings that regions compare, by scope."""
+    shared = registers.shared_scopes().items()
+    return {scope: one.compared_as for scope, one in shared if one.compared_as} | {
+        CLASS_SCOPE: CLASSES
+    }
+
+
 def compare(region: str) -> Sequence[Difference]:
     """Compare each kind of settings that both regions share; raises `PeerError`."""
     theirs, ours = _fetch_summaries(region), _register_summaries(region)
-    return [share_differences.compare(scope, ours[scope], theirs.get(scope, {})) for scope in ours]
+    kinds = compared_kinds()
+    return [
+        share_differences.compare(kinds[scope], ours[scope], theirs.get(scope, {}))
+        for scope in ours
+    ]
 
 
 def differing_settings(region: str) -> frozenset[tuple[str, str]]:
@@ -89,14 +102,20 @@ def _fetch_summaries(region: str) -> ByScope:
 
 def _compared_scopes(region: str) -> list[str]:
     agreed = pairing_keys.agreed_shares(region)
-    return [scope for scope in KINDS if shares.SCOPES.get(scope) in agreed]
+    return [
+        scope
+        for scope, one in registers.shared_scopes().items()
+        if one.compared_as and one.share in agreed
+    ]
 
 
 def _rewrite_registers(region: str, names: Mapping[str, Sequence[str]], author: str) -> None:
     for scope in _compared_scopes(region):
         for name in names.get(scope, ()):
             row = Register.objects.filter(scope=scope, name=name).first()
-            if row is not None and not shares.stays_in_region(scope, row.value):
+            if row is not None and not shares.stays_in_region(
+                registers.shared_scopes(), scope, row.value
+            ):
                 put_register(scope=scope, name=name, value=row.value, author=author)
 
 
@@ -117,7 +136,7 @@ def _summarise_register(row: Register) -> Summary | None:
     is_deleted = value is None or (row.scope == PERSON_SCOPE and not value["login"])
     if value is None and row.scope == TARGET_SCOPE:
         value = registers.read_before(row.scope, row.name, row.hlc) or {}
-    if shares.stays_in_region(row.scope, value):
+    if shares.stays_in_region(registers.shared_scopes(), row.scope, value):
         # Only the name, which explains why the other region's does not arrive.
         return None if is_deleted or row.scope == TOKEN_SCOPE else Summary("own", is_own=True)
     if is_deleted:

@@ -8,7 +8,7 @@ import functools
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from replication.core.events import ReplicationEvent
 from replication.log import bucket_state, registers, write_holds
@@ -25,6 +25,20 @@ SCOPE = held_change_values.SCOPE
 DELETION, LIFECYCLE, LOCK = held_change_values.DELETION, "lifecycle", "lock"
 WAITING, APPROVED, REJECTED = "waiting", "approved", "rejected"
 DELETION_DESCRIPTION = "Remove the copy of this bucket. The original was deleted."
+
+
+class HeldValue(TypedDict):
+    kind: str
+    state: str
+    region: str
+    author: str
+    description: str
+    incarnation: str
+    hlc: int
+    event: NotRequired[dict[str, Any]]
+    subject: NotRequired[str]
+    decided_by: NotRequired[str]
+    created_hlc: NotRequired[int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,11 +86,7 @@ class Stored:
         return Stored(self.name, value, self.bucket).change
 
 
-def define_registers() -> None:
-    registers.define(SCOPE, _apply)
-
-
-def _apply(name: str, value: registers.Value) -> None:
+def _apply(name: str, value: HeldValue | None) -> None:
     cache.invalidate()
     if value and value["kind"] == DELETION and value["state"] != WAITING:
         write_holds.update_buckets()
@@ -106,7 +116,7 @@ def store(bucket: Bucket, kind: str, changed_hlc: int, details: Mapping[str, obj
 
 def read(bucket: Bucket, kind: str) -> Mapping[str, Any] | None:
     """Return a bucket's latest held change of a kind, even if it no longer matters."""
-    value = registers.read(SCOPE, register_name(bucket, kind))
+    value = HELD_CHANGES.read(register_name(bucket, kind))
     return value if value and _is_for_this_incarnation(bucket, value) else None
 
 
@@ -158,7 +168,7 @@ def _is_still_relevant(bucket: Bucket, value: Mapping[str, Any]) -> bool:
 
 def stored_changes() -> Iterator[Stored]:
     """Yield the changes that wait, and the rejected ones that can still be approved."""
-    for name, value in registers.read_all([SCOPE]).items():
+    for name, value in HELD_CHANGES.read_all().items():
         bucket = selectors.find_bucket(name.partition("/")[0])
         if bucket and _is_still_relevant(bucket, value):
             yield Stored(name, value, bucket)
@@ -210,3 +220,6 @@ def write_hold_lookup() -> write_holds.HoldOf:
         return own_hold if removal and _is_still_relevant(bucket, removal) else region
 
     return unless_approved
+
+
+HELD_CHANGES = registers.Kind(SCOPE, HeldValue, apply=_apply)

@@ -3,19 +3,19 @@
 import logging
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TypedDict
 
 from django.conf import settings
 
 from cluster import selectors as cluster
-from cluster.core.json_shapes import build_validator
 from cluster.models import Node
 from cluster.services import disk_space
 from replication.models import HealingJob, JobKind, JobState
 from replication.repair.core.copy_time import estimate_seconds_left
 from replication.repair.healing import body_requests, disk_jobs, lost_objects
 from replication.repair.healing.disk_moves import PASSES_WITHOUT_PAUSE
-from rs3gw.common import identity
+from rs3gw.common import identity, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, sharing_file_system, space_of
 from rs3gw.storage.disks import body_locations, disk_list
@@ -63,7 +63,7 @@ class DiskProblem(TypedDict):
     job_problem: str
 
 
-_parse_problems = build_validator(list[DiskProblem])
+_parse_problems = partial(json_codec.decode, list[DiskProblem])
 
 
 def local_reports() -> list[DiskReport]:

@@ -1,12 +1,15 @@
 """Create, rotate, revoke and find access keys; every node of the region accepts them."""
 
 from datetime import datetime, timedelta
+from typing import NotRequired, TypedDict
 
 from django.db.models import Q, QuerySet
 
+from replication.core.register_sharing import Comparison, Secrets, Sharing
 from replication.log import registers
 from replication.log.writes import register_writes
 from replication.models import RegisterRevision
+from replication.regions.core.shares import Share
 from rs3gw.common import cache, clock, ids
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
@@ -16,6 +19,19 @@ from rs3gw.s3.models import AccessKey
 
 PURPOSE = "access-key"
 OVERLAP_SECONDS_MAX = 366 * 86_400
+
+
+class KeyValue(TypedDict):
+    name: str
+    owner: str
+    secret: str
+    is_enabled: bool
+    account: NotRequired[str]
+    limited_owner: NotRequired[str]
+    policy: NotRequired[str]
+    ends_at_ms: NotRequired[int]
+    revoked: NotRequired[int]
+    created_at_ms: NotRequired[int]
 
 
 class AccessKeyError(Rs3gwError):
@@ -156,43 +172,50 @@ def _write_register(key: AccessKey, value: dict[str, object], author: str) -> No
 
 
 def _read_register(key: AccessKey) -> dict[str, object]:
-    value = registers.read(users.KEY_SCOPE, key.access_key_id)
+    value = KEYS.read(key.access_key_id)
     if value is None:
         raise AccessKeyError(f"The access key {key.access_key_id} was deleted meanwhile.")
     return dict(value)
 
 
-def apply_access_key(name: str, value: registers.Value) -> None:
+def apply_access_key(name: str, value: KeyValue | None) -> None:
     """Update the database row of a key from its register."""
     cache.invalidate()
     if value is None:
         AccessKey.objects.filter(access_key_id=name).delete()
         return
-    secret = secretbox.unseal_from_cluster(str(value["secret"]), purpose=PURPOSE)
+    secret = secretbox.unseal_from_cluster(value["secret"], purpose=PURPOSE)
     key, _ = AccessKey.objects.get_or_create(
         access_key_id=name,
-        defaults={"created_at": clock.from_ms(users.int_field(value, "created_at_ms"))},
+        defaults={"created_at": clock.from_ms(value.get("created_at_ms", 0))},
     )
     key.sealed_secret = secretbox.seal(secret, purpose=PURPOSE)
-    key.name = str(value["name"])
-    key.owner = str(value.get("limited_owner", value["owner"]))
-    key.policy = str(value.get("policy", ""))
-    key.is_enabled = bool(value["is_enabled"])
-    ends_at_ms = users.int_field(value, "ends_at_ms")
+    key.name = value["name"]
+    key.owner = value.get("limited_owner", value["owner"])
+    key.policy = value.get("policy", "")
+    key.is_enabled = value["is_enabled"]
+    ends_at_ms = value.get("ends_at_ms", 0)
     key.ends_at = clock.from_ms(ends_at_ms) if ends_at_ms else None
     key.revision = users.next_revision(key.revision)
     key.save()
     # In older releases an owner was an account without a row of its own. Keys of users have an
     # `account` and must wait for the row of their user.
-    if str(value.get("account", key.owner)) == key.owner:
+    if value.get("account", key.owner) == key.owner:
         users.ensure_account(key.owner)
-
-
-def define_registers() -> None:
-    """Register the callbacks that apply changes of users and access keys on this node."""
-    registers.define(users.KEY_SCOPE, apply_access_key, keeps=users.has_newer_revocation)
-    registers.define(users.USER_SCOPE, users.apply_user, keeps=users.has_newer_revocation)
 
 
 def find_key(access_key_id: str) -> AccessKey | None:
     return AccessKey.objects.filter(access_key_id=access_key_id).first()
+
+
+KEYS = registers.Kind(
+    users.KEY_SCOPE,
+    KeyValue,
+    apply=apply_access_key,
+    keeps=users.has_newer_revocation,
+    sharing=Sharing(
+        share=Share.USERS,
+        compared_as=Comparison("access_keys", "Access keys"),
+        secrets=Secrets("access-key", required=("secret",)),
+    ),
+)

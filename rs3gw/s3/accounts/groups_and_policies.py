@@ -4,9 +4,12 @@ Each is one register. A user's own register names its groups and attached polici
 """
 
 from collections.abc import Iterable
+from typing import NotRequired, TypedDict
 
+from replication.core.register_sharing import Comparison, Sharing
 from replication.log import registers
 from replication.log.writes import register_writes
+from replication.regions.core.shares import Share
 from rs3gw.common import cache
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
@@ -14,6 +17,16 @@ from rs3gw.s3.models import S3Group, S3Policy, S3User
 
 POLICY_SCOPE = "s3_policy"
 GROUP_SCOPE = "s3_group"
+
+
+class PolicyValue(TypedDict):
+    document: str
+
+
+class GroupValue(TypedDict):
+    is_enabled: bool
+    attached_policies: NotRequired[list[str]]
+    revoked: NotRequired[int]
 
 
 def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
@@ -27,8 +40,8 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
     stored = S3Policy.objects.filter(name=name).values_list("document", flat=True).first()
     checks.check_user_policy(document, stored=stored or "")
     users.require_nodes_upgraded("named policies")
-    value = {"document": document}
-    register_writes.put_register(scope=POLICY_SCOPE, name=name, value=value, author=author)
+    value: PolicyValue = {"document": document}
+    register_writes.write_register(POLICIES, name, value, author=author)
     return S3Policy.objects.get(name=name)
 
 
@@ -63,7 +76,7 @@ def put_group(
     for user in joining_or_leaving:
         users.reject_account_user(user)
     with users.change_lock():
-        former = registers.read(GROUP_SCOPE, name)
+        former = GROUPS.read(name)
         value = dict(former or {"attached_policies": [], "is_enabled": True})
         if attached_policies is not None:
             value["attached_policies"] = users.require_existing_names(S3Policy, attached_policies)
@@ -140,24 +153,34 @@ def policy_attachments(policy: str) -> list[str]:
     return [f"{kind} {name}" for kind in rows for name, names in rows[kind] if policy in names]
 
 
-def _apply_policy(name: str, value: registers.Value) -> None:
+def _apply_policy(name: str, value: PolicyValue | None) -> None:
     if value is None:
         S3Policy.objects.filter(name=name).delete()
     else:
-        S3Policy.objects.update_or_create(name=name, defaults={"document": str(value["document"])})
+        S3Policy.objects.update_or_create(name=name, defaults={"document": value["document"]})
     cache.invalidate()
 
 
-def _apply_group(name: str, value: registers.Value) -> None:
+def _apply_group(name: str, value: GroupValue | None) -> None:
     if value is None:
         S3Group.objects.filter(name=name).delete()
     else:
-        attached = users.list_field(value, "attached_policies")
-        fields = {"attached_policies": attached, "is_enabled": bool(value["is_enabled"])}
+        attached = value.get("attached_policies", [])
+        fields = {"attached_policies": attached, "is_enabled": value["is_enabled"]}
         S3Group.objects.update_or_create(name=name, defaults=fields)
     cache.invalidate()
 
 
-def define_registers() -> None:
-    registers.define(POLICY_SCOPE, _apply_policy)
-    registers.define(GROUP_SCOPE, _apply_group, keeps=users.has_newer_revocation)
+GROUPS = registers.Kind(
+    GROUP_SCOPE,
+    GroupValue,
+    apply=_apply_group,
+    keeps=users.has_newer_revocation,
+    sharing=Sharing(share=Share.USERS, compared_as=Comparison("groups", "Groups")),
+)
+POLICIES = registers.Kind(
+    POLICY_SCOPE,
+    PolicyValue,
+    apply=_apply_policy,
+    sharing=Sharing(share=Share.USERS, compared_as=Comparison("policies", "Policies")),
+)

@@ -13,15 +13,18 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from functools import lru_cache
+from typing import TypedDict
 
 from django.conf import settings
 
 from cluster import conf
 from cluster import selectors as cluster
+from replication.core.register_sharing import Comparison, Sharing
 from replication.log import registers
 from replication.log.writes import register_writes
+from replication.regions.core.shares import Share
 from rs3gw.common import clock, ids
-from rs3gw.common.cache import cached, invalidate
+from rs3gw.common.cache import cached
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 from rs3gw.s3.accounts import access_keys, cached_users, group_claim, users
@@ -36,6 +39,10 @@ KEY_ID = re.compile(r"ASIA[A-Z0-9]{16}")
 # No user id has a colon, so a web identity cannot impersonate a user.
 WEB_PREFIX = "oidc:"
 WEB_USER_ID = re.compile(rf"{WEB_PREFIX}[ -~]{{1,240}}")
+
+
+class Revocation(TypedDict):
+    revoked: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -236,9 +243,18 @@ def revoke_sessions(*, access_key_id: str = "", user: str = "", author: str = ""
     if user and not WEB_USER_ID.fullmatch(user) and not cached_users.user_exists(user):
         raise users.NoSuchUser(f"There is no user {user}. A web identity is {WEB_PREFIX}SUBJECT.")
     name = f"user/{user}" if user else f"key/{access_key_id}"
-    value = {"revoked": max(_revocation_count(f"{END_SCOPE}/{name}") + 1, clock.now_ms())}
-    register_writes.put_register(scope=END_SCOPE, name=name, value=value, author=author)
+    value: Revocation = {
+        "revoked": max(_revocation_count(f"{END_SCOPE}/{name}") + 1, clock.now_ms())
+    }
+    register_writes.write_register(REVOCATIONS, name, value, author=author)
 
 
-def define_registers() -> None:
-    registers.define(END_SCOPE, lambda name, value: invalidate(), keeps=users.has_newer_revocation)
+REVOCATIONS = registers.Kind(
+    END_SCOPE,
+    Revocation,
+    apply=registers.invalidate_cache,
+    keeps=users.has_newer_revocation,
+    sharing=Sharing(
+        share=Share.SESSIONS, compared_as=Comparison("revoked_sessions", "Revoked sessions")
+    ),
+)

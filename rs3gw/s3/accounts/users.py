@@ -7,15 +7,18 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
+from typing import NotRequired, TypedDict
 
 from django.conf import settings
 from django.db.models import Count, Max, Q
 
 from cluster import selectors as cluster
+from replication.core.register_sharing import Comparison, Sharing
 from replication.log import registers
 from replication.log.writes import register_writes
 from replication.models import Register
 from replication.regions.agreed import grant_rows, rule_owners
+from replication.regions.core.shares import Share
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets
@@ -31,6 +34,20 @@ KEY_SCOPE = "access_key"
 # as its owner or account, find no such user, and refuse the key.
 LIMITED = "(limited)"
 NAMES_SHOWN_MAX = 3
+
+
+class UserValue(TypedDict):
+    account_id: str
+    display_name: str
+    email: str
+    is_enabled: bool
+    limited_account: NotRequired[str]
+    quota: NotRequired[str]
+    policies: NotRequired[dict[str, str]]
+    attached_policies: NotRequired[list[str]]
+    groups: NotRequired[list[str]]
+    revoked: NotRequired[int]
+    created_at_ms: NotRequired[int]
 
 
 def has_newer_revocation(current: registers.Value, incoming: registers.Value) -> bool:
@@ -273,26 +290,26 @@ def delete_user_policy(user: S3User, name: str, *, author: str = "") -> S3User:
     return S3User.objects.get(user_id=user.user_id)
 
 
-def apply_user(name: str, value: registers.Value) -> None:
+def apply_user(name: str, value: UserValue | None) -> None:
     """Update the database row of a user from its register."""
     if value is None:
         S3User.objects.filter(user_id=name).delete()
         # A paired region or an earlier release deletes an account without its grants.
         grant_rows.end_grants_and_claims(account=name)
     else:
-        created_at = clock.from_ms(int_field(value, "created_at_ms"))
+        created_at = clock.from_ms(value.get("created_at_ms", 0))
         user, _ = S3User.objects.get_or_create(user_id=name, defaults={"created_at": created_at})
         rule_owners.on_account_saved(name)
         user.created_at = created_at
         user.account_id = account_id_of(value) or name
-        user.display_name = str(value["display_name"])
-        user.email = str(value["email"])
+        user.display_name = value["display_name"]
+        user.email = value["email"]
         user.policies = _inline_policies(value)
-        user.attached_policies = list_field(value, "attached_policies")
-        user.groups = list_field(value, "groups")
-        user.is_enabled = bool(value["is_enabled"])
+        user.attached_policies = value.get("attached_policies", [])
+        user.groups = value.get("groups", [])
+        user.is_enabled = value["is_enabled"]
         # Nodes of earlier releases write none.
-        user.quota = str(value.get("quota", ""))
+        user.quota = value.get("quota", "")
         user.revision = next_revision(user.revision)
         user.save()
     cache.invalidate()
@@ -307,7 +324,7 @@ def write_user_register(user_id: str, value: dict[str, object], author: str) -> 
 
 
 def _read_register(user: S3User) -> dict[str, object]:
-    value = registers.read(USER_SCOPE, user.user_id)
+    value = USERS.read(user.user_id)
     if value is not None:
         return dict(value)
     row = get_user(user.user_id)
@@ -421,3 +438,12 @@ def list_users(*, find: str = "", limit: int) -> tuple[list[UserSummary], int]:
     counted = rows.annotate(usable=Count("pk", filter=is_usable), last_used=Max("last_used_at"))
     use = {owner: (usable, last_used) for owner, usable, last_used in counted}
     return [UserSummary(user, *use.get(user.user_id, (0, None))) for user in shown], users.count()
+
+
+USERS = registers.Kind(
+    USER_SCOPE,
+    UserValue,
+    apply=apply_user,
+    keeps=has_newer_revocation,
+    sharing=Sharing(share=Share.USERS, compared_as=Comparison("users", "Accounts and users")),
+)

@@ -3,7 +3,7 @@
 import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NotRequired, TypedDict
 
 from cluster import selectors as cluster
 from replication.log import registers
@@ -29,6 +29,15 @@ FEATURE = "endpoint-class"
 REMOVAL_TIMEOUT_SECONDS = 10.0
 # The other region can remove an endpoint that it shares.
 ENDPOINTS = ReplicationRegion.objects.filter(kind=RegionKind.S3, home="")
+
+
+class ClassValue(TypedDict):
+    name: str
+    endpoint: str
+    bucket: str
+    prefix: str
+    brings_back: bool
+    endpoint_class: NotRequired[str]
 
 
 def apply_register(name: str, value: registers.Value) -> None:
@@ -186,3 +195,6 @@ def cost(tier: StorageClass) -> Cost:
         problems=problems,
         **{name: sum(one[name] for one in reports) for name in members.COUNTERS},
     )
+
+
+CLASSES = registers.Kind(SCOPE, ClassValue, apply=apply_register)

@@ -13,7 +13,6 @@ from replication.log.entry_conversion import entry_from_event
 from replication.log.errors import ControlError, StaleEdit
 from replication.log.writes import bucket_writes
 from replication.manager import AdvancedReplicationManager
-from replication.regions import applied_registers
 from replication.regions.conflicts import resolving
 from rs3gw.common import clock
 from rs3gw.storage import selectors, versions
@@ -69,7 +68,6 @@ def test_conflict_strategy_is_a_replicated_bucket_setting(region, bucket):
 
 
 def test_replication_manager_sets_conflict_strategy(region, bucket):
-    applied_registers.define_registers()
     regions = [ReplicationRegion(id=name, endpoint="http://h:1") for name in ("us-east-1", "eu")]
     config = BucketReplicationConfig(
         source_region=regions[0], destination_regions=(regions[1],), conflict_resolution=MERGE

@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.core.rules import Rule
+from replication.log.registers import shared_scopes
 from replication.regions.core.shares import (
     HOMED,
     REGION_SCOPE,
@@ -66,20 +67,20 @@ def test_shared_register_name_round_trips_between_regions(share, name):
     abroad = exported_name(*at_home, own=OWN)
     assert abroad == register_key(share, name, OWN) == local_name(*abroad, own=OTHER)
     assert local_name(*exported_name(*abroad, own=OTHER), own=OWN) == at_home
-    assert share_needed_to_receive(*abroad, own=OTHER, sender=OWN) is share
-    assert share_needed_to_receive(*abroad, own=OWN, sender=OTHER) is share
+    assert share_needed_to_receive(shared_scopes(), *abroad, own=OTHER, sender=OWN) is share
+    assert share_needed_to_receive(shared_scopes(), *abroad, own=OWN, sender=OTHER) is share
     # What is at home there stays between the two.
-    assert share_needed_to_send(*abroad, {"kind": "s3"}, to=OWN) is share
-    assert share_needed_to_send(*abroad, {"kind": "s3"}, to="ap-south-1") is None
-    assert share_needed_to_receive(*abroad, own="ap-south-1", sender=OTHER) is None
+    assert share_needed_to_send(shared_scopes(), *abroad, {"kind": "s3"}, to=OWN) is share
+    assert share_needed_to_send(shared_scopes(), *abroad, {"kind": "s3"}, to="ap-south-1") is None
+    assert share_needed_to_receive(shared_scopes(), *abroad, own="ap-south-1", sender=OTHER) is None
 
 
 def test_pairing_key_is_never_shared_or_replaced():
     pair, s3 = {"pairing_key": "sealed"}, {"kind": "s3"}
-    assert share_needed_to_send(REGION_SCOPE, OTHER, pair, to=OTHER) is None
+    assert share_needed_to_send(shared_scopes(), REGION_SCOPE, OTHER, pair, to=OTHER) is None
     for value, known in ((pair, None), (s3, pair), (None, pair)):
         assert refusal_reason(REGION_SCOPE, OTHER, value, known)
-    assert share_needed_to_receive("pairing", OTHER, own=OWN, sender=OTHER) is None
+    assert share_needed_to_receive(shared_scopes(), "pairing", OTHER, own=OWN, sender=OTHER) is None
     assert refusal_reason(RULE_SCOPE, "r", value_of("r", "x"), value_of("r", "y"))
 
 

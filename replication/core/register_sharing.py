@@ -1,0 +1,39 @@
+"""How a kind of register is shared with paired regions."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+
+class Comparison(NamedTuple):
+    """The name of a kind in the comparison of two regions, and its label for people."""
+
+    name: str
+    label: str
+
+
+class Secrets(NamedTuple):
+    """The fields of a value that are sealed for a purpose; `optional` ones may be empty."""
+
+    purpose: str
+    required: tuple[str, ...] = ()
+    optional: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sharing:
+    """What two regions must agree on to share a kind, and what happens to its values on the way.
+
+    Attributes:
+        share: A value of `Share`.
+        mark: A value without this field is the region's own: it is not sent, and no other region
+            can change it. "" if all values are shared.
+        admit: Gets the name and the JSON that another region sends, and returns the JSON to store
+            or a `Refusal`. It raises `ValueError`, `LookupError` or `TypeError` for a bad value.
+    """
+
+    share: str
+    compared_as: Comparison | None = None
+    mark: str = ""
+    secrets: Secrets | None = None
+    admit: Callable[[str, Any], Any] | None = None
