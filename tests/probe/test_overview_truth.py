@@ -144,8 +144,14 @@ def test_views_agree_while_other_region_fails(regions):
         cluster.s3(us).create_bucket(Bucket=name)
         cluster.s3(us).put_object(Bucket=name, Key="a", Body=b"a" * 300_000)
     regions.api(us, "POST", "/api/rules/", {"name": "orders", "bucket": "orders", "region": EU})
-    overview = regions.expect(us, "warning", "1 of 2 buckets", rs3gw_buckets_without_remote_copy=1)
-    assert overview["buckets_without_remote_copy"] == ["photos"]
+    regions.expect(us, "warning", "1 of 2 buckets", rs3gw_buckets_without_remote_copy=1)
+    wait_until(
+        lambda: (
+            regions.api(us, "GET", "/api/overview")["buckets_without_remote_copy"] == ["photos"]
+        ),
+        SECONDS,
+        "the first copy is counted",
+    )
     mark = {"document": '{"needs_no_copy": true}'}
     regions.api(us, "PUT", "/api/buckets/photos/settings/remote_copy/", mark)
     regions.expect_all_ok()

@@ -48,15 +48,15 @@ def older_nodes() -> list[str]:
     return list(cluster.nodes_without(FEATURE))
 
 
-def remember(region: str, reported: Identity) -> None:
+def remember(region: str, reported: Identity, author: str = AUTHOR) -> None:
     if reported != load(region) and not older_nodes():
-        wait_for_members(write_register(IDENTITIES, region, reported, author=AUTHOR))
+        wait_for_members(write_register(IDENTITIES, region, reported, author=author))
 
 
-def create() -> None:
+def create(author: str) -> None:
     """Give this region its identity, before it pairs for the first time."""
     if load_own() == FIRST:
-        remember(settings.RS3GW_REGION, Identity(id=secrets.token_hex(8)))
+        remember(settings.RS3GW_REGION, Identity(id=secrets.token_hex(8)), author)
 
 
 def ask_for_lost_changes() -> None:

@@ -95,7 +95,7 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         # A node of an older release may have removed a former region of this name.
         openings.close_all(name, author=author)
     if not ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exists():
-        region_identity.create()
+        region_identity.create(author)
     value = {
         "label": label,
         "has_same_accounts": had_same_accounts if has_same_accounts is None else has_same_accounts,

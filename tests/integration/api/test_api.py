@@ -272,8 +272,9 @@ def test_events_endpoint_is_read_only(api, make_events, region):
     assert [row["key"] for row in page["results"]] == ["a/2", "a/1"]
     assert page["next"]
     assert "value" not in register["payload"]
+    count = ReplicationEventRecord.objects.count()
     assert send(api, "post", "/api/events/", {}).status_code == 405
-    assert ReplicationEventRecord.objects.count() == 4
+    assert ReplicationEventRecord.objects.count() == count
 
 
 def test_schema_is_valid_and_complete(tmp_path):

@@ -21,6 +21,8 @@ HOLDERS = {
         "rule:",
         "shared:",
         "standby-rule:",
+        "receipt:",
+        "region-statement:",
         "UnconfirmedKey.bucket",
         "RefusedBucket.bucket",
         "refused-bucket:",
@@ -74,7 +76,9 @@ SCOPES_WITHOUT_BUCKETS = {
     "pairing:",
     "partner:",
     "person:",
+    "receipt-reset:",
     "region:",
+    "region-identity:",
     "s3_group:",
     "session_end:",
 }

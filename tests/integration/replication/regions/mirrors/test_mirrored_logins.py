@@ -18,7 +18,6 @@ from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import CONTROL_SHARD, put_register
 from replication.models import Lane, ReplicationRegion
-from replication.regions.gate import shared_settings
 from replication.regions.sharing import share_agreements, share_comparison
 from rs3gw.common.crypto import secretbox
 from rs3gw.notifications import status, targets
@@ -263,12 +262,15 @@ def test_malformed_mirrored_logins_tokens_and_targets_are_rejected(mirrored):
     with mirrored[0].entered():
         vera, own = registers.read("person", "vera"), registers.read("notification_target", "own")
         for admit, value in (
-            (shared_settings.admit_person, {**vera, "rank": ["x"] * 5}),
-            (shared_settings.admit_person, {**vera, "origin": "?"}),
-            (shared_settings.admit_target, {**own, "endpoint": "ftp://127.0.0.1"}),
-            (shared_settings.admit_target, {**own, "is_enabled": "yes"}),
-            (shared_settings.admit_used_code, {"step": 2**60}),
-            (shared_settings.admit_token, None),
+            (registers.shared_scopes()["person"].admit, {**vera, "rank": ["x"] * 5}),
+            (registers.shared_scopes()["person"].admit, {**vera, "origin": "?"}),
+            (
+                registers.shared_scopes()["notification_target"].admit,
+                {**own, "endpoint": "ftp://127.0.0.1"},
+            ),
+            (registers.shared_scopes()["notification_target"].admit, {**own, "is_enabled": "yes"}),
+            (registers.shared_scopes()["used_code"].admit, {"step": 2**60}),
+            (registers.shared_scopes()["api_token"].admit, None),
         ):
             with pytest.raises(ValueError):
                 admit("new", value)
