@@ -14,8 +14,8 @@ DESCRIPTION = "Release what is kept of this deleted bucket. Rejecting brings the
 
 def list_changes() -> list[HeldChange]:
     kept = wave_registers.rows().filter(state__in=(HoldState.KEPT, HoldState.HELD))
-    deleted = kept.filter(is_bucket_deleted=True)
-    return [_as_change(one) for one in deleted if find_bucket(one.bucket) is None]
+    last = {one.bucket: one for one in kept.filter(is_bucket_deleted=True).order_by("held_since")}
+    return [_as_change(one) for one in last.values() if find_bucket(one.bucket) is None]
 
 
 def decide(change_id: str, action: Action, *, author: str) -> HeldChange | None:
