@@ -65,6 +65,7 @@ from replication.regions.gate import (
     arriving_deletes,
     s3_rules,
     shared_login_checks,
+    unproven_bodies,
 )
 from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
@@ -309,6 +310,7 @@ def _define_registers() -> None:
         refused_buckets.REFUSED_BUCKETS,
         held_changes.HELD_CHANGES,
         dismissals.DISMISSALS,
+        unproven_bodies.UNPROVEN,
     )
 
 

@@ -122,6 +122,8 @@ def _follow(region: ReplicationRegion, own: MemberList) -> None:
         schedule.called_all_at = schedule.called_at
         allowed = address_checks.allowed_node_addresses(known.learnt, beside=known.entered)
         addresses = [*known.entered, *allowed]
+        if refused := set(known.proven).intersection(known.learnt).difference(allowed):
+            address_file.update(region, lambda one: one.without_proof(refused))
     # The contact probes report a key that cannot be read.
     with suppress(SealError):
         _exchange(region, own, addresses)

@@ -112,6 +112,7 @@ def _changed(by_rule: Mapping[str, Receipt]) -> dict[str, Receipt]:
     for name, found in by_rule.items():
         stored = receipts.read(name)
         retired = tuple(sorted({*found.retired, *stored.retired}))
-        if replace(found, retired=retired, at_ms=stored.at_ms) != stored:
+        # The same keys may lack newer versions now.
+        if found.differing or replace(found, retired=retired, at_ms=stored.at_ms) != stored:
             changed[name] = replace(found, retired=retired, at_ms=clock.now_ms())
     return changed

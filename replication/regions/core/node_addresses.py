@@ -107,6 +107,10 @@ class KnownAddresses:
         known = replace(self, proven=sorted(proven), silent=sorted(silent))
         return known if proven.isdisjoint(self.entered) else known.with_route_decided()
 
+    def without_proof(self, refused: Collection[str]) -> "KnownAddresses":
+        """Stop using learnt names that now lead to an address which is not allowed."""
+        return replace(self, proven=[one for one in self.proven if one not in refused])
+
     def describe(self) -> list[NodeAddress]:
         behind = [one for one in self.members if host_and_port(one) in (self.behind or ())]
         states = dict.fromkeys(self.entered, AddressState.LEFT)

@@ -10,6 +10,7 @@ from replication.core.rules import Rule, choose_rule
 from replication.log import bucket_owners, entry_conversion
 from replication.log.status import rule_index
 from replication.regions.agreed import mirror_terms
+from replication.regions.gate import unproven_bodies
 from replication.regions.transforms.core import event_rewriting
 from rs3gw.common import database
 from rs3gw.storage import rows
@@ -58,7 +59,7 @@ class SharedBodies:
         A region can write a version that names any hash, and is not asked for bytes that are here
         already. So what was here first in an object that it may not read, only a write here shares.
         """
-        was_private = False
+        was_private = unproven_bodies.is_unproven(self._region, body[0])
         for one in self._versions(body):
             if one.is_shared and (one.written_in == settings.RS3GW_REGION or not was_private):
                 return one

@@ -126,7 +126,11 @@ def _ask_any_release(question: _Question) -> Statement:
             if error.status != HTTPStatus.NOT_FOUND:
                 raise
             _old_until[name] = clock.monotonic() + UPGRADE_CHECK_SECONDS
-    return replace(question.blank, identity=question.last.identity)
+    blank, last = question.blank, question.last
+    if last.receiver == blank.receiver:
+        # What its upgraded nodes have reported still holds.
+        blank = replace(blank, absent=last.absent, unreadable=last.unreadable)
+    return replace(blank, identity=last.identity)
 
 
 def _ask(question: _Question) -> Statement:

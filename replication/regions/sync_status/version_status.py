@@ -34,7 +34,7 @@ from replication.models import (
 )
 from replication.regions.agreed import receipts, region_identity
 from replication.regions.copying import coverage, receipt_tally
-from replication.regions.core.receipt_values import Receipt, Statement
+from replication.regions.core.receipt_values import Receipt, Statement, is_listed
 from replication.regions.refusals import refusal_registers
 from replication.regions.refusals.core import NO_LONGER_REFUSED
 from replication.regions.sync_status.core.status_from_lanes import (
@@ -159,6 +159,8 @@ def _may_lack(counted: _Counted, rule: Rule, entry: Entry) -> bool:
     """Return whether a region may lack a version although it has once confirmed it to a lane."""
     written_ms, statement = hlc.physical_ms(entry.hlc), counted.statement
     if statement.unreadable and statement.cannot_read(rule.bucket, dict(entry.bodies())):
+        return True
+    if is_listed(rule.bucket, statement.absent):
         return True
     if counted.receipt is None:
         return written_ms <= counted.since_ms

@@ -81,6 +81,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "region-identity:",
     "s3_group:",
     "session_end:",
+    "unproven-body:",
 }
 LISTED = {name for names in HOLDERS.values() for name in names} | ELSEWHERE
 

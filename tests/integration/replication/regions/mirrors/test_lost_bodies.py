@@ -274,3 +274,13 @@ def test_bandwidth_limit_holds_back_jobs_but_not_clients(mirrored, monkeypatch):
     with pytest.raises(PeerRefused, match="bandwidth limit"):
         ask_by_hash(eu, us, text, "&paced=1")
     assert ask_by_hash(eu, us, text) == text
+
+
+def test_naming_the_hash_of_a_private_object_never_gives_its_bytes(sites):
+    us, eu = sites
+    assert eu.put("private") == eu.put("private/key", TEXT) == 200
+    add_rule(us, "photos")
+    replicate(us, eu)
+    assert eu.get("photos/key") == TEXT
+    assert eu.delete("private/key") == 204
+    assert ask_by_hash(us, eu, TEXT) == ""
