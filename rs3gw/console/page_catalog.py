@@ -407,6 +407,12 @@ ACTIONS = (
         permission="replication.change_replicationregion",
     ),
     Page(
+        "Refill a rebuilt region",
+        "admin:mirror-refill",
+        keywords="lost site disaster",
+        permission="replication.change_replicationregion",
+    ),
+    Page(
         "New user with a key",
         "admin:access-new",
         keywords="iam service account application",

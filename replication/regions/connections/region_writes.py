@@ -40,6 +40,7 @@ from replication.regions.rules.rule_writes import bucket_status, delete_rule
 from replication.regions.sharing import share_agreements
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
+from rs3gw.common.logs import audit_trail
 
 PAIRING_KEY_BYTES = 32
 _REGION_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
@@ -95,7 +96,9 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         # A node of an older release may have removed a former region of this name.
         openings.close_all(name, author=author)
     if not ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exists():
-        region_identity.create(author)
+        # It is no part of what the person has changed.
+        with audit_trail.collect_changes():
+            region_identity.create(author)
     value = {
         "label": label,
         "has_same_accounts": had_same_accounts if has_same_accounts is None else has_same_accounts,

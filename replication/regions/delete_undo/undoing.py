@@ -33,6 +33,7 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 PAGE_BYTES = 256 * 2**20
+_ONLY_HIDDEN = "A delete marker only hides it in its own bucket, so name no other one."
 # Writes versions back, and returns why some could not be.
 Restore = Callable[[Sequence[Entry]], Mapping[str, str]]
 
@@ -61,7 +62,9 @@ def _undo_page(wave: Wave, progress: Progress, restore: Restore) -> Progress:
         return replace(progress, finished_ms=clock.now_ms(), problem=problem)
     sizes = accumulate(one.size_bytes for one in page)
     page = page[: 1 + sum(size < PAGE_BYTES for size in sizes)]
-    failed = restore(page)
+    failed = dict(restore(page))
+    if wave.answer and wave.answer.into and not wave_registers.deletion_of(wave):
+        failed |= {one.key: _ONLY_HIDDEN for one in page if Deleted.of(one).is_added}
     if example := next((one for one in page if one.key in failed), None):
         key, reason = Deleted.of(example).key, failed[example.key]
         problem = f"Some objects are not back, such as {key}. {reason} Then undo again."

@@ -9,18 +9,19 @@ from django.db.models import QuerySet
 from replication.core.events import UNKEPT, EventKind, ReplicationEvent
 from replication.log import bodies, entry_conversion
 from replication.log.status import member_progress
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.delete_guard import delete_counts
 from replication.regions.delete_guard.delete_counts import DELETE_KINDS
 from replication.regions.kept_deletes import kept_versions, undo_choice, wave_registers
 from replication.regions.kept_deletes.core.waves import Wave
+from replication.regions.standby import held_changes
 from rs3gw.common import hlc
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, key_heads, rows, selectors, short_transactions, versions
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.siblings import NULL_VERSION, Dot, join
+from rs3gw.storage.core.siblings import NULL_VERSION, Dot, Stamp, join
 from rs3gw.storage.errors import BodyLost, StorageError
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -45,7 +46,8 @@ class Keeper:
             bucket = selectors.find_bucket(name)
             if bucket is None or not mirror_terms.includes_bucket(mirror, bucket):
                 continue
-            if not (limits := delete_counts.bucket_limits(bucket)).count:
+            limits = delete_counts.bucket_limits(bucket)
+            if not limits.count and _is_limit_set_here(bucket):
                 continue
             own = [one for one in deletes if one.bucket_incarnation == incarnation]
             keys = {one.key for one in own}
@@ -100,6 +102,12 @@ class Keeper:
         """Return False for a marker that comes with the first copy of its bucket."""
         since_ms = self._mirror.covered_since_ms(event.bucket) if self._mirror else 0
         return not entry_conversion.is_copy(event) or hlc.physical_ms(marker.hlc) >= since_ms
+
+
+def _is_limit_set_here(bucket: Bucket) -> bool:
+    """The other region must not be able to turn the keeping off."""
+    row = held_changes.setting_register(bucket, delete_counts.SETTING)
+    return row is None or lost_changes.was_made_here(Stamp(row.actor, row.seq, row.hlc))
 
 
 def _of_unknown_versions(

@@ -4,6 +4,7 @@ Only that region knows whether a key has a newer write. The mirror then copies t
 """
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TypedDict
@@ -17,7 +18,7 @@ from replication.core.events import RESTORES, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bodies, entry_conversion, registers
 from replication.log.core.batch_encoding import ItemResult
-from replication.log.errors import ControlError
+from replication.log.errors import ControlError, WriteIndeterminate
 from replication.log.writes import bucket_writes, write_modes
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
@@ -97,13 +98,17 @@ def prepare_bucket(wanted: Wanted) -> Bucket:
     scope = registers.ACCOUNT_SCOPE
     if registers.last_delete_hlc(scope, owner) and not registers.read(scope, owner):
         raise ControlError(f"The account {owner} was deleted. Create it again.")
-    bucket = bucket_writes.create_bucket(name=name, owner=owner)
+    # A change that members are slow to confirm is stored here, and must not stop the later ones.
+    with suppress(WriteIndeterminate):
+        bucket_writes.create_bucket(name=name, owner=owner)
+    bucket = selectors.get_bucket(name)
     names = [one for one in SETTINGS if one in wanted["settings"]]
     # What limits access comes before what grants it.
     for one in sorted(names, key=lambda one: SETTINGS[one].grants_access):
         if SETTINGS[one].standby is not Standby.OWN:
             text = wanted["settings"][one]
-            bucket_writes.put_bucket_setting(bucket=bucket, name=one, value=text, author=AUTHOR)
+            with suppress(WriteIndeterminate):
+                bucket_writes.put_bucket_setting(bucket=bucket, name=one, value=text, author=AUTHOR)
     return selectors.get_bucket(name)
 
 
@@ -192,7 +197,9 @@ def _restore_key(
         (markers if facts.is_added else deleted).append(_as_it_was(bucket, entry, access))
         seen = seen.merge(VectorClock.from_json(facts.seen))
     present = _present_versions(bucket, key, [one.version_id for one in (*deleted, *markers)])
-    has_history = has_history or bool(bucket.history)
+    # If the access has changed, the markers stay, and a marked copy shows what they have hidden.
+    mark = next((one.headers.kept for one in markers if one.headers.kept), {})
+    has_history = has_history or bool(bucket.history or mark)
     plan = key_plan.plan_key(present, deleted, markers, has_history=has_history)
     headers = ObjectHeaders(owner=bucket.owner, cause=write_causes.UNDO)
     for marker in plan.remove:
@@ -203,7 +210,8 @@ def _restore_key(
             rows.upsert_inline(sha256, inline[sha256])
         kept_versions.write_and_log(bucket, _for_rewrite(entry, entry.version_id), seen)
     if plan.copy:
-        copy = replace(plan.copy, last_modified=clock.utcnow())
+        headers = replace(plan.copy.headers, kept=plan.copy.headers.kept or mark)
+        copy = replace(plan.copy, last_modified=clock.utcnow(), headers=headers)
         kept_versions.write_and_log(bucket, _for_rewrite(copy, ids.new_version_id()))
 
 
@@ -226,7 +234,8 @@ def _as_it_was(bucket: Bucket, kept: Entry, access: str) -> Entry:
         # If its owner was deleted, a person has given it to the new account of that name.
         at_hlc = max(facts.deleted_hlc, bucket_past.owner_deleted_hlc(bucket))
         own = settings.RS3GW_REGION
-        mark = KeptMark(hlc=at_hlc, region=own, was_older=not facts.was_latest).to_json()
+        was_older = not (facts.was_latest or facts.is_added)
+        mark = KeptMark(hlc=at_hlc, region=own, was_older=was_older).to_json()
     if lock and not s3_rules.current_rules().has_object_lock(bucket):
         lock = {}
     return replace(

@@ -70,7 +70,7 @@ def forget(name: str) -> None:
 
 
 def record_arrival(bucket: Bucket, incarnation: str, region: str, *, pause_ms: int | None) -> Wave:
-    """Return the wave for deletes that arrive now; without `pause_ms`, any open one continues.
+    """Return the wave for deletes that arrive now; without `pause_ms`, that of today continues.
 
     Waves are numbered, so that two nodes which begin one at the same time begin the same.
     """
@@ -80,7 +80,7 @@ def record_arrival(bucket: Bucket, incarnation: str, region: str, *, pause_ms: i
     last = known.values_list("name", flat=True).first()
     number = int(last.removeprefix(series)) if last else 1
     while wave := read(f"{series}{number}"):
-        continues = wave.is_open if pause_ms is None else wave.continues_at(now_ms, pause_ms)
+        continues = wave.continues_at(now_ms, waves.DAY_MS if pause_ms is None else pause_ms)
         if continues and wave.arrivals.owner == bucket.owner:
             if now_ms - wave.arrivals.last_ms > min(waves.REFRESH_MS, (pause_ms or 0) // 4):
                 save(wave.name, replace(wave.arrivals, last_ms=now_ms))

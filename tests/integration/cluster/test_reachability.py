@@ -60,7 +60,7 @@ def test_probe_returns_reachable_nodes(seeded):
     wanted = {"nodes": ["node-2", "node-3", "nobody", "node-1"]}
     assert deliver(views.receive_probe, "node-3", wanted) == {"heard": ["node-2"]}
     for nonsense in (None, [], {}, {"nodes": "node-2"}, {"nodes": [1]}):
-        with pytest.raises(ValueError, match=r"expected|missing"):
+        with pytest.raises(ValueError, match=r"Expected|missing"):
             deliver(views.receive_probe, "node-3", nonsense)
 
 

@@ -166,5 +166,5 @@ def test_rpc_query_string_is_escaped_and_its_integers_are_clamped():
 
     assert query.encode({"count": 3, "note": "a&b"}) == "count=3&note=a%26b"
     assert query.decode({"count": "9" * 19, "new": "x"}) == {"count": 2**63 - 1}
-    with pytest.raises(ValueError, match="count is missing"):
+    with pytest.raises(ValueError, match="missing.*count"):
         query.decode({"count": "-1"})

@@ -7,7 +7,7 @@ ones are written again, unchanged.
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.objects import NULL_VERSION, Entry
 
 # In `headers.imported` of a version that was written again: its ID, and its first time.
 FIRST_WRITE = "first_write"
@@ -49,7 +49,7 @@ def plan_key(
     returning = {
         one.version_id: one
         for one in sorted(deleted, key=first_hlc)
-        if _may_replace(one, staying.get(one.version_id))
+        if _may_replace(one, staying.get(one.version_id), has_history=has_history)
     }
     if not returning and not remove:
         return KeyPlan((), ())
@@ -69,8 +69,10 @@ def plan_key(
     return KeyPlan(() if has_history else remove, back, None if is_right else wanted[-1])
 
 
-def _may_replace(deleted: Entry, present: Entry | None) -> bool:
-    """Only an older object that has itself been brought back gives way."""
+def _may_replace(deleted: Entry, present: Entry | None, *, has_history: bool) -> bool:
+    """Only an older object that has itself been brought back gives way, if nothing protects it."""
     if present is None:
         return True
+    if has_history or present.headers.lock or present.version_id != NULL_VERSION:
+        return False
     return first_hlc(present) < min(present.hlc, first_hlc(deleted))

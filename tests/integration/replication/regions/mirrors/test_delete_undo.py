@@ -20,10 +20,12 @@ from replication.regions.agreed import mirror_terms
 from replication.regions.delete_undo import undoing
 from replication.regions.gate.batches import Gate
 from replication.regions.kept_deletes import undo_choice, wave_registers
+from replication.regions.kept_deletes.core import key_plan
 from replication.regions.mirrors import missed_deletions
 from rs3gw.common import clock
 from rs3gw.people import services as people
 from rs3gw.storage import unused_bodies
+from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import InlineBody, ObjectVersion
 from tests.integration.replication.regions.mirrors.contents import ALICE, HOLD, TAGS, contents
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -373,3 +375,39 @@ def test_member_keeps_an_object_that_the_receiving_node_lacked(mirrored, tmp_pat
         applier.apply_batch(batch, applier.Sender(node_id="first", region=EU))
     work(member)
     assert (shown(member), waves(member)[0]["sample"]) == ("bcd", ["a"])
+
+
+def test_object_behind_an_undone_marker_gains_no_readers(mirrored):
+    us, eu = mirrored
+    assert us.put("files", VERSIONING, {"versioning": ""}) == 200
+    delete(us, "a")
+    work(us, eu)
+    assert us.put("files", PUBLIC, {"policy": ""}) < 300
+    assert "name no other" in answer(eu, "reject", us, into="saved")["problem"]
+    answer(eu, "reject", us)
+    for region in mirrored:
+        assert shown(region) == KEYS
+        assert [region.s3("", "GET", f"/files/{key}").status for key in "ab"] == [403, 200]
+
+
+def test_main_region_cannot_turn_the_keeping_off(regions):
+    us, eu = regions
+    assert us.put("files") == 200
+    us.api("PUT", "buckets/files/delete-guard/", {"count": 0})
+    write(us, KEYS)
+    mirror(us, eu)
+    delete(us, KEYS)
+    work(us, eu)
+    answer(eu, "reject", us)
+    assert shown(us) == shown(eu) == KEYS
+
+
+@pytest.mark.parametrize(
+    ("version_id", "lock", "has_history"),
+    [("v1", {}, False), ("null", {"hold": "ON"}, False), ("null", {}, True)],
+)
+def test_undo_replaces_no_protected_version(version_id, lock, has_history):
+    headers = ObjectHeaders(imported={key_plan.FIRST_WRITE: f"{version_id}:1"}, lock=lock)
+    present = Entry(bucket_id=1, key="a", version_id=version_id, hlc=9, headers=headers)
+    other = Entry(bucket_id=1, key="a", version_id=version_id, hlc=5)
+    assert not key_plan.plan_key([present], [other], [], has_history=has_history).write
