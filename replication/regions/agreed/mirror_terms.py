@@ -146,6 +146,15 @@ def handed_over_ms(mirror: Mirror) -> int:
     return _recorded_as_main_ms(mirror, mirror.region)
 
 
+def was_main_at(mirror: Mirror, at_hlc: int) -> bool:
+    """Return whether this region took itself for the main region at a time."""
+    revisions = RegisterRevision.objects.filter(
+        register__scope=DECISION_SCOPE, register__name=_register_name(mirror), hlc__lte=at_hlc
+    )
+    decisions = revisions.filter(is_winner=True).order_by("hlc").values_list("value", flat=True)
+    return _resolve_roles(mirror, decisions.last()).is_main
+
+
 def first_standby_ms(mirror: Mirror) -> int:
     """Return when this region first became the standby: the origin at its first fail-over."""
     revisions = RegisterRevision.objects.filter(

@@ -54,6 +54,11 @@ class Roles:
         return self.mirror.origin == self.own
 
     @property
+    def is_handing_over(self) -> bool:
+        """Whether the standby was main until now, and still sends what it did then."""
+        return self.is_moving and bool(self.since_ms)
+
+    @property
     def was_refilled(self) -> bool:
         """Whether this region joined to get back what it had written and lost."""
         return self.own in self.mirror.inherited

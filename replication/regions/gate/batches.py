@@ -41,6 +41,7 @@ from replication.regions.kept_back import delete_notices, marking
 from replication.regions.refusals import services as refusals
 from replication.regions.standby import held_changes, held_locks
 from rs3gw.common.errors import SealError
+from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.siblings import Dot
 from rs3gw.storage.models import Bucket
@@ -71,6 +72,7 @@ class Gate:
         self._kept: list[ReplicationEvent] = []
         self._keeper = Keeper(self._mirror)
         self._inline_bodies = batch.inline_bodies
+        self._deleted: dict[str, VectorClock] = {}
         self._deletions: list[ReplicationEvent] = []
         self._held_locks: dict[Dot, tuple[Bucket, ReplicationEvent]] = {}
 
@@ -260,11 +262,19 @@ class Gate:
         self._deletions.append(event)
         return Refusal("superseded")
 
+    def _is_deleted_for_good(self, event: ReplicationEvent, mirror: mirror_terms.Mirror) -> bool:
+        incarnation = event.bucket_incarnation
+        if incarnation not in self._deleted:
+            self._deleted[incarnation] = deleted_buckets.deleted_for_good(mirror, incarnation)
+        return self._deleted[incarnation].covers(event.actor, event.seq)
+
     def _check_key_change(self, event: ReplicationEvent) -> ReplicationEvent | Refusal:
         decision = self._decide(event)
         if isinstance(decision, Refusal):
             return decision
         if self._mirror is not None:
+            if entry_conversion.is_copy(event) and self._is_deleted_for_good(event, self._mirror):
+                return Refusal("superseded")
             event = mirror_changes.with_notified_mark(event)
         checked = change_rights.check_change(event, decision)
         bucket = decision.bucket

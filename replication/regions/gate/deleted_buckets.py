@@ -18,7 +18,7 @@ from replication.log import bucket_state, event_log, registers
 from replication.log.writes.bucket_writes import setting_scope
 from replication.log.writes.register_writes import delete_register, local_event
 from replication.models import DeleteHold, HoldState, Register
-from replication.regions.agreed import mirror_terms
+from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.agreed.held_change_values import register_name
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.gate.arriving_deletes import fetch_moved_bodies
@@ -39,9 +39,18 @@ Held = Mapping[str, Any]
 
 
 def receive(
-    mirror: Mirror, bucket: Bucket, deleted_hlc: int, event: ReplicationEvent | None = None
+    mirror: Mirror,
+    bucket: Bucket,
+    deleted_hlc: int,
+    event: ReplicationEvent | None = None,
+    *,
+    seen: VectorClock | None = None,
 ) -> None:
-    """Take note that a mirror's other region has deleted a bucket."""
+    """Take note that a mirror's other region has deleted a bucket.
+
+    Args:
+        seen: Without the event: the changes of the bucket that the deletion knew of.
+    """
     can_undo = undo_choice.is_in_effect(mirror)
     if can_undo and not _deleted_generations(bucket, deleted_hlc):
         return
@@ -51,6 +60,7 @@ def receive(
         "description": held_changes.DELETION_DESCRIPTION,
         "can_undo": can_undo,
         **({"event": event.to_wire()} if event else {}),
+        **({"seen": seen.to_json()} if seen else {}),
     }
     held_changes.store(bucket, DELETION, deleted_hlc, details)
 
@@ -100,6 +110,31 @@ def remove_copy(name: str) -> None:
     kept_versions.wake_lanes()
 
 
+def was_removed_with_original(deleted: Bucket) -> bool:
+    """Return False for a copy that a person here has removed."""
+    found = wave_registers.rows().filter(bucket=deleted.name, is_bucket_deleted=True)
+    waves = filter(None, map(wave_registers.read, found.values_list("name", flat=True)))
+    return any(wave.deletion and wave.deletion.hlc == deleted.delete_hlc for wave in waves)
+
+
+def deleted_for_good(mirror: Mirror, incarnation: str) -> VectorClock:
+    """Return the changes that went with a deleted original, so that no job brings them back.
+
+    The other region may still have them: it was cut off at a fail-over, or is restored.
+    """
+    row = selectors.find_exact_incarnation(incarnation)
+    if row is None or row.delete_hlc is None or not undo_choice.is_in_effect(mirror):
+        return VectorClock()
+    # What a region still has after its refill is protected there, and needs a copy.
+    is_settled = row.delete_hlc < region_identity.load(mirror.region).lost_before_hlc
+    is_settled &= not lost_changes.is_refilling_there(mirror)
+    if mirror_terms.roles(mirror).takes_writes(mirror.region):
+        is_final = not is_settled and was_removed_with_original(row)
+    else:
+        is_final = mirror_terms.was_main_at(mirror, row.delete_hlc)
+    return VectorClock.from_json(row.delete_context if is_final else {})
+
+
 def _deleted_generations(bucket: Bucket, deleted_hlc: int) -> list[Bucket]:
     found = sorted(bucket_state.generations(bucket), key=lambda one: one.create_hlc)
     return [one for one in found if one.delete_hlc is None and one.create_hlc < deleted_hlc]
@@ -139,12 +174,15 @@ def _is_protected(bucket: Bucket) -> bool:
 def _deleted_changes(bucket: Bucket, held: Held, *, is_made_again: bool) -> VectorClock:
     """Return a clock that covers this node's rows of the deleted bucket."""
     earlier = Q(hlc__lte=held["hlc"])
+    context = held.get("seen", {})
     if "event" in held:
         context = ReplicationEvent.from_wire(held["event"]).payload.get("context", {})
         if is_made_again:
             # A node whose clock is behind may have written to the new bucket.
             earlier = Q(hlc__lte=held["hlc"] - _skew_hlc())
-        earlier |= bucket_rows.covered_by_clock(VectorClock.from_json(context))
+    # A write in this region may never have reached the one that deleted the bucket.
+    earlier &= ~Q(origin_region=settings.RS3GW_REGION)
+    earlier |= bucket_rows.covered_by_clock(VectorClock.from_json(context))
     found = ObjectVersion.objects.filter(earlier, bucket=bucket).order_by()
     return VectorClock(dict(found.values_list("actor").annotate(last=Max("seq"))))
 

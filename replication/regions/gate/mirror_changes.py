@@ -59,6 +59,7 @@ def check_sender(mirror: Mirror | None, event: ReplicationEvent) -> Refusal | No
     if mirror and (
         mirror_terms.roles(mirror).takes_writes(mirror.region)
         or lost_changes.is_part_of_refill(mirror, event)
+        or mirror_terms.roles(mirror).is_handing_over
     ):
         return None
     return Refusal("retry", Cause.NOT_MAIN)

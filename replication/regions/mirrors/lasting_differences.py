@@ -50,7 +50,6 @@ def compare_if_due(mirror: Mirror) -> bool:
         return False
     if clock.monotonic() - last.at < INTERVAL_SECONDS:
         return True
-    last.at = clock.monotonic()
     if are_settings_due:
         _compare_settings(mirror, last)
         last.settings = settings
@@ -58,6 +57,8 @@ def compare_if_due(mirror: Mirror) -> bool:
         missed_deletions.send(mirror)
         region_catch_up.send_settings_changed_as_standby(mirror)
         last.buckets = buckets
+    # Not after a failure: a region that is back must learn of deleted buckets at once.
+    last.at = clock.monotonic()
     return bool(last.differing)
 
 

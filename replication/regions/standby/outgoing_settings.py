@@ -10,7 +10,7 @@ from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state, entry_conversion, registers
 from replication.log.writes import bucket_writes
 from replication.models import Register, RegisterRevision
-from replication.regions.agreed import lost_changes, mirror_terms
+from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
 from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket
@@ -58,7 +58,9 @@ def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
     roles = mirror_terms.roles(mirror)
     is_copy = entry_conversion.is_copy(event)
     is_refill = is_copy and lost_changes.is_refilling_there(mirror)
-    if not roles.takes_writes(roles.own) and not is_refill:
+    is_left = not roles.takes_writes(roles.own) and _is_left_from_main(event, mirror)
+    may_send = roles.takes_writes(roles.own) or is_left
+    if not may_send and not is_refill:
         return False
     place = bucket_state.find_known_bucket(event.bucket_incarnation)
     if place is None or not mirror_terms.includes_bucket(mirror, place.bucket):
@@ -66,10 +68,10 @@ def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
     if is_copy and lost_changes.is_wanted_by(mirror, event):
         return True
     changed_ms = hlc.physical_ms(event.hlc)
-    if not roles.takes_writes(roles.own) and changed_ms >= mirror_terms.main_since_ms(mirror):
+    if not may_send and changed_ms >= mirror_terms.main_since_ms(mirror):
         # What was set at the standby stays there.
         return False
-    if event.kind == EventKind.DELETE_BUCKET and _was_standby(mirror, changed_ms):
+    if event.kind == EventKind.DELETE_BUCKET and not is_left and _was_standby(mirror, changed_ms):
         # An admin has removed a copy, which says nothing about its original.
         return False
     if changed_ms >= mirror_terms.counts_since_ms(mirror, place.bucket):
@@ -80,6 +82,16 @@ def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
         # What was set for a copy before the mirror was not meant for its original.
         return False
     return registers.last_write_hlc(scope, name) <= event.hlc
+
+
+def _is_left_from_main(event: ReplicationEvent, mirror: Mirror) -> bool:
+    """Return whether this region made a change as the main one, and is handing over now."""
+    return (
+        mirror_terms.roles(mirror).is_handing_over
+        and mirror_terms.was_main_at(mirror, event.hlc)
+        # An earlier release refuses it, and the fail-over would never end.
+        and bool(region_identity.of(mirror.region))
+    )
 
 
 def is_deletion_sent(mirror: Mirror, deleted: Bucket) -> bool:

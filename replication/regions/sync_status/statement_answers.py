@@ -12,14 +12,15 @@ from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, se
 from cluster.rpc import Endpoint, json_of
 from replication.log.status import member_progress, rule_index
 from replication.log.status.selectors import frontiers
-from replication.regions.agreed import region_identity
+from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.copying import copy_answers, coverage
 from replication.regions.core.receipt_values import bounded
 from replication.regions.gate import destination_buckets
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
-from rs3gw.storage.selectors import SERVED_STATES
+from rs3gw.storage.selectors import SERVED_STATES, find_bucket
 
 BUCKETS_MAX = 500
 
@@ -99,7 +100,9 @@ def _own_state(region: str) -> tuple[str, object, tuple[str, ...], str]:
         obstacle = f"{settings.RS3GW_REGION} has paused a rule to this region."
     elif unsent:
         obstacle = f"{settings.RS3GW_REGION} has not copied all its buckets to this region yet."
-    return region_identity.own(), buckets, bounded(unsent), obstacle
+    mirror = mirror_terms.active_mirror_with(region)
+    is_refilling = mirror is not None and lost_changes.is_refilling_here(mirror)
+    return region_identity.own(), (buckets, is_refilling), bounded(unsent), obstacle
 
 
 def _add_buckets(
@@ -128,11 +131,23 @@ def _add_buckets(
 
 
 def _find_destination(region: str, asked: AskedBucket) -> Bucket | None:
-    if asked["created"] is not None or not asked["account"]:
+    if not asked["account"]:
         return None
+    if asked["created"] is not None:
+        return _find_refilled(region, asked)
     name, incarnation = asked["name"], asked["incarnation"]
     bucket = destination_buckets.find_destination(region, name, incarnation, asked["account"])
     return bucket if bucket is not None and bucket.state in SERVED_STATES else None
+
+
+def _find_refilled(region: str, asked: AskedBucket) -> Bucket | None:
+    """Return the bucket that was made again after a restore, and has got the lost one's objects."""
+    mirror, bucket = mirror_terms.active_mirror_with(region), find_bucket(asked["name"])
+    if not (mirror and bucket and asked["created"]) or lost_changes.is_refilling_here(mirror):
+        return None
+    was_lost = region_identity.load_own().has_lost(Stamp(*asked["created"], 0))
+    is_same = bucket.owner == asked["account"] and mirror_terms.includes_bucket(mirror, bucket)
+    return bucket if was_lost and is_same else None
 
 
 def _came_from_here(region: str, asked: AskedBucket, applied: Mapping[int, int]) -> bool:
