@@ -1,5 +1,7 @@
 """Chooses steps at random, with a bias to those that collide, and shortens failing sequences."""
 
+import os
+
 from tests.property.regions.sites import ACCOUNTS, NAMES, OTHER
 from tests.property.regions.world import KEYS
 
@@ -132,6 +134,12 @@ class Chooser:
             "close": (place, sender),
             "set_link": (rng.choice(("cut", "slow")) if is_up else "up",),
         }.get(step, (place,))
+
+
+def seeds_or(usual):
+    """Return the seeds that MODEL_SEEDS names, as in 7 or 100-199, or else the usual ones."""
+    first, _, last = os.environ.get("MODEL_SEEDS", "").partition("-")
+    return range(int(first), int(last or first) + 1) if first else usual
 
 
 def failure_of(new_world, steps):

@@ -1,12 +1,11 @@
 """Whatever three accounts and two admins do, the invariants of `oracle` and `world` hold."""
 
-import os
 import random
 from collections import Counter
 
 import pytest
 
-from tests.property.regions.sequences import Chooser, shortened
+from tests.property.regions.sequences import Chooser, seeds_or, shortened
 from tests.property.regions.sites import EU, US
 
 STEPS = 40
@@ -117,17 +116,11 @@ def test_copy_waits_while_another_account_has_its_bucket_name(new_world):
         assert [key for _, key in world.buckets[LOGS].versions] == ["b/1"]
 
 
-def _seeds():
-    """Return `SEEDS`, or those that MODEL_SEEDS names, as in 7 or 100-199."""
-    first, _, last = os.environ.get("MODEL_SEEDS", "").partition("-")
-    return range(int(first), int(last or first) + 1) if first else SEEDS
-
-
 @pytest.mark.long
-@pytest.mark.timeout(900 + 60 * len(_seeds()))
+@pytest.mark.timeout(900 + 60 * len(seeds_or(SEEDS)))
 def test_random_two_region_operations_preserve_invariants(new_world):
     met = Counter()
-    for seed in _seeds():
+    for seed in seeds_or(SEEDS):
         steps, message = [], ""
         with new_world() as world:
             try:
