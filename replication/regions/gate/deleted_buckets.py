@@ -18,7 +18,7 @@ from replication.log import bucket_state, event_log, registers
 from replication.log.writes.bucket_writes import setting_scope
 from replication.log.writes.register_writes import delete_register, local_event
 from replication.models import DeleteHold, HoldState, Register
-from replication.regions.agreed import lost_changes, mirror_terms, region_identity
+from replication.regions.agreed import mirror_notices, mirror_terms
 from replication.regions.agreed.held_change_values import register_name
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.gate.arriving_deletes import fetch_moved_bodies
@@ -122,17 +122,22 @@ def deleted_for_good(mirror: Mirror, incarnation: str) -> VectorClock:
 
     The other region may still have them: it was cut off at a fail-over, or is restored.
     """
-    row = selectors.find_exact_incarnation(incarnation)
-    if row is None or row.delete_hlc is None or not undo_choice.is_in_effect(mirror):
-        return VectorClock()
+    row, seen = selectors.find_exact_incarnation(incarnation), VectorClock()
+    for one in bucket_state.generations(bucket_state.primary_row(row)) if row else ():
+        if one.delete_hlc and _is_final(mirror, one, one.delete_hlc):
+            seen = seen.merge(VectorClock.from_json(one.delete_context))
+    return seen
+
+
+def _is_final(mirror: Mirror, deleted: Bucket, deleted_hlc: int) -> bool:
+    if not undo_choice.is_in_effect(mirror) or not mirror_terms.includes_bucket(mirror, deleted):
+        return False
+    if not mirror_terms.roles(mirror).takes_writes(mirror.region):
+        return mirror_terms.was_main_at(mirror, deleted_hlc)
     # What a region still has after its refill is protected there, and needs a copy.
-    is_settled = row.delete_hlc < region_identity.load(mirror.region).lost_before_hlc
-    is_settled &= not lost_changes.is_refilling_there(mirror)
-    if mirror_terms.roles(mirror).takes_writes(mirror.region):
-        is_final = not is_settled and was_removed_with_original(row)
-    else:
-        is_final = mirror_terms.was_main_at(mirror, row.delete_hlc)
-    return VectorClock.from_json(row.delete_context if is_final else {})
+    refill = mirror_notices.read(mirror, mirror_notices.Kind.BEHIND_THERE)
+    is_settled = refill and refill.is_sent and hlc.physical_ms(deleted_hlc) < refill.since_ms
+    return not is_settled and was_removed_with_original(deleted)
 
 
 def _deleted_generations(bucket: Bucket, deleted_hlc: int) -> list[Bucket]:
