@@ -1,0 +1,159 @@
+"""Nodes in one process that have their own secrets and memory, and run their declared tasks."""
+
+import contextlib
+import io
+import json
+import math
+from collections import deque
+from itertools import count
+
+from django.conf import settings
+from django.contrib.auth import get_user_model
+from django.db import connection
+from django.test import Client
+
+from cluster.services.worker_memory import WorkerMemory
+from rs3gw.backup import services as backups
+from rs3gw.celery import app
+from rs3gw.common import clock, identity, process_state
+from rs3gw.common.background_tasks import declarations
+from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.commit_detection import QUIET_SECONDS
+from rs3gw.people import services as people
+from rs3gw.server import first_start, unconfirmed_start
+from rs3gw.storage import clock_shards
+from tests.property.regions.sites import BACKUP_KEY, EU, US, Network, Site
+
+TICK_SECONDS = 10
+REQUEST_SECONDS = 0.002
+MESSAGES_PER_TICK = 12
+IDLE_SECONDS_MAX = 3600
+SUBNETS = {US: "127.0.1", EU: "127.0.2"}
+_rest = Client()
+
+
+class Node(Site):
+    """An empty node. Those of a region with the same `secret` form a cluster."""
+
+    running = None
+
+    def __init__(self, region, number, secret, directory, seeds=()):
+        super().__init__(region, directory, connection.connection)
+        self.number, self.secret = number, secret
+        self.name, self.host = f"{region}-{number}", f"{SUBNETS[region]}.{number}"
+        self.settings = {
+            "RS3GW_REGION": region,
+            "RS3GW_DATA_DIR": directory,
+            "RS3GW_CLUSTER_NODE_ID": self.name,
+            "RS3GW_CLUSTER_ADVERTISE_ADDR": f"{self.host}:9",
+            "RS3GW_CLUSTER_SEED_NODES": [f"{seed.host}:9" for seed in seeds],
+            "RS3GW_CLUSTER_SECRET": secret,
+            "SECRET_KEY": f"{secret}-{number}",
+        }
+        self.messages = deque()
+        self.memory = []
+        self._worker_memory = None
+        self._last_change = None, 0.0
+        self._due_at, self._idle = {}, {}
+
+    @contextlib.contextmanager
+    def entered(self):
+        clock.sleep(REQUEST_SECONDS)
+        values = {name: getattr(settings, name) for name in self.settings}
+        before = Node.running, connection.connection, values
+        _switch(self, self.database, self.settings)
+        try:
+            yield self
+        finally:
+            _switch(*before)
+
+    def start(self):
+        with self.entered():
+            identity.ensure()
+            clock_shards.init_clock()
+            unconfirmed_start.prepare()
+            first_start.join_cluster()
+
+    def create_admin(self):
+        with self.entered():
+            admin = get_user_model().objects.create_superuser(f"admin-{self.directory.name}")
+            _, self.token = people.make_token(admin)
+
+    def restore(self, backup):
+        with self.entered():
+            backups.restore(io.BytesIO(backup), BACKUP_KEY, is_replacing=False)
+
+    def rest(self, method, path, value=None):
+        """Call the REST API as the admin; it may refuse."""
+        headers, body = {"Authorization": f"Token {self.token}"}, json.dumps(value or {})
+        with self.entered():
+            return _rest.generic(method, f"/api/{path}", body, "application/json", headers=headers)
+
+    def tick(self):
+        """Run each scheduled task that is due and not idle, and those that messages start."""
+        turns = count()
+        with self.entered():
+            for task in declarations.load_all():
+                for entry in task.schedule:
+                    self._run_if_due(task.name, entry)
+                while self.messages and next(turns) < MESSAGES_PER_TICK:
+                    name, arguments = self.messages.popleft()
+                    app.tasks[name](**arguments)
+
+    def _run_if_due(self, name, entry):
+        now, changes, key = clock.monotonic(), self.changes, entry.entry_name
+        first_at = now if entry.interval_seconds <= TICK_SECONDS else now + entry.interval_seconds
+        idle_at_changes, idle_until = self._idle.get(key, (None, 0))
+        if now < self._due_at.setdefault(key, first_at):
+            return
+        if changes == idle_at_changes and now < idle_until:
+            return
+        self._due_at[key] = now + entry.interval_seconds
+        result = app.tasks[name](**entry.arguments)
+        seconds = result.seconds if isinstance(result, Idle) else math.inf if result is True else 0
+        self._idle[key] = changes, now + min(seconds, IDLE_SECONDS_MAX)
+
+    def queue(self, name, kwargs=None, **_):
+        """Replace the broker."""
+        if (name, kwargs or {}) not in self.messages:
+            self.messages.append((name, kwargs or {}))
+
+    def worker_memory(self):
+        self._worker_memory = self._worker_memory or WorkerMemory()
+        return self._worker_memory
+
+    def quiet_marker(self):
+        """Replace `commit_detection.quiet_marker`, which watches a file."""
+        if self._last_change[0] != self.changes:
+            self._last_change = self.changes, clock.monotonic()
+        is_quiet = clock.monotonic() - self._last_change[1] >= QUIET_SECONDS
+        return self.changes if is_quiet and not connection.in_atomic_block else None
+
+
+def _switch(node, database, values):
+    """Put the running node's dicts and sets aside. Its other state is lost, as by a restart."""
+    if node is Node.running:
+        return
+    assert not connection.in_atomic_block, "A request to another node holds a transaction."
+    if Node.running:
+        kept = (one for one in process_state.registered if hasattr(one, "copy") and one)
+        Node.running.memory = [(one, one.copy()) for one in kept if hasattr(one, "update")]
+    Node.running, connection.connection = node, database
+    for name, value in values.items():
+        setattr(settings, name, value)
+    process_state.reset()
+    for container, contents in node.memory if node else ():
+        container.update(contents)
+
+
+class Line(Network):
+    """`sites` has the nodes by host. The line between the regions breaks after `requests_left`."""
+
+    requests_left = math.inf
+
+    def connect(self, address, **_):
+        if not address.startswith(SUBNETS[settings.RS3GW_REGION]):
+            if not self.requests_left:
+                raise ConnectionRefusedError("The line is cut.")
+            self.requests_left -= 1
+        return super().connect(address)

@@ -1,0 +1,81 @@
+"""Whatever befalls two mirrored sites, no status claims too much, and they end up equal."""
+
+import pytest
+
+from tests.property.regions.mirror_life.random_lives import steps_of
+from tests.property.regions.sequences import failure_of, seeds_or, shortened
+
+pytestmark = pytest.mark.long
+
+# With the stories, they take each kind of step.
+SEEDS = (23, 79)
+COPIED = [("put", "main", "builds", "a"), ("wait", 2)]
+DELETE_BUCKET = ("prune", "main", "builds")
+WRITE = ("put", "main", "builds", "b")
+BACK_UP, RESTORE = ("back_up", "main"), ("restore", "main")
+# Each of these has failed once.
+KNOWN = {
+    "settings follow a fail-over that was forced before the first copy": [
+        ("cut",),
+        ("wait",),
+        ("force_over",),
+        ("tag_bucket", "standby", "logs"),
+    ],
+    "a cut-off site's deletion of a bucket follows a fail-over": [
+        *COPIED,
+        ("cut",),
+        DELETE_BUCKET,
+        ("force_over",),
+    ],
+    "a deleted bucket loses what the deletion saw, and nothing else": [
+        *COPIED,
+        ("cut",),
+        ("force_over",),
+        ("put", "standby", "builds", "b"),
+        DELETE_BUCKET,
+        ("wait",),
+    ],
+    "a restored main site learns that it had deleted a bucket": [
+        *COPIED,
+        BACK_UP,
+        DELETE_BUCKET,
+        WRITE,
+        ("wait", 2),
+        RESTORE,
+    ],
+    "a restored main site makes a lost bucket again": [
+        ("wait", 2),
+        BACK_UP,
+        *COPIED,
+        RESTORE,
+        WRITE,
+    ],
+    "a rebuilt site learns of a deletion after a long absence": [
+        *COPIED,
+        ("rebuild", "main", "backwards"),
+        ("wait", 3),
+        ("cut",),
+        DELETE_BUCKET,
+        ("pass_days", 3),
+    ],
+}
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("name", KNOWN)
+def test_known_life_keeps_statuses_true_and_ends_with_equal_sites(new_life, name):
+    with new_life() as life:
+        for step in KNOWN[name]:
+            life.take(*step)
+        life.recover()
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("seed", seeds_or(SEEDS))
+def test_random_life_keeps_statuses_true_and_ends_with_equal_sites(new_life, seed):
+    steps = steps_of(seed)
+    if message := failure_of(new_life, steps):
+        # Shortening takes minutes, so only a seed that is run alone gets it.
+        if len(seeds_or(SEEDS)) == 1:
+            steps, message = shortened(new_life, steps, message)
+        pytest.fail("\n".join([f"MODEL_SEEDS={seed}: {message}", *map(str, steps)]), pytrace=False)
