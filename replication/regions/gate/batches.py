@@ -32,6 +32,7 @@ from replication.regions.gate import (
     returning_versions,
     shared_settings,
     third_region_copies,
+    unproven_bodies,
 )
 from replication.regions.gate.arriving_deletes import Keeper
 from replication.regions.gate.core.bucket_admission import AdmissionMode, Refused, Source
@@ -56,6 +57,7 @@ class Gate:
 
     def __init__(self, batch: Batch, region: str) -> None:
         self._records = batch.bucket_records
+        self._inline = batch.inline_bodies
         self._region = region
         self._secrets = pairing_keys.accepted_secrets(region)
         self._decisions: dict[tuple[str, str, str], tuple[Source, Admitted | Refusal]] = {}
@@ -276,6 +278,9 @@ class Gate:
             if entry_conversion.is_copy(event) and self._is_deleted_for_good(event, self._mirror):
                 return Refusal("superseded")
             event = mirror_changes.with_notified_mark(event)
+        if self._mirror is None and event.kind == EventKind.PUT_OBJECT:
+            # A mirror's region has the keys of all accounts anyway.
+            unproven_bodies.record(self._region, event, inline=self._inline)
         checked = change_rights.check_change(event, decision)
         bucket = decision.bucket
         is_delete = event.kind in entry_conversion.TOMBSTONE_KINDS

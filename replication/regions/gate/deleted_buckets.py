@@ -198,7 +198,8 @@ def _keep_versions(wave: Wave, bucket: Bucket, ids: Sequence[int], deleted_hlc: 
         page = ids[start : start + kept_versions.PAGE_ROWS]
         if stopping.is_stopping() or fetch_moved_bodies(ObjectVersion.objects.filter(pk__in=page)):
             return False
-        entries = rows.intact_entries(rows.read_rows(page))
+        # A damaged row raises, so that the copy stays until it is repaired.
+        entries = rows.read_entries(page)
         entries = sorted(entries, key=lambda one: clock_shards.shard_of(bucket.name, one.key))
         short_transactions.run_each(
             entries, partial(kept_versions.keep, wave, bucket, delete=delete)

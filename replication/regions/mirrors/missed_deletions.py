@@ -4,7 +4,6 @@ from typing import NotRequired, TypedDict
 
 from django.conf import settings
 
-from cluster.errors import PeerRefused
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.log import bucket_state
@@ -61,14 +60,9 @@ def send(mirror: Mirror) -> None:
         ReplicationRegion.objects.get(name=mirror.region)
     )
     client = event_transport.reachable_client(destination)
-    try:
-        copies = call(client, DELETIONS, Deletions(deleted_hlc={}))["copies"]
-        if (deleted := _find_deleted(mirror, copies))["deleted_hlc"]:
-            call(client, DELETIONS, deleted)
-    except PeerRefused as error:
-        # An earlier release learns of deletions from the log only.
-        if error.status != 404:
-            raise
+    copies = call(client, DELETIONS, Deletions(deleted_hlc={}))["copies"]
+    if (deleted := _find_deleted(mirror, copies))["deleted_hlc"]:
+        call(client, DELETIONS, deleted)
 
 
 def _takes_writes(mirror: Mirror) -> bool:
