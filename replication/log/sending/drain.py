@@ -490,7 +490,17 @@ def _connect(leased: LeasedLane) -> BatchPipeline | None:
         return None
     if lane.destination_kind == DestinationKind.MEMBER:
         _skip_confirmed(leased, route, sender)
+    if not lane.cursor:
+        _skip_trimmed_log(leased)
     return BatchPipeline(leased, route, sender)
+
+
+def _skip_trimmed_log(leased: LeasedLane) -> None:
+    """Move a new lane to the end of an empty log; it would look for the events without a pause."""
+    # Read first: an event that is added meanwhile has a later position.
+    end = event_log.last_position(leased.lane.shard)
+    if end and not event_log.read_after(leased.lane.shard, 0, 1):
+        leased.advance(end, 0)
 
 
 def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:

@@ -79,3 +79,12 @@ def test_random_life_keeps_statuses_true_and_ends_with_equal_sites(new_life, see
         if len(seeds_or(SEEDS)) == 1:
             steps, message = shortened(new_life, steps, message)
         pytest.fail("\n".join([f"MODEL_SEEDS={seed}: {message}", *map(str, steps)]), pytrace=False)
+
+
+@pytest.mark.timeout(900)
+def test_lane_to_a_new_node_rests_if_the_whole_log_was_trimmed(new_life):
+    with new_life() as life:
+        for step in (("wait", 2), ("cut",), ("wait",), ("pass_days", 3), ("mend",), ("wait", 4)):
+            life.take(*step)
+        life.take("add_node", "standby")
+        assert life.line.requests < 500
