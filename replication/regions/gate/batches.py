@@ -57,7 +57,6 @@ class Gate:
 
     def __init__(self, batch: Batch, region: str) -> None:
         self._records = batch.bucket_records
-        self._inline = batch.inline_bodies
         self._region = region
         self._secrets = pairing_keys.accepted_secrets(region)
         self._decisions: dict[tuple[str, str, str], tuple[Source, Admitted | Refusal]] = {}
@@ -280,7 +279,7 @@ class Gate:
             event = mirror_changes.with_notified_mark(event)
         if self._mirror is None and event.kind == EventKind.PUT_OBJECT:
             # A mirror's region has the keys of all accounts anyway.
-            unproven_bodies.record(self._region, event, inline=self._inline)
+            unproven_bodies.record(self._region, event, inline=self._inline_bodies)
         checked = change_rights.check_change(event, decision)
         bucket = decision.bucket
         is_delete = event.kind in entry_conversion.TOMBSTONE_KINDS

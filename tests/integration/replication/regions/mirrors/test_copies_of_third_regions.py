@@ -147,7 +147,7 @@ def test_standby_that_takes_no_writes_yet_asks_the_third_region_to_retry(three, 
     mirror(us, eu)
     assert ap.put("books") == ap.put("books/a", "a") == 200
     ap.api("POST", "rules/", {"name": "books-to-eu", "bucket": "books", "region": EU})
-    with patch.object(third_region_copies, "put_register", side_effect=WriteRefused("Not yet.")):
+    with patch.object(third_region_copies, "write_register", side_effect=WriteRefused("Not yet.")):
         work(ap)
     assert eu.get("books/a") == 404 and "answered 429" in caplog.text
     with ap.entered():
