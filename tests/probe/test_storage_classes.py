@@ -131,6 +131,10 @@ def test_transitioned_objects_can_be_read_copied_and_deleted(clusters, minio):  
     assert (get(west, "old/parts"), get(west, "old/sse")) == (large + b"end", data)
     assert get(s3, "copy") == data
     assert "StorageClass" not in other.head_object(**B, Key="copy")
+    # The other region stands in for the endpoint, as long as it has a copy.
+    assert get(s3, "old/sse") == data
+    there = {**B, "Key": "old/sse"}
+    west.delete_object(**there, VersionId=west.head_object(**there)["VersionId"])
     with pytest.raises(ClientError, match="ServiceUnavailable"):
         get(s3, "old/sse")
     for one in versions(s3)[1:]:
