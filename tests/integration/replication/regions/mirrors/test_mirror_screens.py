@@ -4,7 +4,13 @@ import pytest
 from django.contrib.auth import get_user_model
 from django.test import Client
 
-from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    EU,
+    US,
+    mirror,
+    restore,
+    work,
+)
 
 BROWSE = "buckets/browse/?bucket=photos"
 
@@ -66,3 +72,13 @@ def test_copy_that_takes_writes_is_not_called_read_only(regions):
     for path in ("buckets/", BROWSE, "failover/"):
         text = page(eu, path).lower()
         assert "read-only" not in text and "refuses writes" not in text
+
+
+def test_page_offers_a_refill_for_a_silent_region_and_shows_one_under_way(regions, network):
+    us, eu = regions
+    mirror(us, eu)
+    backup = us.back_up()
+    del network.sites[US]
+    assert "Refill a rebuilt region" in page(eu, "mirrors/")
+    text = page(restore(network, us, backup), "mirrors/")
+    assert "Catching up" in text and "Not working" not in text
