@@ -41,7 +41,7 @@ def test_round_trip_is_that_of_the_last_canary(console, node):
     assert all("81 ms" in page for page in pages(console))
 
 
-def test_backlog_has_a_time_only_while_it_moves(console, node, monkeypatch):
+def test_backlog_has_a_time_only_while_it_moves(one_shard, console, node, monkeypatch):
     add_lane("member", "node-2")
     assert estimate(console)["backlog_seconds_left"] == 0
     bucket, body = bucket_writes.create_bucket(name="waiting"), blobs.stage([b"x" * 600_000])
