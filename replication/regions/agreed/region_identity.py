@@ -1,6 +1,7 @@
 """Stores the identity of this region, and those that its mirrors' regions have reported."""
 
 import secrets
+from collections.abc import Iterable
 
 from django.conf import settings
 
@@ -77,12 +78,8 @@ def publish_local() -> None:
 
 
 def _next_identity(running: set[int]) -> Identity:
-    applied, shards = _own_frontiers(), range(clock_shards.shard_count())
-    emptied = {*load_own().emptied} | {
-        writer
-        for writer in {actor & ~SHARD_MASK for actor in applied} - running
-        if not ObjectVersion.objects.filter(actor__range=(writer, writer | SHARD_MASK)).exists()
-    }
+    applied, shards = own_frontiers(), range(clock_shards.shard_count())
+    emptied = emptied_writers(applied, running)
     kept = {str(a): seq for a, seq in applied.items() if a & ~SHARD_MASK not in emptied}
     kept |= {str(writer | shard): ALL for writer in running for shard in shards}
     # The clocks of the lost nodes may have been ahead.
@@ -104,7 +101,17 @@ def kept_changes() -> dict[str, int]:
     return dict(_next_identity(running_writers()).kept)
 
 
-def _own_frontiers() -> dict[int, int]:
+def emptied_writers(actors: Iterable[int], current: set[int]) -> set[int]:
+    """Return the former writers of which this node has no version, or had none at a restore."""
+    return {*load_own().emptied} | {
+        writer
+        for writer in {actor & ~SHARD_MASK for actor in actors} - current
+        if not ObjectVersion.objects.filter(actor__range=(writer, writer | SHARD_MASK)).exists()
+    }
+
+
+def own_frontiers() -> dict[int, int]:
+    """Return the last applied change of each writer of this region."""
     remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
     return {actor: seq for actor, seq in frontiers().items() if actor not in remote}
 

@@ -15,7 +15,6 @@ from replication.log import bucket_state, entry_conversion
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
-from replication.log.status.selectors import frontiers
 from replication.models import AppliedActor, Register
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.core.copy_comparison import ATTRIBUTE, encode_attribute_change
@@ -31,7 +30,7 @@ from rs3gw.storage.core.copy_wanted import HERE
 from rs3gw.storage.core.kept_marks import KeptMark
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
-from rs3gw.storage.models import Bucket, ObjectVersion
+from rs3gw.storage.models import Bucket
 
 Dot = tuple[int, int]
 DOTS_PER_QUERY = 400
@@ -131,25 +130,13 @@ def remote_writers() -> dict[int, str]:
     return dict(AppliedActor.objects.filter(is_remote=True).values_list("actor", "region"))
 
 
-def own_frontiers() -> dict[int, int]:
-    """Return the last applied change of each writer of this region."""
-    remote = remote_writers()
-    return {actor: seq for actor, seq in frontiers().items() if actor not in remote}
-
-
 def retained_frontiers(written: Mapping[int, int]) -> dict[int, int]:
     """Return frontiers without the former writers of which this node has no version at all.
 
     After a restore from a backup without objects, their objects are lost and not deleted.
     """
     current = {node.actor for node in cluster_selectors.members()} | {identity.load().actor}
-    lost = {
-        writer
-        for writer in {actor & ~SHARD_MASK for actor in written} - current
-        if not ObjectVersion.objects.filter(actor__range=(writer, writer | SHARD_MASK)).exists()
-    }
-    # Their versions may be coming back just now.
-    lost |= set(region_identity.load_own().emptied)
+    lost = region_identity.emptied_writers(written, current)
     return {actor: seq for actor, seq in written.items() if actor & ~SHARD_MASK not in lost}
 
 

@@ -13,7 +13,6 @@ from django.shortcuts import redirect
 from django.urls import reverse
 
 from cluster.errors import PeerError
-from replication.log import registers
 from replication.models import PairingInvite
 from replication.regions.agreed import mirror_notices
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
@@ -120,7 +119,7 @@ def _unused_invite() -> PairingInvite | None:
     newest = PairingInvite.objects.first()
     if newest is None or newest.used_by or newest.expires_at <= clock.utcnow():
         return None
-    return newest if registers.read(mirror_states.TOKEN_SCOPE, newest.invite_id) else None
+    return newest if mirror_states.has_token_offer(newest.invite_id) else None
 
 
 def _status_context(status: MirrorStatus) -> dict[str, Any]:

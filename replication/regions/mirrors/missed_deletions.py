@@ -11,7 +11,6 @@ from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.agreed.mirror_terms import Mirror
-from replication.regions.copying import local_versions
 from replication.regions.gate import deleted_buckets
 from replication.regions.sending import region_routes
 from replication.regions.standby import held_changes, outgoing_settings
@@ -79,7 +78,7 @@ def _is_reported(mirror: Mirror, deleted: Bucket) -> bool:
 
 def _find_deleted(mirror: Mirror, copies: dict[str, Copy]) -> Deletions:
     # Read first: a bucket that is created meanwhile is neither older, nor counts as known.
-    now_hlc, written = hlc.pack(clock.now_ms()), local_versions.own_frontiers()
+    now_hlc, written = hlc.pack(clock.now_ms()), region_identity.own_frontiers()
     present = set(Bucket.objects.exclude(state=BucketState.DELETED).values_list("name", "owner"))
     ended = Bucket.objects.filter(delete_hlc__isnull=False, state=BucketState.DELETED)
     replaced = set(ended.values_list("create_actor", "create_seq"))

@@ -137,7 +137,7 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
         # First, because keys that were deleted since the backup work here until then.
         share_comparison.resend_differing_settings(mirror.region, author="mirror")
         _resent_for[mirror.region] = notice.since_ms
-    retained = local_versions.retained_frontiers(local_versions.own_frontiers())
+    retained = local_versions.retained_frontiers(region_identity.own_frontiers())
     written = {str(actor): seq for actor, seq in retained.items()}
     request = Behind(since_ms=notice.since_ms, is_restored=notice.is_restored, written=written)
     if not region_identity.older_nodes():
