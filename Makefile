@@ -115,7 +115,7 @@ soak: setup apt ## run load for MINUTES=20 with one fault a minute (or FAULTS=no
 
 ##@ Write pages and pictures of docs/
 
-s3-clients: all-clients ## all S3 clients over HTTP and TLS, and against three nodes; writes docs/s3-clients.md
+s3-clients: all-clients ## all S3 clients over HTTP and TLS, and against three nodes; writes docs/reference/s3-clients.md
 	$(BIN)/python -m tests.clients.matrix --write-docs
 
 screenshots: setup apt ## pictures of every page from real nodes, into docs/screenshots
@@ -126,62 +126,62 @@ readme-pictures: setup apt ## the README's pictures, from a demo that runs for 1
 
 ##@ Benchmarks
 
-bench: setup ## compare three nodes with MinIO and Garage; BEFORE=commit adds a column, WORDS=--help lists options; writes into docs/benchmarks.md and the README
+bench: setup ## compare three nodes with MinIO and Garage; BEFORE=commit adds a column, WORDS=--help lists options; writes into docs/reference/benchmarks.md and the README
 	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
 	$(BIN)/python -m tests.bench.cluster_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
 
-bench-nodes: setup ## measure how throughput grows from 1 to 3 and 5 nodes; writes into docs/benchmarks.md
+bench-nodes: setup ## measure how throughput grows from 1 to 3 and 5 nodes; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.node_count_bench --write-docs $(WORDS)
 
-bench-consistency: setup ## what it costs that every node shows every write; BEFORE=commit compares, WORDS=--help lists options; writes into docs/benchmarks.md
+bench-consistency: setup ## what it costs that every node shows every write; BEFORE=commit compares, WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.consistency_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
 
-bench-single: setup .venv-3.14/.installed .venv-foreign/.installed .venv-bench/.installed ## compare a single node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/benchmarks.md
+bench-single: setup .venv-3.14/.installed .venv-foreign/.installed .venv-bench/.installed ## compare a single node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.server_bench --write-docs
 	$(BIN)/python -m tests.bench.s3_bench --write-docs $(if $(PEERS),--peers $(PEERS))
 
-bench-endurance: setup ## measure whether a node grows during the requests of a day; writes into docs/benchmarks.md
+bench-endurance: setup ## measure whether a node grows during the requests of a day; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.endurance --write-docs
 
-bench-replication: setup apt ## measure replication within a region (backlog: EVENTS=20000, GIGABYTES=0.5); writes into docs/benchmarks.md
+bench-replication: setup apt ## measure replication within a region (backlog: EVENTS=20000, GIGABYTES=0.5); writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.replication_bench --write-docs $(if $(EVENTS),--events $(EVENTS)) $(if $(GIGABYTES),--gigabytes $(GIGABYTES))
 
-bench-scale: setup apt ## measure a node with up to a million objects, OBJECTS=10000000 for more; writes into docs/benchmarks.md
+bench-scale: setup apt ## measure a node with up to a million objects, OBJECTS=10000000 for more; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.scale_bench --write-docs $(if $(OBJECTS),--objects $(OBJECTS))
 
-bench-throttle: setup ## measure how exactly bandwidth limits are kept; writes into docs/benchmarks.md
+bench-throttle: setup ## measure how exactly bandwidth limits are kept; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.throttle_bench
 
-bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit adds a column, WORDS=--help lists more tables; writes into docs/benchmarks.md and the README
+bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit adds a column, WORDS=--help lists more tables; writes into docs/reference/benchmarks.md and the README
 	bash .ci/conda.sh minio-server minio-client
 	$(BIN)/python -m tests.bench.distance --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
 
-bench-sync: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/benchmarks.md
+bench-sync: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.region_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
 
-bench-growth: setup ## how each request's cost grows with ten times the versions, buckets and more; writes into docs/benchmarks.md
+bench-growth: setup ## how each request's cost grows with ten times the versions, buckets and more; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.growth_bench --write-docs
 
-bench-overview: setup ## how long the overview of a large node takes; writes into docs/benchmarks.md
+bench-overview: setup ## how long the overview of a large node takes; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.overview_bench --write-docs
 
-bench-mirror: setup ## measure a mirror of 5,000 buckets and its fail-overs (BUCKETS=500 for fewer); writes into docs/benchmarks.md
+bench-mirror: setup ## measure a mirror of 5,000 buckets and its fail-overs (BUCKETS=500 for fewer); writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.mirror_bench --write-docs $(if $(BUCKETS),--buckets $(BUCKETS))
 
-bench-idle: setup ## what an idle region of three reads, writes and computes in MINUTES=10, as root; writes into docs/benchmarks.md
+bench-idle: setup ## what an idle region of three reads, writes and computes in MINUTES=10, as root; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.idle_bench --write-docs $(if $(MINUTES),--minutes $(MINUTES))
 
-bench-disks: setup ## what a request costs without disks, with one and with twelve; writes into docs/benchmarks.md
+bench-disks: setup ## what a request costs without disks, with one and with twelve; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.disks_bench --write-docs
 
-bench-crowd: setup ## 2,000 slow clients beside MinIO; WORDS=--help lists options; writes into docs/benchmarks.md
+bench-crowd: setup ## 2,000 slow clients beside MinIO; WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
 	$(BIN)/python -m tests.bench.crowd_bench --write-docs $(WORDS)
 
-bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/reliability.md
+bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/reference/reliability.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 
-gossip-sim: setup ## gossip and failure detection of up to 1000 simulated nodes; writes into docs/benchmarks.md
+gossip-sim: setup ## gossip and failure detection of up to 1000 simulated nodes; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.gossip_sim
 
 trips: setup ## how many functions and files a request or an event passes

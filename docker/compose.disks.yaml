@@ -1,4 +1,4 @@
-# Gives each node of us-east-1 three disks for large objects (docs/disks.md):
+# Gives each node of us-east-1 three disks for large objects (docs/reference/disks.md):
 #   docker compose -f docker/compose.yaml -f docker/compose.disks.yaml up -d
 # For real disks, replace each volume by the folder where the disk is mounted, such as "/mnt/a:/mnt/disk-1:rslave",
 # and let the user 10001 write there. With `rslave`, the node sees a disk that is mounted while it runs.

@@ -1,5 +1,5 @@
 # Region us-east-1 with three nodes and region eu-west-1 with one, on one machine, watched by Prometheus
-# and Grafana. docs/install.md says how to start it.
+# and Grafana. docs/guide/install.md says how to start it.
 #
 # Nodes share nothing. That their databases are in one PostgreSQL and their doorbells in one Redis is
 # because this is one machine: elsewhere, give each node its own.

@@ -1,7 +1,7 @@
 """Django settings: the one place where RS3GW_* variables become values.
 
 Every variable is read by a typed helper, so a bad value stops the start with a message that
-names it. `docs/settings.md` describes each one.
+names it. `docs/reference/settings.md` describes each one.
 """
 
 import math

@@ -1,6 +1,6 @@
 """What becomes of each operation of Amazon's S3, and of each member of its requests.
 
-The tables of docs/s3-compatibility.md are written from here, by `python -m tests.s3_model`. A test
+The tables of s3-compatibility.md are written from here, by `python -m tests.s3_model`. A test
 walks through the model that botocore ships and fails for what is not described.
 """
 
@@ -15,7 +15,7 @@ from typing import Any
 import botocore.session
 from botocore.model import ListShape, ServiceModel, StructureShape
 
-PAGE = Path(__file__).resolve().parents[1] / "docs" / "s3-compatibility.md"
+PAGE = Path(__file__).resolve().parents[1] / "docs/reference/s3-compatibility.md"
 # Each operation, whether it is answered, and what to know of it.
 OPERATIONS = """
 AbortMultipartUpload yes on any node
@@ -78,7 +78,7 @@ GetBucketTagging yes
 GetBucketVersioning yes
 GetBucketWebsite yes none
 GetObject yes ranges, `partNumber`, versions, `response-*`; browsers run pages [in a
-    sandbox](decisions/0032-browsers-isolate-pages-that-are-stored-in-buckets.md)
+    sandbox](../decisions/0032-browsers-isolate-pages-that-are-stored-in-buckets.md)
 GetObjectAcl yes
 GetObjectAnnotation no
 GetObjectAttributes yes

@@ -15,6 +15,9 @@ DOCUMENTS = sorted(
         *(path for package in PACKAGES for path in (ROOT / package).rglob("*.md")),
     ]
 )
+MANUAL = ROOT / "docs"
+PAGES = sorted(path for path in MANUAL.rglob("*.md") if path.parent.name != "decisions")
+PAGE_IN_TEXT = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 SETTING = re.compile(r"\bRS3GW_[A-Z0-9_]+[A-Z0-9]")
 METRIC = re.compile(r"\brs3gw_[a-z0-9_]+[a-z0-9]")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
@@ -38,7 +41,7 @@ def documented(name, pattern):
 
 
 def test_every_setting_is_documented():
-    assert read_settings() - documented("docs/settings.md", SETTING) == set()
+    assert read_settings() - documented("docs/reference/settings.md", SETTING) == set()
 
 
 def test_documents_name_only_existing_settings():
@@ -50,7 +53,7 @@ def test_documents_name_only_existing_settings():
 
 def test_every_metric_is_documented_and_exists():
     made = {name for text in code().values() for name in MADE_METRIC.findall(text)} - NOT_METRICS
-    listed = documented("docs/metrics.md", METRIC)
+    listed = documented("docs/reference/metrics.md", METRIC)
     # A counter is exposed with `_total` at its end, under whichever name the code gives it.
     listed_bases = {name.removesuffix("_total") for name in listed}
     made_bases = {name.removesuffix("_total") for name in made}
@@ -60,13 +63,13 @@ def test_every_metric_is_documented_and_exists():
 
 @pytest.mark.parametrize("kind", EventKind)
 def test_every_event_kind_is_in_the_wire_protocol(kind):
-    assert f"`{kind.value}`" in text_of("docs/wire-protocol.md")
+    assert f"`{kind.value}`" in text_of("docs/internals/wire-protocol.md")
 
 
 def test_every_management_command_is_documented():
     paths = [path for path in code() if path.parent.name == "commands"]
     commands = {path.stem for path in paths if path.stem != "__init__"}
-    assert commands - set(re.findall(r"`(\w+)", text_of("docs/commands.md"))) == set()
+    assert commands - set(re.findall(r"`(\w+)", text_of("docs/reference/commands.md"))) == set()
 
 
 def test_every_make_target_in_a_document_exists():
@@ -94,14 +97,23 @@ def test_internal_links_resolve():
             assert anchor in anchors_of(target), f"{path.name} links to {link}"
 
 
+def test_pages_named_by_the_admin_errors_and_alerts_exist():
+    others = [path for folder in ("templates", "docker") for path in (ROOT / folder).rglob("*")]
+    texts = code() | {path: path.read_text(errors="ignore") for path in others if path.is_file()}
+    for path, text in texts.items():
+        for page, anchor in PAGE_IN_TEXT.findall(text):
+            assert (ROOT / page).exists(), f"{path} names {page}"
+            assert not anchor or anchor in anchors_of(ROOT / page), f"{path} names {page}#{anchor}"
+
+
 def test_index_links_to_every_page():
-    pages = {path.name for path in (ROOT / "docs").glob("*.md")} - {"README.md"}
+    pages = {str(path.relative_to(MANUAL)) for path in PAGES} - {"README.md"}
     assert pages - set(LINK.findall(text_of("docs/README.md"))) == set()
 
 
 def test_only_upgrade_page_mentions_older_releases():
     remark = re.compile(r"(older|earlier|previous)\s+releases?|release\s+0\.\d", re.IGNORECASE)
-    pages = (path for path in (ROOT / "docs").glob("*.md") if remark.search(text_of(path)))
+    pages = (path for path in PAGES if remark.search(text_of(path)))
     assert [path.name for path in pages] == ["upgrade.md"]
 
 
@@ -121,6 +133,6 @@ def test_decision_record_numbers_are_unique():
 def test_s3_compatibility_page_is_up_to_date():
     from tests import s3_model
 
-    assert text_of("docs/s3-compatibility.md") == s3_model.page(), (
+    assert text_of("docs/reference/s3-compatibility.md") == s3_model.page(), (
         "write it with: python -m tests.s3_model"
     )

@@ -1,4 +1,4 @@
-"""The limits in docs/limits.md are those of the code."""
+"""The limits in docs/reference/limits.md are those of the code."""
 
 import pkgutil
 import re
@@ -8,7 +8,7 @@ from django.conf import settings
 
 from rs3gw.common import typed_values
 
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "limits.md"
+PAGE = Path(__file__).resolve().parent.parent / "docs/reference/limits.md"
 ROW = re.compile(r"^\| (?!Limit )([^|]+) \| ([^|]+) \|(?: `(RS3GW_\w+)`)?", re.M)
 # The constant behind each row that has no setting.
 CONSTANTS = {

@@ -1,4 +1,4 @@
-# Traefik before the nodes of a region: /etc/traefik/traefik.yaml. docs/proxy.md says what to change.
+# Traefik before the nodes of a region: /etc/traefik/traefik.yaml. docs/guide/proxy.md says what to change.
 
 entryPoints:
   http:

@@ -118,7 +118,7 @@ def effective_settings() -> list[Setting]:
 
 @lru_cache(maxsize=1)
 def _load_manual() -> dict[str, tuple[str, str]]:
-    path = HOME / "docs" / "settings.md"
+    path = HOME / "docs/reference/settings.md"
     return dict(parse_manual(path.read_text(encoding="utf-8"))) if path.is_file() else {}
 
 

@@ -429,7 +429,7 @@ def _routes(word: str) -> None:
 
 @_subcommand_of(remote, click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"])))
 def _completion(shell: str) -> None:
-    """Print the shell completion; `docs/command-line.md` says where it goes."""
+    """Print the shell completion; `docs/reference/command-line.md` says where it goes."""
     completion = get_completion_class(shell)
     assert completion is not None
     click.echo(completion(remote, {}, "rs3gw", COMPLETION_VARIABLE).source())

@@ -38,7 +38,9 @@ def check_unknown_settings(app_configs: Any, **_: Any) -> list[CheckMessage]:
     return [
         Warning(
             f"{name} is not a setting of this release, and has no effect.",
-            hint=f"Did you mean {likely}?" if likely else "docs/settings.md names all settings.",
+            hint=f"Did you mean {likely}?"
+            if likely
+            else "docs/reference/settings.md names all settings.",
             id="server.W002",
         )
         for name, likely in env.unknown_variables().items()

@@ -99,7 +99,7 @@ def install() -> None:
         if any(place.is_relative_to(home) for home in HOMES):
             raise CannotInstall(
                 f"Services cannot read {place}, which holds this rs3gw or its Python. Install it "
-                "for all users (docs/install.md), and run `rs3gw systemd --install` from there."
+                "for all users (docs/guide/install.md), and run the command from there."
             )
     _make_user()
     _make_folder(DATA_DIR, 0o700, owner=USER)

@@ -94,7 +94,7 @@ def _medians(measurements, value_of):
 
 
 def publish(facts, measurements, costs, *, is_written):
-    """Print the tables, and write them into docs/benchmarks.md and the README when asked to."""
+    """Print the tables, and write them into benchmarks.md and the README when asked to."""
     rates = _medians(measurements, lambda one: one.rate)
     figures = {name: found | costs[name] for name, found in rates.items()}
     times = _medians(measurements, lambda one: sum(one.node_ms))

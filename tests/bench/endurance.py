@@ -38,7 +38,9 @@ def _usage(node, answered):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--requests", type=int, default=864_000)
-    parser.add_argument("--write-docs", action="store_true", help="write docs/benchmarks.md")
+    parser.add_argument(
+        "--write-docs", action="store_true", help="write docs/reference/benchmarks.md"
+    )
     options = parser.parse_args()
     with contextlib.closing(Node()) as node:
         answered, rows = 0, [_usage(node, 0)]

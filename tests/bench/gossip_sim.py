@@ -2,7 +2,7 @@
 
 The decisions are those of production (`cluster.core`); only the network is pretended, with messages
 that are lost by chance. Every figure follows from the seed. Writes its section of
-docs/benchmarks.md.
+docs/reference/benchmarks.md.
 """
 
 import argparse
@@ -248,7 +248,7 @@ def main():
 
 
 def write(rows, wrong, seconds):
-    """Write the section of docs/benchmarks.md."""
+    """Write the section of docs/reference/benchmarks.md."""
     spread = report.table(
         ["Nodes", "Rounds until all know", "without seeds", "Bytes a node and round", "in quiet"],
         [

@@ -2,7 +2,7 @@
 
 Makes a database with ten thousand buckets, a million objects, a hundred thousand waiting changes
 and two hundred links with a month of history, and asks for the page as a browser does. Writes the
-section of docs/benchmarks.md when told so.
+section of docs/reference/benchmarks.md when told so.
 """
 
 import argparse

@@ -220,12 +220,14 @@ def _knows(members):
 
 
 def main():
-    """Measure, print, and write the section of docs/benchmarks.md when asked to."""
+    """Measure, print, and write the section of docs/reference/benchmarks.md when asked to."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--events", type=int, default=20_000, help="small events that wait")
     parser.add_argument("--gigabytes", type=float, default=0.5, help="of large objects that wait")
     parser.add_argument("--samples", type=int, default=400, help="PUTs of each kind for latencies")
-    parser.add_argument("--write-docs", action="store_true", help="write docs/benchmarks.md")
+    parser.add_argument(
+        "--write-docs", action="store_true", help="write docs/reference/benchmarks.md"
+    )
     options = parser.parse_args()
     large_objects = math.ceil(options.gigabytes * 1e9 / LARGE_BYTES)
     needed_bytes = 2 * large_objects * LARGE_BYTES + SPARE_BYTES

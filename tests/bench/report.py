@@ -1,4 +1,4 @@
-"""What the benchmarks found, as tables of docs/benchmarks.md."""
+"""What the benchmarks found, as tables of docs/reference/benchmarks.md."""
 
 import argparse
 import os
@@ -11,13 +11,13 @@ from pathlib import Path
 
 from tests.chaos.report import write_table
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "benchmarks.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/benchmarks.md"
 SYNC_SECONDS = 1.0
 APPEND_BYTES = 4096
 
 
 def publish(name, text, is_written):
-    """Print a section, and write it between its markers in docs/benchmarks.md when asked to."""
+    """Print a section, and write it between its markers in benchmarks.md when asked to."""
     sys.stdout.write(f"{text}\n\n")
     sys.stdout.flush()
     if is_written:

@@ -93,14 +93,16 @@ def profile(seconds):
 
 
 def main():
-    """Measure, print, and write the sections of docs/benchmarks.md when asked to."""
+    """Measure, print, and write the sections of docs/reference/benchmarks.md when asked to."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     usual = ",".join(name for name in PEERS if name != "0.1.0")
     parser.add_argument("--peers", default=usual, help=f"of {', '.join(PEERS)}")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=1.5, help="for each kind of request")
     parser.add_argument("--keys", type=int, default=1_000_000, help="keys of the large bucket")
-    parser.add_argument("--write-docs", action="store_true", help="write docs/benchmarks.md")
+    parser.add_argument(
+        "--write-docs", action="store_true", help="write docs/reference/benchmarks.md"
+    )
     parser.add_argument("--profile", action="store_true", help="profile a node instead")
     options = parser.parse_args()
     names = [name for name in options.peers.split(",") if name]

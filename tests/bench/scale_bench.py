@@ -141,10 +141,12 @@ def idle_table(found):
 
 
 def main():
-    """Measure, print, and write the section of docs/benchmarks.md when asked to."""
+    """Measure, print, and write the section of docs/reference/benchmarks.md when asked to."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--objects", type=int, default=max(SIZES), help="of the largest index")
-    parser.add_argument("--write-docs", action="store_true", help="write docs/benchmarks.md")
+    parser.add_argument(
+        "--write-docs", action="store_true", help="write docs/reference/benchmarks.md"
+    )
     options = parser.parse_args()
     facts = report.facts()
     sizes = [*(size for size in SIZES if size < options.objects), options.objects]

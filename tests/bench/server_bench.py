@@ -100,10 +100,12 @@ def _wait(port):
 
 
 def main():
-    """Measure both servers, turn about, and write the section of docs/benchmarks.md when asked."""
+    """Measure both servers, turn about, and write the section of benchmarks.md when asked."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--write-docs", action="store_true", help="write docs/benchmarks.md")
+    parser.add_argument(
+        "--write-docs", action="store_true", help="write docs/reference/benchmarks.md"
+    )
     options = parser.parse_args()
     ours_port, granian_port = free_port(), free_port()
     ours = multiprocessing.get_context("spawn").Process(target=serve_ours, args=(ours_port,))

@@ -2,7 +2,7 @@
 
 Lanes in processes of their own send over one link, through the code that replication uses, and
 share its limit through a private Redis. What arrives at the other end of their connections is
-counted; one of them writes objects to an S3 endpoint. Writes the section of docs/benchmarks.md.
+counted; one of them writes objects to an S3 endpoint. Writes the section of benchmarks.md.
 """
 
 import argparse

@@ -165,7 +165,9 @@ def parse(arguments):
     parser.add_argument("--tls", action="store_true", help="only one node, over TLS")
     parser.add_argument("--plain", action="store_true", help="only one node, over plain HTTP")
     parser.add_argument("--region", action="store_true", help="only three nodes behind a proxy")
-    parser.add_argument("--write-docs", action="store_true", help="write docs/s3-clients.md")
+    parser.add_argument(
+        "--write-docs", action="store_true", help="write docs/reference/s3-clients.md"
+    )
     parser.add_argument("--verbose", action="store_true", help="show tracebacks and server log")
     options = parser.parse_args(arguments)
     known = [entry.name for entry in ROSTER]

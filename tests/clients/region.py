@@ -16,7 +16,7 @@ JOIN_SECONDS = 90
 
 
 class RoundRobin(Proxy):
-    """The HAProxy file of docs/proxy.md with a third node, and without sticking to any."""
+    """The HAProxy file of docs/guide/proxy.md with a third node, and without sticking to any."""
 
     def read(self, name):
         text, count = re.subn(r"(?m)^( +balance) .*", r"\1 roundrobin", super().read(name))
@@ -27,7 +27,7 @@ class RoundRobin(Proxy):
 class Region:
     """A context manager that clients use like a `Node`.
 
-    Its nodes have only the settings of docs/add-a-node.md and docs/proxy.md, besides addresses
+    Its nodes have only the settings of add-a-node.md and proxy.md, besides addresses
     and secrets. Add none: what users get by default is what this tests.
     """
 

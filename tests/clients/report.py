@@ -6,8 +6,8 @@ from tests.clients.step_names import STEP_NAMES
 
 ROOT = Path(__file__).resolve().parents[2]
 TEMPLATE = Path(__file__).with_name("page.md")
-DOCUMENT = ROOT / "docs" / "s3-clients.md"
-OUT_OF_DATE = "docs/s3-clients.md is out of date: `make s3-clients` rewrites it"
+DOCUMENT = ROOT / "docs/reference/s3-clients.md"
+OUT_OF_DATE = "docs/reference/s3-clients.md is out of date: `make s3-clients` rewrites it"
 
 
 def _one_line(text, limit=160):
@@ -81,7 +81,7 @@ def _remarks(results):
 
 
 def document(results):
-    """Return the whole of docs/s3-clients.md."""
+    """Return the whole of docs/reference/s3-clients.md."""
     names = list(dict.fromkeys(each.name for each in results))
     versions = {each.name: each.version or "-" for each in results}
     rows = [

@@ -1,4 +1,4 @@
-# More settings than the example of docs/terraform.md has. Its provider stands before this.
+# More settings than the example of docs/reference/terraform.md has. Its provider stands before this.
 locals { names = toset(["one", "two"]) }
 
 resource "aws_s3_bucket" "b" {

@@ -1,4 +1,4 @@
-"""Every client behaves against real nodes as docs/s3-clients.md documents."""
+"""Every client behaves against real nodes as docs/reference/s3-clients.md documents."""
 
 import pytest
 

@@ -1,6 +1,6 @@
 """The AWS provider against a real node: what is applied reads back without a difference.
 
-The example of docs/terraform.md is applied, then `terraform.tf` with more settings, between regions
+The example of terraform.md is applied, then `terraform.tf` with more settings, between regions
 that are paired.
 """
 
@@ -40,7 +40,7 @@ def cluster():
 
 def configuration(name):
     """Return the example of the page, or its provider with the resources of terraform.tf."""
-    [example] = EXAMPLE.findall((ROOT / "docs/terraform.md").read_text(encoding="utf-8"))
+    [example] = EXAMPLE.findall((ROOT / "docs/reference/terraform.md").read_text(encoding="utf-8"))
     if name == "example":
         return example
     provider = example[: example.index('resource "')]

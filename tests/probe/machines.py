@@ -1,4 +1,4 @@
-"""Runs the commands of docs/two-sites.md as they are printed there, on two pretended machines."""
+"""Runs the commands of two-sites.md as they are printed there, on two pretended machines."""
 
 import os
 import re
@@ -26,7 +26,7 @@ from tests.probe.cluster import (
 from tests.probe.demo import user_environment
 from tests.servers import scratch_directory
 
-PAGE = ROOT / "docs" / "two-sites.md"
+PAGE = ROOT / "docs/guide/two-sites.md"
 HOSTS = {"us-east-1": "10.0.0.5", "eu-west-1": "10.1.0.5"}
 START_SECONDS = 90
 COMMAND_SECONDS = 400

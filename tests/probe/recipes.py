@@ -1,4 +1,4 @@
-"""Runs the recipes of docs/one-address.md as they are printed there, on this machine."""
+"""Runs the recipes of docs/reference/one-address.md as they are printed there, on this machine."""
 
 import re
 import socket
@@ -12,7 +12,7 @@ from tests.probe.proxies import DOMAIN, Proxy
 from tests.programs import program
 from tests.servers import ENDS_WITH_US, free_port
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "one-address.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/one-address.md"
 FILES = dict(re.findall(r"```\w+\n[#;] (/etc/\S+)\n(.*?)```", PAGE.read_text(), re.DOTALL))
 
 

@@ -1,4 +1,4 @@
-"""`rs3gw backup open` brings back deleted objects, as docs/backup.md says."""
+"""`rs3gw backup open` brings back deleted objects, as docs/reference/backup.md says."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The order in which the proxies of docs/one-address.md choose between two pretended sites."""
+"""The order in which the proxies of one-address.md choose between two pretended sites."""
 
 import threading
 from contextlib import contextmanager

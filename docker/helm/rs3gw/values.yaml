@@ -1,4 +1,4 @@
-# A region of rs3gw. docs/kubernetes.md says how to install, upgrade and remove it.
+# A region of rs3gw. docs/reference/kubernetes.md says how to install, upgrade and remove it.
 
 image:
   repository: rs3gw
@@ -15,7 +15,7 @@ buckets: []
 # Who has a write before the client is answered: async (this node), quorum (a majority), sync (all).
 replicationMode: quorum
 
-# Any other setting of docs/settings.md, such as RS3GW_REPLICATION_FACTOR: 3
+# Any other setting of docs/reference/settings.md, such as RS3GW_REPLICATION_FACTOR: 3
 settings:
   # Without this or a limit of the pod, a node starts one for each core of its machine.
   RS3GW_WEB_PROCESSES: 4
@@ -34,7 +34,7 @@ storage:
   # The cluster's default when empty.
   className: ""
 
-# More volumes for each node, for objects above 16 KiB (docs/disks.md). Kubernetes lets you set them only at the installation.
+# More volumes for each node, for objects above 16 KiB (docs/reference/disks.md). Kubernetes lets you set them only at the installation.
 disks:
   count: 0
   size: 1Ti

@@ -39,7 +39,7 @@ _OF_KEYS = "v.id IN (SELECT id FROM storage_objectversion WHERE bucket_id = %s A
 
 @dataclass(frozen=True, slots=True)
 class IndexQuery:
-    """A query about the index; `docs/wire-protocol.md` describes the fields."""
+    """A query about the index; `docs/internals/wire-protocol.md` describes the fields."""
 
     through: int
     bucket: str = ""

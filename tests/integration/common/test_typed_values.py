@@ -252,7 +252,7 @@ def test_every_setting_with_a_unit_uses_its_parser():
 
 
 def test_documented_value_formats_parse_as_described():
-    page = (Path(__file__).parents[3] / "docs" / "values.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[3] / "docs/reference/values.md").read_text(encoding="utf-8")
     fields = {
         "size": ("bytes", int),
         "rate": ("bytes_per_second", int),

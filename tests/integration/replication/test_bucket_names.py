@@ -1,7 +1,7 @@
 """Everything that stores a bucket's name has a line in "When a bucket is deleted" in the manual.
 
 A name outlives its bucket, and another account may take it. If a test here fails, decide what
-happens to the new field or register then, test it, and add it here and to docs/buckets.md.
+happens to the new field or register then, test it, and add it here and to buckets.md.
 """
 
 import re
@@ -11,7 +11,7 @@ from django.apps import apps
 
 from replication.log import registers
 
-MANUAL = Path(__file__).parents[3] / "docs" / "buckets.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/buckets.md"
 # Words in the first column of the manual's table, with the fields and register scopes that they
 # stand for.
 HOLDERS = {

@@ -12,7 +12,7 @@ from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.model import ANONYMOUS, RESTRICTING_KEYS, Principal, identity_context
 from rs3gw.s3.core.policies.request_facts import RequestFacts
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "condition-keys.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs/reference/condition-keys.md"
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 
 

@@ -36,7 +36,7 @@ def body_in(layout, mode=QUORUM, asked="", stored=""):
 
 
 def test_promise_is_what_the_manual_says():
-    page = (Path(__file__).parents[4] / "docs" / "reliability.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/reference/reliability.md").read_text()
     rows = re.findall(r"\| `(\w+)`" + r" \| (\d)" * 4, page)
     assert ("quorum", "5", "3", "2", "2") in rows
     for mode, nodes, factor, keeps_data, keeps_writing in rows:

@@ -79,4 +79,4 @@ def test_failure_explanation_omits_exception_text():
 
 @pytest.mark.parametrize("cause", Cause)
 def test_each_failure_cause_is_documented(cause):
-    assert f"| `{cause}` |" in (ROOT / "docs" / "console.md").read_text(encoding="utf-8")
+    assert f"| `{cause}` |" in (ROOT / "docs/reference/console.md").read_text(encoding="utf-8")

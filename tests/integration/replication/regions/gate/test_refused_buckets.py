@@ -33,7 +33,7 @@ from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry
 from tests.integration.replication.regions.region_pair import EAST, WEST, put, texts
 
-MANUAL = Path(__file__).parents[5] / "docs" / "connect-a-region.md"
+MANUAL = Path(__file__).parents[5] / "docs/reference/connect-a-region.md"
 
 
 @pytest.fixture
