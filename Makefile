@@ -115,6 +115,9 @@ soak: setup apt ## run load for MINUTES=20 with one fault a minute (or FAULTS=no
 
 ##@ Write pages and pictures of docs/
 
+docs: setup ## the tables of the manual that come from the code
+	@$(LINT_ENV) $(BIN)/python -m tests.docs
+
 s3-clients: all-clients ## all S3 clients over HTTP and TLS, and against three nodes; writes docs/reference/s3-clients.md
 	$(BIN)/python -m tests.clients.matrix --write-docs
 
