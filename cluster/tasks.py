@@ -7,6 +7,7 @@ from django.conf import settings
 from cluster.services import heartbeat_and_gossip
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
+from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
 
 _rng = random.Random()
 
@@ -17,9 +18,10 @@ _rng = random.Random()
     queue=Queue.PULSE,
     hangs_after_seconds=60,
 )
-def heartbeat(**_: object) -> None:
+def heartbeat(**_: object) -> NextRun:
     """Send heartbeats to the other nodes, and detect failed ones."""
     heartbeat_and_gossip.heartbeat_tick(clock.monotonic())
+    return AGAIN
 
 
 @background_task(
@@ -30,6 +32,7 @@ def heartbeat(**_: object) -> None:
     # There it only asks the members whether they confirm this node.
     runs_unconfirmed=True,
 )
-def gossip(**_: object) -> None:
+def gossip(**_: object) -> NextRun:
     """Exchange the list of members with other nodes."""
     heartbeat_and_gossip.gossip_tick(clock.monotonic(), _rng)
+    return AGAIN

@@ -18,9 +18,9 @@ from replication.repair.anti_entropy import comparison_jobs, index_sums, missing
 from replication.repair.healing import disk_jobs, healing_jobs
 from replication.repair.healing.healing_jobs import heal_round, scrub_round
 from rs3gw.common import clock
-from rs3gw.common.background_tasks import idle
+from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.disks import disk_list
@@ -36,16 +36,18 @@ def _start_relay(**_: object) -> None:
 
 # A second copy takes a lane over when the first one hangs and its lease has expired.
 @background_task(TASK_DRAIN_LANE, queue=Queue.REPLICATE, copies_max=2)
-def drain_lane(*, lane_id: int, **_: object) -> None:
+def drain_lane(*, lane_id: int, **_: object) -> NextRun:
     """Send the waiting changes of a lane to its node or region."""
     drain.drain(lane_id, linger=True)
+    return IDLE
 
 
 @background_task(TASK_CARRY, queue=Queue.CARRY, hangs_after_seconds=6 * 3600)
-def send_stream(*, lane_id: int, stream: str, **_: object) -> None:
+def send_stream(*, lane_id: int, stream: str, **_: object) -> NextRun:
     """Send large objects, and changes that a bandwidth limit delays."""
     if large_transfers.send_stream(lane_id, stream):
         large_transfers.wake_streams([(lane_id, stream)])
+    return IDLE
 
 
 @background_task(
@@ -54,12 +56,12 @@ def send_stream(*, lane_id: int, stream: str, **_: object) -> None:
     queue=Queue.REPLICATE,
     hangs_after_seconds=60,
 )
-def sweep(**_: object) -> bool:
+def sweep(**_: object) -> NextRun:
     """Start to send waiting changes and notifications, and apply postponed changes."""
     has_work = run_steps(
         _update_lanes, notification_hooks.wake, clock_skew_retries.release_due, _start_lanes
     )
-    return not any(has_work)
+    return AGAIN if any(has_work) else IDLE
 
 
 def _update_lanes() -> None:
@@ -85,7 +87,7 @@ def _start_lanes() -> bool:
 
 
 @background_task("replication.tasks.trim_log", Every(TRIM_SECONDS, "trim-log"))
-def trim_log(**_: object) -> Idle | None:
+def trim_log(**_: object) -> NextRun:
     """Give up destinations that are too far behind, and delete delivered changes from the log."""
     before = clock.utcnow() - timedelta(seconds=settings.RS3GW_EVENT_RETENTION_SECONDS)
     run_steps(
@@ -93,19 +95,19 @@ def trim_log(**_: object) -> Idle | None:
         lambda: log_and_tombstone_cleanup.trim_log(before=before),
     )
     if log_and_tombstone_cleanup.has_backlog():
-        return None
-    return idle.until_cleanup(settings.RS3GW_EVENT_RETENTION_SECONDS)
+        return AGAIN
+    return next_run.for_cleanup(settings.RS3GW_EVENT_RETENTION_SECONDS)
 
 
 @background_task("replication.tasks.rejoin", Every(TRIM_SECONDS, "rejoin"))
-def rejoin(**_: object) -> bool:
+def rejoin(**_: object) -> NextRun:
     """Join the region again if this node was evicted."""
     eviction.rejoin()
-    return not member_progress.is_rejoining()
+    return AGAIN if member_progress.is_rejoining() else IDLE
 
 
 @background_task("replication.tasks.finish_uploads", Every(TRIM_SECONDS, "finish-uploads"))
-def finish_uploads(**_: object) -> Idle:
+def finish_uploads(**_: object) -> NextRun:
     """Replicate completed multipart uploads, and delete those that ended on another node."""
     run_steps(multipart_uploads.replicate_completed_uploads, multipart_uploads.delete_stale_uploads)
     return multipart_uploads.next_work()
@@ -114,10 +116,10 @@ def finish_uploads(**_: object) -> Idle:
 @background_task(
     "replication.tasks.close_gaps", Every(settings.RS3GW_GAP_CHECK_SECONDS, "close-gaps")
 )
-def close_gaps(**_: object) -> bool:
+def close_gaps(**_: object) -> NextRun:
     """Fetch changes that a failed node sent to other nodes but not to this one."""
     missing_events.close_gaps()
-    return not missing_events.may_have_gaps()
+    return AGAIN if missing_events.may_have_gaps() else IDLE
 
 
 @background_task(
@@ -126,7 +128,7 @@ def close_gaps(**_: object) -> bool:
     Every(settings.RS3GW_COMPARE_INTERVAL_SECONDS, "compare", {"by_schedule": True}, is_check=True),
     hangs_after_seconds=6 * 3600,
 )
-def compare(*, by_schedule: bool = False, **_: object) -> bool:
+def compare(*, by_schedule: bool = False, **_: object) -> NextRun:
     """Compare this node's index with those of other nodes, and repair differences.
 
     Args:
@@ -134,31 +136,32 @@ def compare(*, by_schedule: bool = False, **_: object) -> bool:
     """
     if by_schedule:
         comparison_jobs.start_scheduled(random.Random())
-        return False
+        return AGAIN
     comparison_jobs.run_open_jobs()
-    return not comparison_jobs.open_comparisons().exists()
+    return AGAIN if comparison_jobs.open_comparisons().exists() else IDLE
 
 
 @background_task("replication.tasks.sum_index", Every(10.0, "sum-index"), runs_unconfirmed=True)
-def sum_index(**_: object) -> bool:
+def sum_index(**_: object) -> NextRun:
     """Update the checksums of the index that comparisons use."""
-    return index_sums.update()
+    are_current = index_sums.update()
+    return IDLE if are_current else AGAIN
 
 
 @background_task("replication.tasks.forget", Every(TRIM_SECONDS, "forget"))
-def delete_old_tombstones(**_: object) -> Idle | None:
+def delete_old_tombstones(**_: object) -> NextRun:
     """Give hidden buckets their names back, and remove old records of deletes."""
     run_steps(bucket_state.restore_bucket_names, log_and_tombstone_cleanup.purge_tombstones)
     if log_and_tombstone_cleanup.is_tombstone_scan_open():
-        return None
-    return idle.until_cleanup(settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS)
+        return AGAIN
+    return next_run.for_cleanup(settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS)
 
 
 @background_task("replication.tasks.tidy", Every(10 * TRIM_SECONDS, "tidy"))
-def delete_obsolete_rows(**_: object) -> Idle:
+def delete_obsolete_rows(**_: object) -> NextRun:
     """Remove obsolete rows of deleted buckets, former nodes and old deliveries."""
     log_and_tombstone_cleanup.purge_obsolete_rows()
-    return idle.until_cleanup(
+    return next_run.for_cleanup(
         settings.RS3GW_TOMBSTONE_MIN_AGE_SECONDS, settings.RS3GW_EVENT_RETENTION_SECONDS
     )
 
@@ -166,26 +169,26 @@ def delete_obsolete_rows(**_: object) -> Idle:
 @background_task(
     TASK_HEAL, Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "heal"), hangs_after_seconds=3600
 )
-def heal(**_: object) -> Idle | None:
+def heal(**_: object) -> NextRun:
     """Fetch missing copies of objects, and move misplaced ones."""
     if heal_round():
         heal.apply_async(
             countdown=HEAL_PAUSE_SECONDS, expires=settings.RS3GW_HEAL_INTERVAL_SECONDS + 30
         )
-        return None
+        return AGAIN
     return healing_jobs.next_healing()
 
 
 @background_task(
     "replication.tasks.run_disk_jobs", Every(2.0, "run-disk-jobs"), hangs_after_seconds=3600
 )
-def run_disk_jobs(**_: object) -> bool:
+def run_disk_jobs(**_: object) -> NextRun:
     """Copy again what a failed disk had, and move objects between disks."""
     disks = disk_list.all_disks()
     if disks:
         # The list of disks changes without a commit.
         _run_disk_round(tuple((d.id, d.use, d.state, d.has_marker, d.since_ms) for d in disks))
-    return not disks
+    return AGAIN if disks else IDLE
 
 
 def _disk_round(_states: object) -> bool:
@@ -201,7 +204,7 @@ _run_disk_round = cached_while_quiet(_disk_round, is_lasting=bool)
     Every(settings.RS3GW_HEAL_INTERVAL_SECONDS, "scrub"),
     hangs_after_seconds=3600,
 )
-def scrub(**_: object) -> Idle:
+def scrub(**_: object) -> NextRun:
     """Check stored data for damage, and continue to move objects between storage classes."""
     scrub_round()
     return healing_jobs.next_scrub()

@@ -11,13 +11,14 @@ from replication.models import ClockReading, ReplicationEventRecord
 from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.common import clock, hlc
 from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.storage import blobs, commit, redating
 
 
 @background_task("replication.clocks.tasks.check_clock", Every(5.0, "check-clock"))
-def check_clock(**_: object) -> bool:
+def check_clock(**_: object) -> NextRun:
     """Correct the times that a clock stored while it was ahead, once it is known to be right."""
-    return clock_recovery.recover() and _finish_correction()
+    return IDLE if clock_recovery.recover() and _finish_correction() else AGAIN
 
 
 def _finish_correction() -> bool:

@@ -11,9 +11,9 @@ from replication.regions.copying import job_scheduler, resending, unchanged_copi
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
 from replication.regions.sync_status import canaries, region_statements, region_watch, topology
-from rs3gw.common.background_tasks import idle
+from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 
 JOB_EXPIRES_SECONDS = 30.0
@@ -22,13 +22,13 @@ JOB_EXPIRES_SECONDS = 30.0
 @background_task(
     "replication.tasks.work_on_jobs", Every(5.0, "work-on-jobs"), hangs_after_seconds=3600
 )
-def work_on_jobs(**_: object) -> Idle | None:
+def work_on_jobs(**_: object) -> NextRun:
     """Continue jobs such as copies and imports, and apply decisions about held deletes."""
     if not job_scheduler.has_work():
-        return Idle()
+        return IDLE
     if job_scheduler.run_job_round():
         work_on_jobs.apply_async(expires=JOB_EXPIRES_SECONDS)
-        return None
+        return AGAIN
     return job_scheduler.next_work()
 
 
@@ -36,31 +36,35 @@ def work_on_jobs(**_: object) -> Idle | None:
     "replication.tasks.confirm_comparisons",
     Every(settings.RS3GW_COMPARE_INTERVAL_SECONDS / 3, "confirm-comparisons", is_check=True),
 )
-def confirm_comparisons(**_: object) -> None:
+def confirm_comparisons(**_: object) -> NextRun:
     """Check whether this region or a paired one has changed since they were compared."""
     unchanged_copies.confirm_comparisons()
+    return AGAIN
 
 
 @background_task("replication.tasks.fetch_statements", Every(5.0, "fetch-statements"))
-def fetch_statements(**_: object) -> bool:
+def fetch_statements(**_: object) -> NextRun:
     """Ask paired regions whether they still have their copies, and can read them."""
     if not region_watch.contacts():
-        return True
-    return job_scheduler.is_assigned_to_this_node("receipts") and not region_statements.refresh()
+        return IDLE
+    if not job_scheduler.is_assigned_to_this_node("receipts"):
+        return AGAIN
+    return AGAIN if region_statements.refresh() else IDLE
 
 
 @background_task("replication.tasks.retry_refused_buckets", Every(5.0, "retry-refused-buckets"))
-def retry_refused_buckets(**_: object) -> bool:
+def retry_refused_buckets(**_: object) -> NextRun:
     """Ask other regions whether they now accept the buckets that they refused."""
-    return not resending.recheck_refused_buckets()
+    return AGAIN if resending.recheck_refused_buckets() else IDLE
 
 
 @background_task(
     "replication.tasks.send_canaries", Every(settings.RS3GW_CANARY_INTERVAL_SECONDS, "canaries")
 )
-def send_canaries(**_: object) -> None:
+def send_canaries(**_: object) -> NextRun:
     """Send test changes that measure the delay to other regions."""
     canaries.send_canaries(is_scheduled=True)
+    return AGAIN
 
 
 @background_task(
@@ -69,67 +73,69 @@ def send_canaries(**_: object) -> None:
     queue=Queue.PULSE,
     hangs_after_seconds=60,
 )
-def watch_regions(**_: object) -> bool:
+def watch_regions(**_: object) -> NextRun:
     """Check that each paired region answers, and that it reaches this one."""
-    return not region_watch.probe_regions()
+    return AGAIN if region_watch.probe_regions() else IDLE
 
 
 @background_task(
     "replication.tasks.follow_region_members",
     Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "follow-region-members"),
 )
-def follow_region_members(**_: object) -> bool:
+def follow_region_members(**_: object) -> NextRun:
     """Learn the addresses of the nodes of paired regions, and tell them those of this region."""
-    return not member_exchange.follow_regions()
+    return AGAIN if member_exchange.follow_regions() else IDLE
 
 
 @background_task(
     "replication.tasks.recheck_links",
     Every(settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS, "recheck-links"),
 )
-def recheck_links(**_: object) -> bool:
+def recheck_links(**_: object) -> NextRun:
     """Repeat failed canaries and reports of trouble, so that their warnings end soon."""
-    return not any(run_steps(canaries.resend_failed_canaries, topology.refresh_if_link_unhealthy))
+    has_work = run_steps(canaries.resend_failed_canaries, topology.refresh_if_link_unhealthy)
+    return AGAIN if any(has_work) else IDLE
 
 
 # Three times a minute: the first run of each minute saves the sample.
 @background_task("replication.tasks.take_history", Every(20.0, "take-history"))
-def sample_links(**_: object) -> None:
+def sample_links(**_: object) -> NextRun:
     """Record the lag and rate of each link, and fetch the reports of other regions."""
     if link_samples.write_samples():
         topology.refresh_link_reports()
+    return AGAIN
 
 
 @background_task("replication.tasks.look_again", Every(15.0, "look-again"))
-def recheck_unconfirmed_keys(**_: object) -> bool:
+def recheck_unconfirmed_keys(**_: object) -> NextRun:
     """Update keys at S3 regions that were sent while too few nodes answered."""
     if has_keys := UnconfirmedKey.objects.exists():
         # Imported here because the S3 client library is large.
         from replication.regions.s3_endpoints import key_rechecks
 
         key_rechecks.recheck_due_keys()
-    return not has_keys
+    return AGAIN if has_keys else IDLE
 
 
 @background_task(
     "rs3gw.console.tasks.end_pauses", Every(10.0, "end-pauses"), hangs_after_seconds=60
 )
-def end_pauses(**_: object) -> Idle:
+def end_pauses(**_: object) -> NextRun:
     """Resume replication when a timed pause has ended."""
     region_pauses.end_expired()
     ends = [pause.until for pause in region_pauses.current_pauses().values() if pause.until]
-    return idle.until(min(ends, default=None))
+    return next_run.at(min(ends, default=None))
 
 
 @background_task(
     "replication.tasks.share_grants", Every(10.0, "share-grants"), hangs_after_seconds=60
 )
-def share_grants(**_: object) -> bool:
+def share_grants(**_: object) -> NextRun:
     """Withdraw duplicate claims of buckets, and send changed grants to the other nodes."""
     _withdrawn, are_all_sent = run_steps(
         late_claims.withdraw_late_claims, grant_rows.publish_unsent
     )
-    return bool(are_all_sent)
+    return IDLE if are_all_sent else AGAIN
 
 
 @background_task(
@@ -137,6 +143,7 @@ def share_grants(**_: object) -> bool:
     Every(60.0, "fetch-conflict-bodies"),
     hangs_after_seconds=3600,
 )
-def fetch_conflict_bodies(**_: object) -> bool:
+def fetch_conflict_bodies(**_: object) -> NextRun:
     """Fetch the data of replaced writes whose conflict waits for a decision."""
-    return kept_bodies.fetch_missing()
+    are_all_here = kept_bodies.fetch_missing()
+    return IDLE if are_all_here else AGAIN

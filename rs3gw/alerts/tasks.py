@@ -12,6 +12,7 @@ from rs3gw.alerts.models import AlertChannel
 from rs3gw.common import clock, identity
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import Rs3gwError
@@ -31,9 +32,10 @@ def _rules_channels_and_alerts() -> tuple[list[Rule], list[AlertChannel], list[A
     Every(15.0, "watch-for-alerts"),
     hangs_after_seconds=WATCH_HANGS_AFTER_SECONDS,
 )
-def watch(**_: object) -> None:
+def watch(**_: object) -> NextRun:
     """Evaluate the alert rules, and share this node's mail server with the other nodes."""
     run_steps(_measure_and_evaluate, _share_mail_server)
+    return AGAIN
 
 
 def _measure_and_evaluate() -> None:
@@ -72,9 +74,10 @@ def _evaluate(values: Mapping[Key, float]) -> None:
 
 
 @background_task("rs3gw.alerts.tasks.send", Every(15.0, "send-alerts"))
-def send(**_: object) -> None:
+def send(**_: object) -> NextRun:
     """Send waiting alerts to their channels."""
     run_steps(_evaluate_if_measuring_hangs, lambda: alert_delivery.send_pending(clock.now()))
+    return AGAIN
 
 
 def _evaluate_if_measuring_hangs() -> None:

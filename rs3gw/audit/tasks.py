@@ -10,24 +10,20 @@ from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.audit.services import are_chain_ends_intact, ends_code, key_of
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 
 BATCH_ROWS = 2000
 
 
 @background_task("rs3gw.audit.tasks.trim", Every(3600.0, "trim-audit-log", is_check=True))
-def trim() -> int:
-    """Delete entries of the audit log that are older than RS3GW_AUDIT_RETENTION.
-
-    Returns:
-        The number of deleted entries.
-    """
+def trim() -> NextRun:
+    """Delete entries of the audit log that are older than RS3GW_AUDIT_RETENTION."""
     if not settings.RS3GW_AUDIT_RETENTION_SECONDS:
-        return 0
+        return IDLE
     before = clock.utcnow() - timedelta(seconds=settings.RS3GW_AUDIT_RETENTION_SECONDS)
-    deleted = 0
-    while count := _trim_oldest(before):
-        deleted += count
-    return deleted
+    while _trim_oldest(before):
+        pass
+    return AGAIN
 
 
 def _trim_oldest(before: datetime) -> int:

@@ -5,6 +5,7 @@ from django.conf import settings
 from replication.jobs import turns
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.notifications import capture
@@ -20,9 +21,10 @@ from rs3gw.usage import spool
     Every(settings.RS3GW_LIFECYCLE_INTERVAL_SECONDS, "expire-objects", is_check=True),
     hangs_after_seconds=3600,
 )
-def expire_objects(**_: object) -> None:
+def expire_objects(**_: object) -> NextRun:
     """Apply lifecycle rules: delete expired objects, then move others to storage classes."""
     run_steps(_delete_expired, _start_transitions)
+    return AGAIN
 
 
 def _delete_expired() -> None:
@@ -47,7 +49,8 @@ def _start_transitions() -> None:
 
 
 @background_task("rs3gw.s3.tasks.deliver_access_logs", Every(60.0, "deliver-access-logs"))
-def deliver_access_logs(**_: object) -> None:
+def deliver_access_logs(**_: object) -> NextRun:
     """Write the access logs of buckets into their target buckets."""
     if spool.has_batches(spool.ACCESS_LOGS):
         traffic.deliver_logs()
+    return AGAIN

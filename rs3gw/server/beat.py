@@ -4,12 +4,11 @@ Celery beat would send each task as a message. This scheduler runs them in its o
 monotonic clock. So heartbeats continue while the broker is down, and an idle node uses half the
 processor time. `rs3gw worker` and `celery -A rs3gw beat` both use it.
 
-A task that has reported to be idle (`background_tasks.idle`) is not started until the next commit,
+A task that has reported to be idle (`next_run`) is not started until the next commit,
 or until the time that it has named.
 """
 
 import logging
-import math
 import threading
 from collections import defaultdict, deque
 from collections.abc import Mapping, Sequence
@@ -24,7 +23,7 @@ from django.conf import settings
 from rs3gw.common import check_hours, clock, commit_detection, database, live_columns, stopping
 from rs3gw.common.background_tasks import declarations, run_records, status_socket
 from rs3gw.common.background_tasks.declarations import Queue
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
 from rs3gw.common.logs import request_ids
 from rs3gw.server import background
 
@@ -92,10 +91,11 @@ class _ScheduledTask:
             run_records.record_skipped_run(self._task.name)
             return
         self._idle_mark = None
-        result = self._task(**self._arguments)
-        if result is True or isinstance(result, Idle):
-            seconds = math.inf if result is True else result.seconds
-            self._idle_until = now + min(seconds, check_hours.wait_seconds(IDLE_SECONDS_MAX))
+        # A run that was skipped has no result.
+        result: NextRun = self._task(**self._arguments) or AGAIN
+        if result.idle_seconds > 0:
+            seconds_max = check_hours.wait_seconds(IDLE_SECONDS_MAX)
+            self._idle_until = now + min(result.idle_seconds, seconds_max)
             self._idle_mark = mark
 
 

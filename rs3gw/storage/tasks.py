@@ -3,9 +3,9 @@
 from django.conf import settings
 
 from rs3gw.common import clock, disk_check
-from rs3gw.common.background_tasks import idle
+from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, background_task
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.storage import commit, conflicts, move_bodies, unused_bodies, usage, versions
 from rs3gw.storage.disks import disk_probes
@@ -18,7 +18,7 @@ MOVE_SECONDS = 60.0
     Every(300.0, "collect-bodies"),
     hangs_after_seconds=3600,
 )
-def collect_unused_blobs(**_: object) -> Idle | None:
+def collect_unused_blobs(**_: object) -> NextRun:
     """Delete data that no object uses, then move data that is in the wrong store."""
     grace_seconds = settings.RS3GW_BLOB_GRACE_SECONDS
     run_steps(
@@ -26,24 +26,24 @@ def collect_unused_blobs(**_: object) -> Idle | None:
         lambda: move_bodies.move_with_time_limit(MOVE_SECONDS),
     )
     if settings.RS3GW_BODY_ENDPOINT is not None:
-        return None
+        return AGAIN
     # Uploads that fail leave files behind without a commit.
-    return idle.until_check(grace_seconds)
+    return next_run.for_check(grace_seconds)
 
 
 @background_task(
     "rs3gw.storage.tasks.check_disks", Every(2.0, "check-disks"), runs_unconfirmed=True
 )
-def check_disks(**_: object) -> bool:
+def check_disks(**_: object) -> NextRun:
     """Check that each disk is mounted, answers and has room."""
-    return not disk_probes.check_all()
+    return AGAIN if disk_probes.check_all() else IDLE
 
 
 @background_task("rs3gw.storage.tasks.tend_conflicts", Every(10.0, "tend-conflicts"))
-def update_conflicts(**_: object) -> Idle:
+def update_conflicts(**_: object) -> NextRun:
     """Apply changed strategies to open conflicts, and delete old resolved ones."""
     run_steps(versions.apply_strategies, _delete_old_conflicts)
-    return idle.until_cleanup(settings.RS3GW_CONFLICT_RETENTION_SECONDS)
+    return next_run.for_cleanup(settings.RS3GW_CONFLICT_RETENTION_SECONDS)
 
 
 def _delete_old_conflicts() -> None:
@@ -54,19 +54,20 @@ def _delete_old_conflicts() -> None:
 @background_task(
     "rs3gw.storage.tasks.measure_buckets", Every(30.0, "measure-buckets"), runs_unconfirmed=True
 )
-def measure_buckets(**_: object) -> bool:
+def measure_buckets(**_: object) -> NextRun:
     """Count the objects and bytes of buckets."""
     usage.measure()
     # A run that leaves work has committed its progress.
-    return True
+    return IDLE
 
 
 @background_task(
     "rs3gw.storage.tasks.make_room", Every(15.0, "make-room"), hangs_after_seconds=3600
 )
-def free_disk_space(**_: object) -> None:
+def free_disk_space(**_: object) -> NextRun:
     """Free the space of deleted objects early if the disk is nearly full."""
     unused_bodies.collect_if_disk_full(now=clock.now())
+    return AGAIN
 
 
 @background_task(
@@ -74,6 +75,7 @@ def free_disk_space(**_: object) -> None:
     Every(5.0, "check-data-directory"),
     hangs_after_seconds=60,
 )
-def check_data_directory(**_: object) -> None:
+def check_data_directory(**_: object) -> NextRun:
     """Check that the data directory is there and writable, without writing to it."""
     disk_check.require_writable(settings.RS3GW_DATA_DIR)
+    return AGAIN

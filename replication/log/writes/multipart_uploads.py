@@ -38,8 +38,8 @@ from replication.log.writes import bucket_consistency
 from replication.log.writes.object_writes import Condition, commit_upload
 from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
-from rs3gw.common.background_tasks import idle
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks import next_run
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.storage import commit, multipart_parts, selectors
 from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
@@ -333,14 +333,14 @@ def record_ended(upload_id: str, outcome: str, result: Mapping[str, Any]) -> Non
         commit.run(lambda: multipart_parts.end_upload(upload_id, UploadOutcome(outcome), result))
 
 
-def next_work() -> Idle:
+def next_work() -> NextRun:
     """Return when `replicate_completed_uploads` or `delete_stale_uploads` next has work."""
     if multipart_parts.pending_outcomes(after=0, limit=1):
-        return Idle(0.0)
+        return AGAIN
     oldest = MultipartUpload.objects.aggregate(oldest=Min("initiated_at"))["oldest"]
     if oldest is None or not _other_members():
-        return Idle()
-    return idle.until_check(idle.until(oldest + STALE_AFTER).seconds)
+        return IDLE
+    return next_run.for_check(next_run.at(oldest + STALE_AFTER).idle_seconds)
 
 
 def delete_stale_uploads() -> None:

@@ -36,8 +36,8 @@ from replication.regions.copying import copy_removal, coverage, recounts, unchan
 from replication.regions.delete_guard import held_deletes
 from replication.regions.sending import region_routes
 from rs3gw.common import check_hours, clock, identity, process_state, stopping
-from rs3gw.common.background_tasks import idle
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks import next_run
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 
 logger = logging.getLogger(__name__)
@@ -103,8 +103,8 @@ def has_work() -> bool:
     )
 
 
-def next_work() -> Idle | None:
-    """Return when `run_job_round` next has work; None while anything is under way."""
+def next_work() -> NextRun:
+    """Return when `run_job_round` next has work: at once while anything is under way."""
     is_busy = (
         CopyJob.objects.filter(state=JobState.RUNNING).exists()
         or Lane.objects.filter(state=LaneState.RESYNC).exists()
@@ -112,11 +112,11 @@ def next_work() -> Idle | None:
         or BucketReplicationConfig.objects.filter(selects_since_ms__gt=clock.now_ms()).exists()
     )
     if is_busy:
-        return None
+        return AGAIN
     if recounts.due_by_region():
-        return Idle(RECOUNT_RETRY_SECONDS)
+        return NextRun(RECOUNT_RETRY_SECONDS)
     waits = [seconds for _, seconds in _next_comparisons()]
-    return idle.until_check(min(waits)) if waits else Idle()
+    return next_run.for_check(min(waits)) if waits else IDLE
 
 
 def is_assigned_to_this_node(name: str, last: str = "") -> bool:

@@ -13,9 +13,9 @@ from replication.regions.gate import deleted_buckets
 from replication.regions.kept_deletes import kept_versions, wave_registers
 from replication.regions.kept_deletes.core.waves import Action, Wave
 from rs3gw.common import clock, process_state, stopping
-from rs3gw.common.background_tasks import idle
+from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, background_task
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 
 TURN_SECONDS = 5.0
@@ -32,17 +32,16 @@ _counts: dict[str, float] = process_state.resettable({})
     Every(2.0, "work-on-kept-deletes"),
     hangs_after_seconds=3600,
 )
-def work_on_kept_deletes(**_: object) -> Idle | bool:
+def work_on_kept_deletes(**_: object) -> NextRun:
     """Count what a mirror's deletes have removed, bring it back on request, and release it."""
     deleted, waves = deleted_buckets.waiting_names(), wave_registers.rows()
     if not deleted and not waves.exists():
-        return True
+        return IDLE
     is_active = member_progress.is_active_member()
     if not is_active or not job_scheduler.is_assigned_to_this_node("kept-deletes"):
-        return True
+        return IDLE
     run_steps(*(partial(deleted_buckets.remove_copy, name) for name in deleted), _give_turns)
-    due = waves.aggregate(first=Min("work_due"))["first"]
-    return False if due and due <= clock.utcnow() else idle.until(due)
+    return next_run.at(waves.aggregate(first=Min("work_due"))["first"])
 
 
 def _give_turns() -> None:

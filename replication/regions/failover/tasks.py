@@ -2,6 +2,7 @@
 
 from replication.regions.failover import supervision
 from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
 
 
 @background_task(
@@ -9,6 +10,7 @@ from rs3gw.common.background_tasks.declarations import Every, background_task
     Every(10.0, "supervise-failover"),
     hangs_after_seconds=120,
 )
-def supervise_failover(**_: object) -> None:
+def supervise_failover(**_: object) -> NextRun:
     """Start the fail-over thread of each partner region, and clean up after drills."""
     supervision.supervise()
+    return AGAIN

@@ -13,7 +13,7 @@ from replication.regions.mirrors import (
     state_exchange,
 )
 from rs3gw.common.background_tasks.declarations import Every, background_task
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
@@ -25,15 +25,15 @@ def _is_assigned_to_this_node() -> bool:
 
 
 @background_task("replication.tasks.keep_mirror_rules", Every(2.0, "keep-mirror-rules"))
-def keep_mirror_rules(**_: object) -> Idle | bool:
+def keep_mirror_rules(**_: object) -> NextRun:
     """Give each bucket of a mirror its rule, and remove those that no mirror needs."""
     if not mirror_rules.is_pass_due():
-        return Idle(mirror_rules.seconds_until_pass())
+        return NextRun(mirror_rules.seconds_until_pass())
     if not _is_assigned_to_this_node():
-        return True
+        return IDLE
     if mirror_rules.run_batch():
         keep_mirror_rules.apply_async(expires=BATCH_EXPIRES_SECONDS)
-    return False
+    return AGAIN
 
 
 @background_task(
@@ -41,20 +41,20 @@ def keep_mirror_rules(**_: object) -> Idle | bool:
     Every(10.0, "synchronize-mirrors"),
     hangs_after_seconds=300,
 )
-def synchronize_mirrors(**_: object) -> bool:
+def synchronize_mirrors(**_: object) -> NextRun:
     """Learn of mirrors that the other region changed or ended while it was cut off."""
     if not mirror_states.read_all():
-        return True
+        return IDLE
     if _is_assigned_to_this_node():
         mirror_states.announce_standbys()
         state_exchange.synchronize_all()
-    return False
+    return AGAIN
 
 
 @background_task(
     "replication.tasks.repair_mirrors", Every(5.0, "repair-mirrors"), hangs_after_seconds=600
 )
-def repair_mirrors(**_: object) -> bool:
+def repair_mirrors(**_: object) -> NextRun:
     """Send a mirror's region again what it has lost or missed, as after a restore."""
     has_work = False
     if member_progress.is_active_member():
@@ -65,7 +65,7 @@ def repair_mirrors(**_: object) -> bool:
         except Rs3gwError as error:
             logger.debug("the mirror with %s was not repaired: %s", mirror.region, error.message)
             has_work = True
-    return not has_work
+    return AGAIN if has_work else IDLE
 
 
 def _repair(mirror: mirror_terms.Mirror) -> bool:

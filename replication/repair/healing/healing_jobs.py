@@ -19,9 +19,9 @@ from replication.repair import index_repair
 from replication.repair.core.healing_schedule import REGULAR_SCAN, LastScan, next_scan
 from replication.repair.healing import body_checks, fetch_and_rebalance, lost_body_search, scrub
 from rs3gw.common import check_hours, clock, process_state
-from rs3gw.common.background_tasks import idle
+from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Queue
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 
 CHECK_SECONDS_MAX = 10.0
@@ -109,8 +109,8 @@ def _start_scan_if_due(plan: Plan) -> None:
     start_body_scan(JobKind(kind), reason, plan)
 
 
-def next_healing() -> Idle | None:
-    """Return when `heal_round` next has work; None while a job is open or a node is down."""
+def next_healing() -> NextRun:
+    """Return when `heal_round` next has work: at once while a job is open or a node is down."""
     has_work = (
         any(not node.is_routable for node in cluster_selectors.members())
         or _open_jobs(JobKind.DRAIN, JobKind.REPAIR, *WALK_KINDS)
@@ -120,13 +120,13 @@ def next_healing() -> Idle | None:
         or index_repair.unrepaired_row_ids()
     )
     if has_work:
-        return None
+        return AGAIN
     if lost_body_search.is_needed():
-        return Idle(lost_body_search.INTERVAL_SECONDS)
+        return NextRun(lost_body_search.INTERVAL_SECONDS)
     ended_at = _last_scan().ended_at
     if ended_at is None:
-        return Idle()
-    return idle.until_check(ended_at + settings.RS3GW_AUDIT_INTERVAL_SECONDS - clock.now())
+        return IDLE
+    return next_run.for_check(ended_at + settings.RS3GW_AUDIT_INTERVAL_SECONDS - clock.now())
 
 
 def _last_scan() -> LastScan:
@@ -158,13 +158,13 @@ def scrub_round() -> None:
     run_jobs(_scrub_jobs_to_run())
 
 
-def next_scrub() -> Idle:
+def next_scrub() -> NextRun:
     """Return when `scrub_round` next has work."""
     if _scrub_jobs_to_run().exclude(state=JobState.PAUSED).exists():
-        return Idle(0.0)
+        return AGAIN
     jobs = _open_jobs(JobKind.SCRUB, JobKind.TIERS).exclude(state=JobState.PAUSED)
     seconds = 0.0 if jobs.exists() else _seconds_until_scrub()
-    return Idle() if seconds == math.inf else idle.until_check(seconds)
+    return IDLE if seconds == math.inf else next_run.for_check(seconds)
 
 
 def _scrub_jobs_to_run() -> Any:

@@ -4,16 +4,17 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from importlib import import_module
-from typing import TYPE_CHECKING, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, ParamSpec
 
 from celery import shared_task
 from django.conf import settings
+
+from rs3gw.common.background_tasks.next_run import NextRun
 
 if TYPE_CHECKING:
     from celery import Task
 
 P = ParamSpec("P")
-T = TypeVar("T")
 HANGS_AFTER_SECONDS = 600.0
 
 
@@ -77,13 +78,10 @@ def background_task(
     hangs_after_seconds: float = HANGS_AFTER_SECONDS,
     runs_unconfirmed: bool = False,
     copies_max: int = 1,
-) -> Callable[[Callable[P, T]], "Task[P, T]"]:
-    """Make a function a Celery task. Operators read the first line of its docstring.
+) -> Callable[[Callable[P, NextRun]], "Task[P, NextRun]"]:
+    """Make a function a Celery task. Operators read the first line of its docstring."""
 
-    A scheduled task returns when it next has work; see `idle`.
-    """
-
-    def declare(function: Callable[P, T]) -> "Task[P, T]":
+    def declare(function: Callable[P, NextRun]) -> "Task[P, NextRun]":
         declaration = _declarations[name] = Declaration(
             name=name,
             description=(function.__doc__ or "").partition("\n")[0],

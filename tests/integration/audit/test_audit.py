@@ -97,7 +97,8 @@ def test_pruning_old_entries_keeps_audit_log_verifiable(node, settings, monkeypa
     do()
     settings.RS3GW_AUDIT_RETENTION_SECONDS = 86_400
 
-    assert tasks.trim() == 1
+    tasks.trim()
+
     assert services.verify_chain() == services.CheckResult(1, None)
 
 

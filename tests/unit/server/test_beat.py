@@ -8,7 +8,7 @@ from celery import Celery, current_app
 from rs3gw.common import check_hours, clock, commit_detection, database
 from rs3gw.common.background_tasks import declarations, run_records
 from rs3gw.common.background_tasks.declarations import Declaration, Every
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.server import beat as beat_module
 from rs3gw.server.beat import Beat
 from tests.probe.cluster import wait_until
@@ -63,7 +63,7 @@ def application(runs):
     @made.task(name="look", shared=False)
     def look():
         runs.append(clock.monotonic())
-        return look.answers.pop(0) if look.answers else None
+        return look.answers.pop(0) if look.answers else AGAIN
 
     look.answers = []
     options = {"queue": "maintain", "expires": 4.5}
@@ -138,7 +138,7 @@ def test_task_runs_when_the_database_is_down(beat, clocks, runs, monkeypatch):
 
 
 def test_idle_task_is_skipped_until_next_commit(beat, application, clocks, committed, runs):
-    application.tasks["look"].answers += [True, True, False]
+    application.tasks["look"].answers += [IDLE, IDLE, AGAIN]
     pass_time(beat, clocks, 20)
     assert len(runs) == 1
     committed.append("a change")
@@ -149,13 +149,13 @@ def test_idle_task_is_skipped_until_next_commit(beat, application, clocks, commi
 
 
 def test_idle_task_runs_at_the_time_that_it_named(beat, application, clocks, runs):
-    application.tasks["look"].answers += [Idle(60), Idle()]
+    application.tasks["look"].answers += [NextRun(60), IDLE]
     pass_time(beat, clocks, 600)
     assert [at - runs[0] for at in runs] == [0, 60]
 
 
 def test_skipped_task_does_not_count_as_late(beat, application, clocks):
-    application.tasks["look"].answers += [True]
+    application.tasks["look"].answers += [IDLE]
     pass_time(beat, clocks, 600)
     assert run_records.reports()["look"].idle_seconds <= INTERVAL_SECONDS
 

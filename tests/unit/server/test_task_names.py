@@ -7,6 +7,7 @@ import pytest
 
 from rs3gw.celery import app
 from rs3gw.common.background_tasks import declarations
+from rs3gw.common.background_tasks.next_run import NextRun
 
 ROOT = Path(__file__).parents[3]
 RELEASED = {
@@ -65,3 +66,9 @@ def test_every_task_is_declared_with_a_description_and_loaded():
 )
 def test_task_is_routed_to_queue_that_workers_consume(name, queue):
     assert app.amqp.router.route({}, name)["queue"].name == queue
+
+
+def test_every_task_returns_its_next_run():
+    tasks = [app.tasks[task.name] for task in declarations.load_all() if task.queue]
+
+    assert [task.name for task in tasks if task.run.__annotations__["return"] is not NextRun] == []

@@ -14,6 +14,7 @@ from replication.models import BandwidthLimit, ClockReading, Lane, PeerLink
 from replication.models.link import LinkTraffic
 from replication.repair.anti_entropy import future_changes
 from rs3gw.common import clock, identity
+from rs3gw.common.background_tasks.next_run import IDLE
 from rs3gw.console.clock_findings import clock_findings
 from rs3gw.people import services as people
 from rs3gw.s3.accounts import access_keys, sessions, users
@@ -111,7 +112,7 @@ def test_times_from_before_an_upgrade_are_corrected(machine, photos):
     assert clock_recovery.confirm_clock() == 1
     assert age_hours(photos, "early") == 0
     machine.wait(HOUR_SECONDS)
-    assert tasks.check_clock()
+    assert tasks.check_clock() == IDLE
 
 
 def test_deadlines_keep_their_length(machine):

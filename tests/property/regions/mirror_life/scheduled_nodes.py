@@ -17,7 +17,7 @@ from rs3gw.backup import services as backups
 from rs3gw.celery import app
 from rs3gw.common import clock, identity, process_state
 from rs3gw.common.background_tasks import declarations
-from rs3gw.common.background_tasks.idle import Idle
+from rs3gw.common.background_tasks.next_run import AGAIN
 from rs3gw.common.commit_detection import QUIET_SECONDS
 from rs3gw.people import services as people
 from rs3gw.server import first_start, unconfirmed_start
@@ -110,7 +110,7 @@ class Node(Site):
             return
         self._due_at[key] = now + entry.interval_seconds
         result = app.tasks[name](**entry.arguments)
-        seconds = result.seconds if isinstance(result, Idle) else math.inf if result is True else 0
+        seconds = (result or AGAIN).idle_seconds
         self._idle[key] = changes, now + min(seconds, IDLE_SECONDS_MAX)
 
     def queue(self, name, kwargs=None, **_):

@@ -9,6 +9,7 @@ from replication.log.writes import bucket_writes
 from replication.models import Delivery
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE
 from tests.integration.replication.regions.region_pair import WEST, put, texts
 
 DAY_SECONDS = 86_400
@@ -54,12 +55,12 @@ def has_arrived(regions):
 def test_future_dated_change_arrives_once_clock_catches_up(regions, write_ahead, set_clock):
     write_ahead(90)
     set_clock(30)
-    assert not tasks.sweep()
+    assert tasks.sweep() == AGAIN
     assert (Delivery.objects.get().state, has_arrived(regions)) == ("parked", False)
     set_clock(62)
     tasks.sweep()
     assert (Delivery.objects.get().state, has_arrived(regions)) == ("done", True)
-    assert tasks.sweep()
+    assert tasks.sweep() == IDLE
 
 
 def test_change_dated_a_year_ahead_is_retried_daily(regions, write_ahead, set_clock):

@@ -13,6 +13,7 @@ from replication.regions.gate.batches import Gate
 from replication.regions.mirrors import lasting_differences, state_exchange, tasks
 from rs3gw.backup import services as backups
 from rs3gw.common import commit_detection
+from rs3gw.common.background_tasks.next_run import IDLE
 from rs3gw.storage.models import Bucket
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -152,7 +153,7 @@ def test_missed_key_deletion_is_sent_again_and_comparisons_then_stop(mirrored, n
     assert eu.get("absent/key", "bob") == 403
     requests = network.requests
     with us.entered():
-        assert tasks.repair_mirrors() is True
+        assert tasks.repair_mirrors() == IDLE
     assert network.requests == requests
 
 
