@@ -14,7 +14,7 @@ FORMAT_3 = "1901a5e790187447cc9fe84342f9c84fc20ddcd8"
 def code_of(commit, place):
     """Unpack the code of a commit, and return its `manage.py`."""
     words = ["git", "-C", str(ROOT), "archive", commit, "--", "manage.py", "CHANGELOG.md"]
-    words += ["rs3gw", "cluster", "replication", "templates", "docs/reference/settings.md"]
+    words += ["rs3gw", "cluster", "replication", "templates"]
     done = subprocess.run(words, capture_output=True, check=False)
     assert not done.returncode, (
         f"This test starts the code of commit {commit[:7]}, which this clone does not have. Fetch "
