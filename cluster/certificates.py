@@ -1,37 +1,36 @@
 """The TLS certificate of this node, and the authorities that it trusts.
 
 The files are in RS3GW_CLUSTER_TLS_DIR, as `rs3gw cluster_ca issue` writes them. Renewed files are
-noticed without a restart (`cluster.file_reload`).
+noticed without a restart (`cluster.file_reload`). With `auto`, see `cluster.auto_certificate`.
 """
 
+import logging
 import ssl
 from dataclasses import dataclass
 from datetime import datetime
-from enum import StrEnum
 from functools import lru_cache
 from pathlib import Path
 
 from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 from django.conf import settings
 from django.core.signals import setting_changed
 from django.dispatch import receiver
 
+from cluster import auto_certificate, certificate_proofs
 from cluster.certificate_authority import CERTIFICATE_NAME, KEY_NAME, TRUST_NAME
 from cluster.core import certificate_names
+from cluster.core.tls_policy import TlsMode
 from cluster.file_reload import ReloadingValue
 from rs3gw.common import clock, identity, process_state, trusted_authorities
 from rs3gw.common.errors import SettingError
+from rs3gw.common.private_file import locked_directory
 
+logger = logging.getLogger(__name__)
 PROTOCOL = "http/1.1"
 WARNING_DAYS = 21
 DIRECTORY_SETTING = "RS3GW_CLUSTER_TLS_DIR"
 REGION_SETTING = "RS3GW_REGION_CA"
-
-
-class TlsMode(StrEnum):
-    OFF = "off"
-    OPTIONAL = "optional"
-    REQUIRE = "require"
 
 
 def tls_mode() -> TlsMode:
@@ -56,10 +55,13 @@ class NodeTls:
     serving: ssl.SSLContext
     calling: ssl.SSLContext
     expires_at: datetime
+    fingerprint: str
 
 
 @lru_cache(maxsize=1)
 def node_tls() -> ReloadingValue[NodeTls]:
+    if tls_mode().is_automatic:
+        return ReloadingValue([auto_certificate.path()], _load_automatic_tls)
     directory = Path(settings.RS3GW_CLUSTER_TLS_DIR)
     paths = [directory / name for name in (CERTIFICATE_NAME, KEY_NAME, TRUST_NAME)]
     return ReloadingValue(paths, lambda: _load_node_tls(*paths))
@@ -82,8 +84,25 @@ def region_tls_context() -> ReloadingValue[ssl.SSLContext]:
     return ReloadingValue([Path(path)] if path else [], make)
 
 
+@process_state.resettable
+@lru_cache(maxsize=1)
+def context_for_proofs() -> ssl.SSLContext:
+    """Return a context that takes any certificate; its user must ask for the proof."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.set_alpn_protocols([PROTOCOL])
+    return context
+
+
 def validate_certificates() -> None:
     """Read the certificate, so that a bad one stops the start with a `SettingError`."""
+    if tls_mode().is_automatic:
+        try:
+            auto_certificate.renew_if_due()
+        except OSError as error:
+            # A node with a full disk starts with the certificate that it has.
+            logger.warning("cannot write %s: %s", auto_certificate.path(), error)
     if tls_mode() is not TlsMode.OFF:
         node_tls().reload()
     region_tls_context().reload()
@@ -117,6 +136,27 @@ def clear_cache(**_: object) -> None:
     region_tls_context.cache_clear()
 
 
+def _load_automatic_tls() -> NodeTls:
+    path, serving = auto_certificate.path(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    serving.minimum_version = ssl.TLSVersion.TLSv1_3
+    serving.set_alpn_protocols([PROTOCOL])
+    try:
+        # A command or the worker may run before the first `serve`.
+        if not path.exists():
+            auto_certificate.renew_if_due()
+        with locked_directory(path.parent):
+            parsed = x509.load_pem_x509_certificate(path.read_bytes())
+            serving.load_cert_chain(path, password="")
+    except (OSError, ValueError) as error:
+        why = f"{path} cannot be used ({error}); make its folder writable, and restart the node"
+        raise SettingError("RS3GW_CLUSTER_TLS", tls_mode(), why) from None
+    return NodeTls(serving, context_for_proofs(), parsed.not_valid_after_utc, _fingerprint(parsed))
+
+
+def _fingerprint(certificate: x509.Certificate) -> str:
+    return certificate_proofs.fingerprint_of(certificate.public_bytes(Encoding.DER))
+
+
 def _load_node_tls(certificate: Path, key: Path, trusted: Path) -> NodeTls:
     try:
         parsed = x509.load_pem_x509_certificate(certificate.read_bytes())
@@ -139,7 +179,7 @@ def _load_node_tls(certificate: Path, key: Path, trusted: Path) -> NodeTls:
         except (OSError, ValueError) as error:
             why = f"{key.name} is not the private key, without passphrase, of {certificate.name}"
             raise _certificate_error(certificate, f"{why} ({error})") from None
-    return NodeTls(serving, calling, parsed.not_valid_after_utc)
+    return NodeTls(serving, calling, parsed.not_valid_after_utc, _fingerprint(parsed))
 
 
 def _require_own_certificate(certificate: x509.Certificate, path: Path) -> None:

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.core.signals import setting_changed
 from django.dispatch import receiver
 
-from cluster.core import protocol_versions
+from cluster.core import protocol_versions, tls_policy
 from cluster.core.config import ClusterConfig, ReplicationMode
 from cluster.core.node import (
     LABEL_COMMIT,
@@ -186,6 +186,22 @@ def initial_signing_key() -> str:
     return granted.signing_secret(*secretbox.node_secrets()) or secret
 
 
+class _PeerTls:
+    """The RS3GW_CLUSTER_TLS of the other members, as this process last read them."""
+
+    modes: frozenset[str] = frozenset()
+
+
+peer_tls = _PeerTls()
+
+
+def plain_to_members() -> tls_policy.Plain:
+    """Return what `auto` allows. Threads that call peers must not need the database for it."""
+    if settings.RS3GW_CLUSTER_TLS != tls_policy.TlsMode.AUTO:
+        return tls_policy.Plain.ALLOWED
+    return tls_policy.plain_to_members(settings.RS3GW_CLUSTER_TLS, peer_tls.modes)
+
+
 class _Epoch:
     """The membership epoch as this process last read it."""
 
@@ -196,7 +212,8 @@ epoch = _Epoch()
 
 
 @process_state.on_reset
-def _reset_epoch() -> None:
+def _reset_membership() -> None:
+    peer_tls.modes = frozenset()
     epoch.known = 0
 
 

@@ -1,8 +1,9 @@
 """Connections to other nodes: TLS as configured, pooled while idle.
 
 Within a region, RS3GW_CLUSTER_TLS decides. With `optional`, a node that does not speak TLS yet is
-called without it for a minute. Connections to other regions use TLS if their address begins with
-`https://`.
+called without it for a minute. An address with `https://` needs a trusted authority.
+With `auto`, and for other addresses of regions, the certificate needs a proof instead, which
+`cluster.transport` asks for.
 """
 
 import http.client
@@ -15,9 +16,9 @@ from urllib.parse import urlsplit
 
 from django.conf import settings
 
-from cluster import certificates
-from cluster.certificates import TlsMode
+from cluster import certificate_proofs, certificates
 from cluster.core import certificate_names
+from cluster.core.tls_policy import Plain, TlsMode
 from rs3gw.common import clock, process_state
 from rs3gw.common.allowed_addresses import LOOPBACK, refusal_reason
 
@@ -71,6 +72,7 @@ class _Pool:
                 connection.close()
         _sessions.clear()
         _plain_until.clear()
+        _tls_addresses.clear()
 
 
 def _was_closed(connection: http.client.HTTPConnection) -> bool:
@@ -83,6 +85,19 @@ def _was_closed(connection: http.client.HTTPConnection) -> bool:
 pool = process_state.resettable(_Pool())
 _sessions: dict[tuple[str, int], tuple[ssl.SSLContext, ssl.SSLSession]] = {}
 _plain_until: dict[str, float] = {}
+# Where a node itself, not a proxy, has last spoken TLS or asked for it.
+_tls_addresses: set[str] = set()
+
+
+class TlsMissing(OSError):
+    """A peer that must be called with TLS does not speak it."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "it does not speak TLS, which is required here. Start that node with "
+            "RS3GW_CLUSTER_TLS=auto. To allow plain traffic, as an earlier release needs it, start "
+            "this one with RS3GW_CLUSTER_TLS=auto-optional"
+        )
 
 
 class RegionConnection(http.client.HTTPConnection):
@@ -90,23 +105,27 @@ class RegionConnection(http.client.HTTPConnection):
 
     def connect(self) -> None:
         super().connect()
-        # Loopback is allowed: regions may share a machine, and only nodes accept these requests.
-        allowed = {LOOPBACK, *settings.RS3GW_LOCAL_TARGETS}
-        reason = refusal_reason(str(self.sock.getpeername()[0]), allowed)
-        if reason:
-            self.close()
-            raise OSError(
-                f"this address is not allowed: {reason}. RS3GW_LOCAL_TARGETS can allow it"
-            )
+        _require_allowed_address(self.sock)
+
+
+def _require_allowed_address(sock: socket.socket) -> None:
+    # Loopback is allowed: regions may share a machine, and only nodes accept these requests.
+    reason = refusal_reason(str(sock.getpeername()[0]), {LOOPBACK, *settings.RS3GW_LOCAL_TARGETS})
+    if reason:
+        sock.close()
+        raise OSError(f"this address is not allowed: {reason}. RS3GW_LOCAL_TARGETS can allow it")
 
 
 class TlsConnection(http.client.HTTPSConnection):
     """A TLS connection that resumes the session of an earlier one.
 
     `node_id` is the node of this region in the peer's certificate, "" for any other server.
+    `fingerprint` is that of a certificate which no authority has checked, else "".
     """
 
     node_id = ""
+    fingerprint = ""
+    checks_address = False
 
     def __init__(
         self, host: str, port: int, *, timeout_seconds: float, context: ssl.SSLContext
@@ -116,6 +135,8 @@ class TlsConnection(http.client.HTTPSConnection):
 
     def connect(self) -> None:
         plain = socket.create_connection((self.host, self.port), self.timeout)
+        if self.checks_address:
+            _require_allowed_address(plain)
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         context, session = _sessions.get((self.host, self.port), (None, None))
         encrypted = self._tls.wrap_socket(
@@ -124,6 +145,9 @@ class TlsConnection(http.client.HTTPSConnection):
             session=session if context is self._tls else None,
         )
         self.sock = encrypted
+        if self._tls.verify_mode == ssl.CERT_NONE:
+            shown = encrypted.getpeercert(binary_form=True) or b""
+            self.fingerprint = certificate_proofs.fingerprint_of(shown)
         self.node_id = certificate_names.certified_node_id(
             encrypted.getpeercert(), settings.RS3GW_REGION
         )
@@ -136,24 +160,89 @@ class TlsConnection(http.client.HTTPSConnection):
             _sessions[self.host, self.port] = self._tls, session
 
 
-def connect(address: str, *, is_member: bool, timeout_seconds: float) -> http.client.HTTPConnection:
+def connect(
+    address: str, *, is_member: bool, timeout_seconds: float, plain: Plain = Plain.ALLOWED
+) -> http.client.HTTPConnection:
     """Return a new connection. Without TLS, it connects with its first request.
 
-    `is_member` is whether the address is a node of this region.
+    `is_member` is whether the address is a node of this region. Before anything is sent, the peer
+    must prove what `fingerprint_to_prove` returns.
     """
-    url = urlsplit(address if "://" in address else f"http://{address}")
-    host = url.hostname or ""
-    if is_member and "://" not in address:
-        encrypted = _connect_tls_to_member(address, host, url.port or 80, timeout_seconds)
-        if encrypted is not None:
-            return encrypted
-    elif url.scheme == "https":
-        context = certificates.region_tls_context().get()
-        return TlsConnection(
-            host, url.port or 443, timeout_seconds=timeout_seconds, context=context
-        )
+    mode, encrypted = certificates.tls_mode(), None
+    tries_tls = mode is not TlsMode.OFF or address in _tls_addresses
+    if address.startswith("https://"):
+        return _connect_https(address, timeout_seconds, is_member=is_member)
+    if mode.is_automatic or (tries_tls and not is_member):
+        encrypted = _connect_for_proof(address, timeout_seconds, plain, is_member=is_member)
+    elif is_member and "://" not in address:
+        encrypted = _connect_tls_to_member(address, *_host_and_port(address), timeout_seconds)
+    return encrypted or connect_plain(address, timeout_seconds, is_member=is_member)
+
+
+def connect_plain(
+    address: str, timeout_seconds: float, *, is_member: bool
+) -> http.client.HTTPConnection:
+    _tls_addresses.discard(address)
     kind = http.client.HTTPConnection if is_member else RegionConnection
-    return kind(host, url.port or 80, timeout=timeout_seconds)
+    return kind(*_host_and_port(address), timeout=timeout_seconds)
+
+
+def fingerprint_to_prove(connection: http.client.HTTPConnection, plain: Plain) -> str:
+    """Return what the peer must prove before it is trusted; "" for nothing."""
+    if isinstance(connection, TlsConnection):
+        return connection.fingerprint
+    return "" if plain is Plain.ALLOWED else certificate_proofs.PLAIN
+
+
+def record_tls_to_node(address: str) -> None:
+    if len(_tls_addresses) < SESSIONS_MAX:
+        _tls_addresses.add(address)
+
+
+def has_tls_to_node(address: str) -> bool:
+    return address in _tls_addresses
+
+
+def _host_and_port(address: str) -> tuple[str, int]:
+    url = urlsplit(address if "://" in address else f"http://{address}")
+    return url.hostname or "", url.port or (443 if url.scheme == "https" else 80)
+
+
+def _connect_https(address: str, timeout_seconds: float, *, is_member: bool) -> TlsConnection:
+    context = certificates.region_tls_context().get()
+    connection = TlsConnection(
+        *_host_and_port(address), timeout_seconds=timeout_seconds, context=context
+    )
+    try:
+        connection.connect()
+    except ssl.SSLCertVerificationError:
+        if certificates.tls_mode().is_automatic and (
+            other := _connect_for_proof(address, timeout_seconds, Plain.NEVER, is_member=is_member)
+        ):
+            return other
+        raise
+    return connection
+
+
+def _connect_for_proof(
+    address: str, timeout_seconds: float, plain: Plain, *, is_member: bool
+) -> TlsConnection | None:
+    """Return a connection with an unchecked certificate, None if the peer is called without TLS."""
+    context = certificates.context_for_proofs()
+    connection = TlsConnection(
+        *_host_and_port(address), timeout_seconds=timeout_seconds, context=context
+    )
+    connection.checks_address = not is_member
+    try:
+        connection.connect()
+    except ssl.SSLEOFError:
+        # A node that is stopping says nothing about TLS.
+        raise
+    except ssl.SSLError:
+        if plain is Plain.NEVER:
+            raise TlsMissing from None
+        return None
+    return connection
 
 
 def _connect_tls_to_member(

@@ -12,11 +12,12 @@ from django.db import connection
 from django.dispatch import receiver
 
 from cluster import conf, signing_keys
-from cluster.core import region_wide_settings
+from cluster.core import region_wide_settings, tls_policy
 from cluster.core.membership import MemberRecord, Membership, NodeAttributes, Status
 from cluster.core.node import (
     LABEL_FEATURES,
     LABEL_SETTINGS,
+    LABEL_TLS,
     NOT_ACTIVE_YET,
     ClusterHealth,
     Lifecycle,
@@ -298,6 +299,16 @@ def nodes_without(feature: str) -> list[str]:
     return [n.node_id for n in others if feature not in n.metadata.get(LABEL_FEATURES, "").split()]
 
 
+def enforced_tls_mode() -> str:
+    """Return `auto` or `require` if all members have that RS3GW_CLUSTER_TLS, else ""."""
+    return tls_policy.enforced_mode(settings.RS3GW_CLUSTER_TLS, _peer_tls_modes(snapshot().rows))
+
+
+def _peer_tls_modes(rows: Mapping[str, Node]) -> frozenset[str]:
+    others = (row for row in rows.values() if not row.is_self and row.state != Lifecycle.LEFT)
+    return frozenset(row.metadata.get(LABEL_TLS, tls_policy.TlsMode.OFF) for row in others)
+
+
 def differing_settings() -> dict[str, dict[str, list[str]]]:
     """Return settings that should be the same on all nodes but are not, by value and node."""
     labels = {node.node_id: node.metadata.get(LABEL_SETTINGS, "") for node in snapshot().members}
@@ -381,6 +392,7 @@ def _read_snapshot(now: float) -> Snapshot:
     present = tuple(sorted([own, *others], key=lambda node: node.node_id))
     removed = Removals(map(removal_from_row, _removed()))
     conf.epoch.known = removed.epoch
+    conf.peer_tls.modes = _peer_tls_modes(rows)
     registered_now = tuple(n for n in present if n.is_member and n.lifecycle != Lifecycle.LEFT)
     return Snapshot(
         own=own,

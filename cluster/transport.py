@@ -19,10 +19,11 @@ from functools import partial
 from http import HTTPStatus
 from typing import TypeVar
 
-from cluster import conf, connections, node_affinity, round_trips
+from cluster import certificate_proofs, conf, connections, node_affinity, round_trips
 from cluster.connections import pool
 from cluster.core import protocol_versions as protocol
 from cluster.core.node import NodeInfo
+from cluster.core.tls_policy import Plain
 from cluster.errors import (
     BrokenAnswer,
     ConnectionWasClosed,
@@ -32,7 +33,7 @@ from cluster.errors import (
     PeerUnreachable,
 )
 from cluster.http_messages import ResponseReader, ResponseTooLarge, request_head
-from cluster.request_signing import UNSIGNED_BODY, PeerRequest, body_sha256, sign
+from cluster.request_signing import HEADER_NONCE, UNSIGNED_BODY, PeerRequest, body_sha256, sign
 from rs3gw.common import clock, crowd, database, identity, node_confirmation, process_state
 from rs3gw.common.errors import SettingError
 from rs3gw.common.logs import request_ids
@@ -59,6 +60,8 @@ READ_BYTES = 256 * 1024
 SEND_BYTES = 256 * 1024
 NONCE_BYTES = 12
 SCOPE_JOIN = "join:"
+# How a port with RS3GW_CLUSTER_TLS=require begins its answer to a plain request.
+TLS_ONLY_ANSWER = b"400 Bad Request"
 # An unconfirmed node needs these to serve objects that are still in another region.
 READ_PATHS = ("/_cluster/ping", "/_cluster/read/entry", "/_cluster/read/piece")
 _STALE = (
@@ -135,6 +138,7 @@ class PeerClient:
         is_harmless: Its requests change nothing there, so an unconfirmed node may send them.
         waits_for_sync: False if its requests say nothing that a loss of power could undo here.
         signature: The headers of another node, whose request is passed on.
+        needs_tls: The peer is another region that must never be called without TLS.
     """
 
     def __init__(  # noqa: PLR0913  (options)
@@ -147,7 +151,9 @@ class PeerClient:
         is_harmless: bool = False,
         waits_for_sync: bool = True,
         signature: Mapping[str, str] | None = None,
+        needs_tls: bool = False,
     ) -> None:
+        self._needs_tls = needs_tls
         self._given_signature = signature
         self._waits_for_sync = waits_for_sync
         self._is_harmless = is_harmless
@@ -182,6 +188,9 @@ class PeerClient:
         started_at = clock.monotonic()
         try:
             connection, (response, keeps_alive) = self._exchange(call, _read_whole)
+            if self._switch_to_tls(response.status, response.body):
+                connection.close()
+                connection, (response, keeps_alive) = self._exchange(call, _read_whole)
         except _CONNECTION_ERRORS as error:
             raise _peer_error(self.address, error) from None
         self._release(connection, is_reusable=keeps_alive)
@@ -275,7 +284,7 @@ class PeerClient:
         idle = pool.take(self.address)
         if idle is not None:
             try:
-                if self._has_expected_certificate(idle):
+                if self._has_expected_certificate(idle) and not self._lacks_proof(idle):
                     return idle, self._send(idle, call, read)
                 idle.close()
             except _STALE:
@@ -286,7 +295,11 @@ class PeerClient:
             except BaseException:
                 idle.close()
                 raise
-        fresh = self._connect(call.timeout_seconds)
+        try:
+            fresh = self._connect(call.timeout_seconds)
+        except ConnectionWasClosed:
+            # A node that is stopping ends the connection after its proof.
+            fresh = self._connect(call.timeout_seconds)
         try:
             return fresh, self._send(fresh, call, read)
         except BaseException as error:
@@ -312,7 +325,7 @@ class PeerClient:
     def _send_head(self, connection: http.client.HTTPConnection, call: _Call) -> None:
         if self._waits_for_sync:
             database.wait_for_sync()
-        headers = {**call.headers, **(self._given_signature or self._signature(call))}
+        headers = {**call.headers, **(self._given_signature or self._signature(call, self._key))}
         if not self._is_in_region:
             call.receiver = node_affinity.receiver_at(self.address, call.path)
         if call.receiver:
@@ -329,7 +342,7 @@ class PeerClient:
         for start in range(SEND_BYTES, len(call.body), SEND_BYTES):
             connection.send(memoryview(call.body)[start : start + SEND_BYTES])
 
-    def _signature(self, call: _Call) -> dict[str, str]:
+    def _signature(self, call: _Call, secret: str) -> dict[str, str]:
         # Other regions need neither writer id nor epoch.
         is_member = self._scope == conf.cluster_id()
         signed = PeerRequest(
@@ -343,7 +356,11 @@ class PeerClient:
             actor=identity.load().actor if is_member else 0,
             epoch=conf.epoch.known if is_member else 0,
         )
-        return sign(signed, self._secret or conf.keys.signing())
+        return sign(signed, secret)
+
+    @property
+    def _key(self) -> str:
+        return self._secret or conf.keys.signing()
 
     @property
     def _is_in_region(self) -> bool:
@@ -357,7 +374,10 @@ class PeerClient:
 
     def _connect(self, timeout_seconds: float) -> http.client.HTTPConnection:
         connection = connections.connect(
-            self.address, is_member=self._is_in_region, timeout_seconds=timeout_seconds
+            self.address,
+            is_member=self._is_in_region,
+            timeout_seconds=timeout_seconds,
+            plain=self._plain,
         )
         if not self._has_expected_certificate(connection):
             connection.close()
@@ -366,7 +386,72 @@ class PeerClient:
                 f"{self.address} has the certificate of {certified_id}, not of "
                 f"{self._node_id or 'a member'}."
             )
+        try:
+            is_trusted = not self._lacks_proof(connection) or self._ask_for_proof(connection)
+        except BaseException:
+            connection.close()
+            raise
+        if not is_trusted:
+            connection.close()
+            return self._connect_to_earlier_release(timeout_seconds)
+        if isinstance(connection, connections.TlsConnection) and connection.fingerprint:
+            connections.record_tls_to_node(self.address)
         return connection
+
+    def _connect_to_earlier_release(self, timeout_seconds: float) -> http.client.HTTPConnection:
+        if self.address.startswith("https://"):
+            raise PeerUnreachable(
+                f"{self.address} has a TLS certificate that is not trusted here. Put its "
+                "authority into RS3GW_REGION_CA."
+            )
+        if self._plain is not Plain.ALLOWED:
+            raise connections.TlsMissing
+        return connections.connect_plain(
+            self.address, timeout_seconds, is_member=self._is_in_region
+        )
+
+    @property
+    def _plain(self) -> Plain:
+        if not self._is_in_region:
+            return Plain.NEVER if self._needs_tls else Plain.ALLOWED
+        return conf.plain_to_members()
+
+    def _lacks_proof(self, connection: http.client.HTTPConnection) -> bool:
+        fingerprint = connections.fingerprint_to_prove(connection, self._plain)
+        return bool(fingerprint) and not certificate_proofs.is_proven(self._key, fingerprint)
+
+    def _ask_for_proof(self, connection: http.client.HTTPConnection) -> bool:
+        """Return True if the peer proves its certificate, False if its release cannot."""
+        path, secret = certificate_proofs.PATH, self._key
+        call = _Call(method="GET", path=path, headers={}, timeout_seconds=0)
+        headers = self._signature(call, secret)
+        connection.send(request_head(connection, call.method, path, headers))
+        reader = ResponseReader()
+        answer = reader.read(connection.sock, ERROR_BODY_BYTES_MAX)
+        if reader.status == HTTPStatus.NOT_FOUND:
+            return False
+        # Anybody may have answered, so no other status may have its usual meaning.
+        if reader.status == HTTPStatus.UNAUTHORIZED:
+            raise PeerRefused(self.address, reader.status, answer)
+        if reader.status != HTTPStatus.OK:
+            raise PeerUnreachable(f"{self.address} answered {reader.status} to the first request.")
+        fingerprint = getattr(connection, "fingerprint", certificate_proofs.PLAIN)
+        if not certificate_proofs.accept(secret, headers[HEADER_NONCE], fingerprint, answer):
+            raise PeerUnreachable(
+                f"{self.address} has a TLS certificate that is not trusted here: it is not that of "
+                "a node with the shared key. A proxy between nodes must pass TCP through."
+            )
+        if not reader.keeps_alive:
+            raise ConnectionWasClosed(f"{self.address} closed the connection.")
+        return True
+
+    def _switch_to_tls(self, status: int, body: bytes) -> bool:
+        """Return whether another region has begun to require TLS, and use it there from now on."""
+        is_tls_only = status == HTTPStatus.BAD_REQUEST and body.startswith(TLS_ONLY_ANSWER)
+        if not is_tls_only or self._is_in_region:
+            return False
+        connections.record_tls_to_node(self.address)
+        return True
 
     def _release(self, connection: http.client.HTTPConnection, *, is_reusable: bool) -> None:
         if is_reusable:
@@ -389,6 +474,7 @@ class PeerClient:
         return response
 
     def _refused(self, status: int, body: bytes, after: str = "") -> PeerRefused:
+        self._switch_to_tls(status, body)
         if status == HTTPStatus.MISDIRECTED_REQUEST and self._scope == conf.cluster_id():
             try:
                 refused_as_removed(body)

@@ -158,7 +158,9 @@ RS3GW_CLUSTER_SEED_NODES = envlist(
     "RS3GW_CLUSTER_SEED_NODES", pattern=_HOST_PORT, allowed="each seed node must be host:port"
 ) or list(_grant.seed_nodes if _grant else ())
 RS3GW_CLUSTER_SECRET = envsecret("RS3GW_CLUSTER_SECRET", bytes_min=32)
-RS3GW_CLUSTER_TLS = envchoice("RS3GW_CLUSTER_TLS", "off", {"off", "optional", "require"})
+RS3GW_CLUSTER_TLS = envchoice(
+    "RS3GW_CLUSTER_TLS", "off", {"off", "auto", "auto-optional", "optional", "require"}
+)
 RS3GW_CLUSTER_TLS_DIR = envstr("RS3GW_CLUSTER_TLS_DIR", str(RS3GW_DATA_DIR / "tls"))
 RS3GW_REGION_CA = envstr("RS3GW_REGION_CA")
 RS3GW_CA_BUNDLE = envstr("RS3GW_CA_BUNDLE")

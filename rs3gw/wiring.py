@@ -11,7 +11,7 @@ from django.db.models.signals import post_save
 from prometheus_client.core import Metric
 
 from cluster import conf, transport
-from cluster.peer import auth, join_requests
+from cluster.peer import auth, join_requests, plain_requests
 from cluster.peer.serving import PAIR_PREFIX
 from cluster.services import (
     disk_space,
@@ -49,6 +49,7 @@ from replication.regions.agreed import (
     receipts,
     region_identity,
     rule_owners,
+    tls_links,
 )
 from replication.regions.conflicts import dismissals
 from replication.regions.connections import pairing
@@ -176,6 +177,7 @@ def _connect_peer_secrets() -> None:
     auth.register_scope_secret(join_requests.SCOPE, token_admission.keys_for)
     auth.register_scope_secret(PAIR_PREFIX.rstrip(":"), pairing_keys.accepted_secrets)
     auth.register_scope_secret(INVITE_SCOPE, pairing.invite_secrets)
+    plain_requests.region_calls_with_tls.connect(tls_links.is_required_from)
 
 
 def _connect_log() -> None:
@@ -296,6 +298,7 @@ def _define_registers() -> None:
         receipts.RESETS,
         receipts.STATEMENTS,
         region_identity.IDENTITIES,
+        tls_links.LINKS,
         drills.DRILLS,
         drills.SCHEDULES,
         main_sites.DECISIONS,

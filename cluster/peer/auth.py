@@ -12,14 +12,23 @@ from http import HTTPStatus
 from typing import Literal, cast
 
 from django.conf import settings
-from django.http import HttpRequest, HttpResponseBase, JsonResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseBase, JsonResponse
 
-from cluster import certificates, conf, node_affinity, request_signing, selectors
+from cluster import (
+    certificate_proofs,
+    certificates,
+    conf,
+    node_affinity,
+    request_signing,
+    selectors,
+)
 from cluster.core import certificate_names, protocol_versions
 from cluster.core.node import Lifecycle
 from cluster.core.removed_nodes import Removal
-from cluster.peer import relaying
+from cluster.core.tls_policy import TlsMode
+from cluster.peer import plain_requests, relaying
 from cluster.request_signing import NonceCache, PeerRequest, body_sha256
+from cluster.services import shutting_out
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
@@ -117,6 +126,7 @@ def signed(
         @functools.wraps(view)
         def wrapper(request: HttpRequest, *args: object, **kwargs: object) -> HttpResponseBase:
             try:
+                plain_requests.require_tls(request, request.META.get(_SCOPE_KEY, ""))
                 peer = _verify(request, scopes)
                 _require_certificate(request, peer)
                 if needs_confirmation and not node_confirmation.is_confirmed():
@@ -124,12 +134,11 @@ def signed(
                 removal = _sender_removal_record(peer)
                 if removal is not None:
                     return _removed_response(removal)
+                _require_open_secret(request, peer)
                 content = _read_body(request, peer, is_stream=body == "stream")
                 _use_nonce(peer)
-            except SignatureError as error:
-                return error_response(401, error)
-            except BodyTooLarge as error:
-                return error_response(413, error)
+            except (SignatureError, BodyTooLarge, plain_requests.TlsRequired) as error:
+                return _refusal(error)
             request_ids.resume(request.META.get(request_ids.ENVIRON_KEY, ""))
             verified = cast("SignedRequest", request)
             verified.peer, verified.peer_body = peer, content
@@ -147,6 +156,31 @@ def signed(
         return wrapper
 
     return decorate
+
+
+def _refusal(error: Rs3gwError) -> JsonResponse:
+    if isinstance(error, plain_requests.TlsRequired):
+        return error_response(403, error)
+    return error_response(413 if isinstance(error, BodyTooLarge) else 401, error)
+
+
+def prove_certificate(request: HttpRequest) -> HttpResponse:
+    """Prove this connection's certificate with the secret that signed the request.
+
+    Removed senders get it too, so that they can trust the refusal that follows.
+    """
+    scope, scopes = request.META.get(_SCOPE_KEY, ""), (SCOPE_CLUSTER, *_resolvers)
+    try:
+        plain_requests.require_tls(request, scope)
+        peer = _verify(request, scopes)
+        known = (*_secrets_for_scope(scope, scopes), *conf.keys.ended)
+    except (SignatureError, plain_requests.TlsRequired) as error:
+        return _refusal(error)
+    fingerprint = request.META.get(certificate_proofs.OWN_FINGERPRINT, certificate_proofs.PLAIN)
+    for secret in known:
+        if _is_signed_with(request, secret):
+            return HttpResponse(certificate_proofs.proof(secret, peer.nonce, fingerprint))
+    return _refusal(SecretReplaced())
 
 
 def _respond_at_receiver(
@@ -210,9 +244,22 @@ def _verify(request: HttpRequest, scopes: Collection[str]) -> PeerRequest:
     try:
         return _verify_with_any_secret(request, scopes)
     except SignatureError:
-        if any(_is_signed_with(request, secret) for secret in conf.keys.ended):
-            raise SecretReplaced from None
-        raise
+        ended = next((one for one in conf.keys.ended if _is_signed_with(request, one)), None)
+        if ended is None:
+            raise
+    # A removed node must still learn that it was removed, or it would go on taking writes.
+    peer = _verify_with_secret(request, ended)
+    if not peer.actor or _sender_removal_record(peer) is None:
+        raise SecretReplaced
+    return peer
+
+
+def _require_open_secret(request: HttpRequest, peer: PeerRequest) -> None:
+    """Keep a removed node from joining again while the members replace the secret that it has."""
+    if peer.scope != conf.cluster_id() or len(conf.keys.accepted()) == 1:
+        return
+    if any(_is_signed_with(request, one) for one in shutting_out.secrets_closed_to(peer.node_id)):
+        raise SecretReplaced
 
 
 def _is_signed_with(request: HttpRequest, secret: str) -> bool:
@@ -239,7 +286,7 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
     if peer.scope != conf.cluster_id():
         return
     certificate = request.META.get(PEER_CERTIFICATE)
-    if not certificate and certificates.tls_mode() is not certificates.TlsMode.REQUIRE:
+    if not certificate and certificates.tls_mode() is not TlsMode.REQUIRE:
         return
     certified_id = certificate_names.certified_node_id(certificate, str(settings.RS3GW_REGION))
     if certified_id != peer.node_id:

@@ -2,11 +2,12 @@
 
 from django.urls import path
 
-from cluster.peer import join_requests, views
+from cluster.peer import auth, join_requests, views
 from cluster.peer.serving import routes
 
 urlpatterns = [
     path("ping", views.ping),
+    path("tls/proof", auth.prove_certificate),
     *routes(
         views.receive_heartbeat,
         views.receive_gossip,

@@ -6,13 +6,13 @@ The worker does it in a thread. Its progress is stored, and it can be cancelled 
 import logging
 import threading
 
-from django.db import connection
+from django.db import connection, transaction
 
 from cluster import conf, selectors
 from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import LeaveRun, LeaveState
 from cluster.rpc.membership_endpoints import LEAVE
-from cluster.services import broadcast, hooks, leave_progress, member_table, removal
+from cluster.services import broadcast, hooks, leave_progress, member_table, removal, shutting_out
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.leave_progress import LeaveCancelled, LeaveInterrupted, LeaveProgress
 from cluster.services.worker_memory import WorkerMemory
@@ -167,6 +167,10 @@ def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> No
             f"with {node_id}. Force the removal if you know that they are gone too. Changes that "
             "only the lost nodes had are then lost."
         )
-    if not removal.remove(row, removed_by=removed_by, is_forced=is_forced):
-        raise ClusterConflict(f"The state of {node_id} has just changed. Try again.")
+    with transaction.atomic():
+        if not removal.remove(row, removed_by=removed_by, is_forced=is_forced):
+            raise ClusterConflict(f"The state of {node_id} has just changed. Try again.")
+        shutting_out.replace_secret(node_id)
+    selectors.invalidate_cache()
     broadcast.broadcast_record(node_id)
+    shutting_out.announce(node_id)

@@ -67,6 +67,13 @@ def rotate(*, author: str) -> ClusterSecret:
             "The last rotation is not finished. `rs3gw cluster_secret status` shows which nodes "
             "it waits for. Remove a member that does not come back."
         )
+    secret = create_secret(author=author)
+    send_gossip_section(SECTION, export())
+    return secret
+
+
+def create_secret(*, author: str) -> ClusterSecret:
+    """Store a new secret on this node. It also replaces one that is still being introduced."""
     _store_initial_secret()
     # The newest secret wins, and a clock that was ahead may have dated the last one.
     last_ms = max(Row.objects.values_list("made_at_ms", flat=True))
@@ -77,7 +84,6 @@ def rotate(*, author: str) -> ClusterSecret:
     )
     merge_secrets([secret])
     audit_trail.record_change("cluster secret", secret.name, None, {"made_by": secret.made_by})
-    send_gossip_section(SECTION, export())
     logger.info("the cluster secret %s was created by %s", secret.name, secret.made_by)
     return secret
 
@@ -175,7 +181,8 @@ def gossip_section() -> list[dict[str, object]]:
     if not conf.keys.label:
         return []
     now_ms = clock.now_ms()
-    return [each.to_json() for each in signing_keys.stored_secrets() if each.is_accepted(now_ms)]
+    accepted = [each for each in signing_keys.stored_secrets() if each.is_accepted(now_ms)]
+    return [each.to_json() for each in accepted[-signing_secrets.SECRETS_MAX :]]
 
 
 def merge_gossip_section(sender: str, section: object) -> None:

@@ -11,7 +11,7 @@ from cluster.services import disk_space
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import CANARY, CANARY_PROBE_BYTES
 from replication.log.peer_views import UnknownBucket
-from replication.regions.connections import pairing
+from replication.regions.connections import key_replacement, pairing
 from replication.regions.copying import copy_answers
 from replication.regions.mirrors import mirror_steps
 from replication.regions.region_endpoints import (
@@ -81,16 +81,18 @@ def pair(caller: Caller, request: PairRequest) -> PairAnswer:
             region=request["region"],
             endpoints=request["endpoints"],
             shares=request.get("shares"),
+            uses_tls=request.get("uses_tls", False),
         )
     mirror_steps.offer_after_pairing(invite_id, request["region"], request.get("last_mirror"))
     return answer
 
 
-@serve(NEXT_KEY, {SealError: 400})
+@serve(NEXT_KEY, {SealError: 400, ControlError: 409})
 def next_key(caller: Caller, request: SealedKey) -> None:
     """Accept the next key of a paired region."""
     with reject_parse_errors():
         key = pairing.unseal_next_key(caller.region, request["key"])
+    key_replacement.require_turn(caller.region)
     pairing.accept_next_key(caller.region, key, author=f"region {caller.region}")
 
 

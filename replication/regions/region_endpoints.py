@@ -35,6 +35,7 @@ class LastMirror(TypedDict):
 class PairRequest(Addresses):
     region: str
     last_mirror: NotRequired[LastMirror]
+    uses_tls: NotRequired[bool]
     shares: NotRequired[Any]
 
 

@@ -9,7 +9,7 @@ import contextlib
 import logging
 import socket
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Protocol
 
@@ -93,6 +93,7 @@ class TlsChannel(Channel):
     """A TLS connection; `receive` also performs the handshake.
 
     A plaintext client gets a plaintext 400 and is disconnected, unless `allows_plaintext` is set.
+    `tls_environ` has WSGI variables for the requests that come with TLS.
     """
 
     is_ready = False
@@ -104,8 +105,10 @@ class TlsChannel(Channel):
         context: ssl.SSLContext,
         *,
         allows_plaintext: bool = False,
+        tls_environ: Mapping[str, str] | None = None,
     ) -> None:
         super().__init__(sock, send_timeout_seconds)
+        self._tls_environ = tls_environ
         self._allows_plaintext = allows_plaintext
         self._context = context
         self._incoming = ssl.MemoryBIO()
@@ -166,7 +169,7 @@ class TlsChannel(Channel):
         tls.do_handshake()
         # Session tickets are in `_outgoing` now, and leave with the first response.
         self.is_ready = self._may_notify_close = True
-        self.environ = {"SSL_PROTOCOL": tls.version()}
+        self.environ = {"SSL_PROTOCOL": tls.version(), **(self._tls_environ or {})}
         if self._context.verify_mode != ssl.CERT_NONE:
             self.environ |= {"wsgi.url_scheme": "https", PEER_CERTIFICATE: tls.getpeercert() or {}}
 

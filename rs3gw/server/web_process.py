@@ -11,7 +11,8 @@ from django.db import DatabaseError, connections
 from django.urls import get_resolver
 
 from cluster import certificates
-from cluster.certificates import TlsMode
+from cluster.certificate_proofs import OWN_FINGERPRINT
+from cluster.core.tls_policy import TlsMode
 from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, database, live_columns, stopping
@@ -35,12 +36,18 @@ SIGNAL_SECONDS_MAX = 0.5
 
 
 class NodeEncryption:
-    """Encrypts the cluster port with this node's certificate, and asks clients for theirs."""
+    """Encrypts the cluster port with this node's certificate."""
 
     def channel(self, sock: socket.socket, send_timeout_seconds: float) -> TlsChannel:
-        context = certificates.node_tls().get().serving
-        is_optional = certificates.tls_mode() is TlsMode.OPTIONAL
-        return TlsChannel(sock, send_timeout_seconds, context, allows_plaintext=is_optional)
+        tls = certificates.node_tls().get()
+        return TlsChannel(
+            sock,
+            send_timeout_seconds,
+            tls.serving,
+            # With `auto`, that depends on the sender: see `cluster.peer.plain_requests`.
+            allows_plaintext=certificates.tls_mode() is not TlsMode.REQUIRE,
+            tls_environ={OWN_FINGERPRINT: tls.fingerprint},
+        )
 
 
 def _raise_open_file_limit(count: int) -> None:

@@ -69,6 +69,10 @@ class Site:
 
         wait_until(is_ready, START_SECONDS, f"{self.local_address} is ready")
 
+    def stop(self):
+        self._process.terminate()
+        wait_until(lambda: self._process.poll() is not None, START_SECONDS, "the site stops")
+
     def kill(self):
         """End all its processes at once."""
         if self._process.poll() is not None:

@@ -55,6 +55,7 @@ class Destination:
     addresses: tuple[str, ...]
     scope: str = ""
     secret: str = ""
+    needs_tls: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,7 +145,10 @@ def send_bodies_and_batch(
 def peer_clients(destination: Destination) -> Iterable[cluster_transport.PeerClient]:
     for address in destination.addresses:
         yield cluster_transport.PeerClient(
-            address, scope=destination.scope or None, secret=destination.secret or None, node_id=""
+            address,
+            scope=destination.scope or None,
+            secret=destination.secret or None,
+            needs_tls=destination.needs_tls,
         )
 
 

@@ -17,7 +17,7 @@ from cluster.rpc.membership_endpoints import PING
 from replication.core.rules import sort_by_priority
 from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, RegionKind, RegionTest, ReplicationRegion
-from replication.regions.agreed import pairing_keys
+from replication.regions.agreed import pairing_keys, tls_links
 from replication.regions.agreed.region_rows import CREDENTIALS
 from replication.regions.connections import pairing
 from replication.regions.connections.region_writes import (
@@ -102,7 +102,9 @@ def _check_nodes(region: ReplicationRegion) -> list[Check]:
 
 def _check_node(name: str, address: str, secret: str) -> list[Check]:
     scope = f"pair:{settings.RS3GW_REGION}"
-    client = cluster_transport.PeerClient(address, scope=scope, secret=secret)
+    client = cluster_transport.PeerClient(
+        address, scope=scope, secret=secret, needs_tls=tls_links.is_required_to(name)
+    )
     result = partial(Check, name="endpoint", title=f"Endpoint {address}")
     started = clock.monotonic()
     try:

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from http import HTTPStatus
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from cluster import certificates
 from cluster import selectors as cluster
@@ -21,6 +21,7 @@ from cluster.rpc import Endpoint, call_many, json_of, text_of
 from replication.log.sending import event_transport, link_breakers
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions import address_checks
+from replication.regions.agreed import tls_links
 from replication.regions.core.node_addresses import KnownAddresses
 from replication.regions.read_through import region_requests
 from replication.regions.sending import address_file, region_routes
@@ -37,10 +38,17 @@ _SERVING = (Lifecycle.ACTIVE, Lifecycle.LEAVING)
 
 
 class MemberList(TypedDict):
-    """The addresses of a region's nodes, and of those that have left it."""
+    """The addresses of a region's nodes, and of those that have left it.
+
+    Attributes:
+        tls: The mode with which all its nodes insist on TLS.
+        calls_with_tls: It never calls the receiver's region without TLS.
+    """
 
     members: list[str]
     left: list[str]
+    tls: NotRequired[str]
+    calls_with_tls: NotRequired[bool]
 
 
 EXCHANGE = Endpoint(
@@ -100,6 +108,8 @@ def _own_members() -> MemberList | None:
     if cluster.self_info().lifecycle not in _SERVING:
         return None
     found = MemberList(members=[], left=[])
+    if mode := cluster.enforced_tls_mode():
+        found["tls"] = mode
     for node in cluster.members():
         address = certificates.address_for_regions(node.address)
         if node.lifecycle == Lifecycle.LEFT:
@@ -111,7 +121,15 @@ def _own_members() -> MemberList | None:
 
 def _follow(region: ReplicationRegion, own: MemberList) -> None:
     known = address_file.addresses_of(region)
-    subject = (own, known.entered, known.members, known.silent)
+    if tls_links.is_required_to(region.name):
+        own = {**own, "calls_with_tls": True}
+    subject = (
+        tls_links.is_required_from(region.name),
+        own,
+        known.entered,
+        known.members,
+        known.silent,
+    )
     schedule = _schedules.get(region.name)
     if schedule is None or schedule.subject != subject:
         schedule = _schedules[region.name] = _Schedule(subject, clock.monotonic())
@@ -148,6 +166,8 @@ def _exchange(region: ReplicationRegion, own: MemberList, addresses: Sequence[st
         )
 
     address_file.update(region, record)
+    modes = {address: answer.get("tls", "") for address, answer in replies.answers.items()}
+    tls_links.record_answers(region.name, modes)
     known = address_file.addresses_of(region)
     if known.behind and address_checks.have_common_target(known.entered, known.members):
         # An entered address is only another name of a node.
@@ -180,6 +200,8 @@ def handle_exchange(region: str, reported: MemberList) -> MemberList:
         # A node with a full disk still answers.
         with suppress(OSError):
             address_file.update(row, partial(_with_added, reported))
+    calls_with_tls = reported.get("calls_with_tls", False)
+    tls_links.record_request(region, reported.get("tls", ""), calls_with_tls=calls_with_tls)
     return own
 
 

@@ -9,15 +9,17 @@ from django.conf import settings
 from cluster import certificates
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
+from cluster.core.tls_policy import TlsMode
 from cluster.errors import BrokenAnswer
 from cluster.rpc import call
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
 from replication.models import PairingInvite, ReplicationRegion
-from replication.regions.agreed import pairing_keys, receipts
+from replication.regions.agreed import pairing_keys, receipts, tls_links
 from replication.regions.connections import region_writes
 from replication.regions.core.pairing_tokens import (
     ENDPOINTS_MAX,
+    TLS_MARK,
     BadToken,
     PairingKeys,
     PairingToken,
@@ -53,9 +55,10 @@ def invite_region(*, author: str = "", expires_seconds: float = EXPIRES_SECONDS)
     """Return a single-use pairing token. Only this node accepts it, so nobody can use it twice."""
     if not 0 < expires_seconds <= EXPIRES_SECONDS_MAX:
         raise ControlError("A pairing token lasts for more than 0 seconds and at most 30 days.")
+    mark = TLS_MARK if cluster_selectors.enforced_tls_mode() == TlsMode.AUTO else ""
     token = PairingToken(
         invite_id=secrets.token_hex(12),
-        secret=region_writes.new_pairing_key(),
+        secret=mark + region_writes.new_pairing_key(),
         region=settings.RS3GW_REGION,
         endpoint=certificates.address_for_regions(cluster_selectors.self_info().address),
     )
@@ -84,11 +87,17 @@ def invite_secrets(invite_id: str) -> Sequence[str]:
 
 
 def accept_region(
-    invite_id: str, *, region: str, endpoints: Sequence[str], shares: object = None
+    invite_id: str,
+    *,
+    region: str,
+    endpoints: Sequence[str],
+    shares: object = None,
+    uses_tls: bool = False,
 ) -> PairAnswer:
     """Pair with a region that has a valid token; return this region's endpoints and the key.
 
-    `shares` are the settings that it still offers from an earlier pairing.
+    `shares` are the settings that it still offers from an earlier pairing. `uses_tls` is whether
+    all its nodes insist on TLS.
 
     Raises:
         NotInvited: The token was used meanwhile.
@@ -102,7 +111,8 @@ def accept_region(
         raise NotInvited
     key = region_writes.new_pairing_key()
     author = PairingInvite.objects.get(pk=invite_id).created_by
-    _save_region(region, endpoints[:ENDPOINTS_MAX], PairingKeys(key), author)
+    _save_region(region, endpoints[:ENDPOINTS_MAX], _first_keys(key), author)
+    tls_links.start(region, uses_tls=uses_tls)
     receipts.reset(region)
     ours = share_agreements.receive_offer(region, {"shares": shares})
     return {
@@ -129,7 +139,10 @@ def read_token(text: str) -> PairingToken:
 def inviter_client(token: PairingToken) -> cluster_transport.PeerClient:
     """Return a client for the node that made a token."""
     return cluster_transport.PeerClient(
-        token.endpoint, scope=f"{INVITE_SCOPE}:{token.invite_id}", secret=token.secret
+        token.endpoint,
+        scope=f"{INVITE_SCOPE}:{token.invite_id}",
+        secret=token.secret,
+        needs_tls=token.needs_tls and certificates.tls_mode() is not TlsMode.OFF,
     )
 
 
@@ -144,6 +157,8 @@ def join_region(
     token = read_token(text)
     shares = dict(share_agreements.offered_shares(token.region)[0])
     ours = PairRequest(region=settings.RS3GW_REGION, endpoints=local_endpoints(), shares=shares)
+    if cluster_selectors.enforced_tls_mode():
+        ours["uses_tls"] = True
     if last_mirror:
         ours["last_mirror"] = last_mirror
     try:
@@ -155,10 +170,16 @@ def join_region(
         raise ControlError(f"{token.region} refuses: {error.message}") from None
     except cluster_transport.PeerError as error:
         raise ControlError(f"{token.region} does not answer: {error.message}") from None
-    _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], PairingKeys(key), author)
+    _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], _first_keys(key), author)
+    tls_links.start(token.region, uses_tls=token.needs_tls)
     receipts.reset(token.region)
     share_agreements.receive_offer(token.region, {"shares": message.get("shares")})
     return ReplicationRegion.objects.get(name=token.region)
+
+
+def _first_keys(key: str) -> PairingKeys:
+    """Their time shows that no node which was removed earlier has them."""
+    return PairingKeys(key, next_from_ms=clock.now_ms())
 
 
 def _save_region(
@@ -183,7 +204,7 @@ def local_endpoints() -> list[str]:
     return [certificates.address_for_regions(node.address) for node in members]
 
 
-def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
+def rotate_pairing_key(region: ReplicationRegion, *, author: str = "", key: str = "") -> None:
     """Agree on a new key with a paired region, without pausing replication.
 
     Both regions accept it at once and sign with it after a minute; the one before the last ends.
@@ -191,7 +212,7 @@ def rotate_pairing_key(region: ReplicationRegion, *, author: str = "") -> None:
     Raises:
         ControlError: The region does not answer; the keys are as they were.
     """
-    key, now_ms = region_writes.new_pairing_key(), clock.now_ms()
+    key, now_ms = key or region_writes.new_pairing_key(), clock.now_ms()
     keys = pairing_keys.load_keys(region.name)
     sealed = secretbox.seal_with(keys.signing(now_ms), key.encode(), purpose=PURPOSE)
     try:

@@ -21,7 +21,7 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions.agreed import grant_rows, mirror_terms, region_identity
+from replication.regions.agreed import grant_rows, mirror_terms, region_identity, tls_links
 from replication.regions.agreed.region_rows import CREDENTIALS, credentials_of, delete_waiting_work
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
@@ -159,6 +159,7 @@ def delete_region(
     if region.kind == RegionKind.RS3GW:
         share_agreements.stop_sharing(region.name, author=author)
         _forget_mirror_offer(region.name, author)
+        tls_links.start(region.name, uses_tls=False)
         openings.close_all(region.name, author=author)
         refusals.dismiss_all(region.name, author=author)
     grant_rows.end_grants_and_claims(region=region.name)

@@ -11,6 +11,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 PREFIX = "rs3gw-pair-"
+# Begins the secret of a region that accepts only TLS. Earlier releases refuse further fields.
+TLS_MARK = "tls."
 TOKEN_CHARS_MAX = 2000
 ENDPOINTS_MAX = 32
 
@@ -27,6 +29,10 @@ class PairingToken:
     secret: str
     region: str
     endpoint: str
+
+    @property
+    def needs_tls(self) -> bool:
+        return self.secret.startswith(TLS_MARK)
 
     def to_text(self) -> str:
         fields = [self.invite_id, self.secret, self.region, self.endpoint]

@@ -14,7 +14,7 @@ from replication.log.senders import OutgoingEvent, Route, Select, Sender
 from replication.log.sending import event_transport
 from replication.log.status import rule_index
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions.agreed import pairing_keys
+from replication.regions.agreed import pairing_keys, tls_links
 from replication.regions.core.shares import Share
 from replication.regions.delete_guard.delete_counts import GuardedSender
 from replication.regions.kept_back.delete_notices import choose_notice
@@ -103,6 +103,7 @@ def region_destination(region: ReplicationRegion) -> event_transport.Destination
         addresses=tuple(sorted(ordered, key=lambda address: address in known.silent)),
         scope=f"pair:{settings.RS3GW_REGION}",
         secret=pairing_keys.signing_secret(region.name),
+        needs_tls=tls_links.is_required_to(region.name),
     )
 
 

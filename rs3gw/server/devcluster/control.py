@@ -67,6 +67,9 @@ def new_state(options: Options, directory: Path) -> State:
         for name, text in os.environ.items()
         if name.startswith("RS3GW_") and not name.startswith(("RS3GW_TLS_", "RS3GW_CLUSTER_TLS"))
     }
+    # The other modes need files for each node.
+    if os.environ.get("RS3GW_CLUSTER_TLS", "").startswith("auto"):
+        inherited["RS3GW_CLUSTER_TLS"] = os.environ["RS3GW_CLUSTER_TLS"]
     for node in nodes:
         node["env"] = inherited | environment(node, nodes, options, secrets_dir)
         if options.database == "postgres":

@@ -79,6 +79,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "receipt-reset:",
     "region:",
     "region-identity:",
+    "region-tls:",
     "s3_group:",
     "session_end:",
     "unproven-body:",

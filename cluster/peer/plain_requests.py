@@ -1,0 +1,30 @@
+"""Refuses requests without TLS where all nodes have RS3GW_CLUSTER_TLS=auto."""
+
+from django.conf import settings
+from django.http import HttpRequest
+
+from cluster import selectors
+from cluster.certificate_proofs import OWN_FINGERPRINT
+from cluster.core.tls_policy import TlsMode
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.slots import Slot
+
+# Whether the paired region of this name has said that it calls only with TLS.
+region_calls_with_tls: Slot[[str], bool] = Slot()
+
+
+class TlsRequired(Rs3gwError):
+    code = "TlsRequired"
+    default_message = (
+        "This region accepts only TLS. Start the calling node with RS3GW_CLUSTER_TLS=auto. To "
+        "allow plain traffic instead, start a node of this region with "
+        "RS3GW_CLUSTER_TLS=auto-optional."
+    )
+
+
+def require_tls(request: HttpRequest, scope: str) -> None:
+    if settings.RS3GW_CLUSTER_TLS != TlsMode.AUTO or OWN_FINGERPRINT in request.META:
+        return
+    kind, _, region = scope.partition(":")
+    if selectors.enforced_tls_mode() and (kind != "pair" or region_calls_with_tls(region)):
+        raise TlsRequired
