@@ -394,7 +394,7 @@ class S3Endpoint:
             make_error=self._error_for,
             # The address comes from the node's environment, as RS3GW_LOCAL_TARGETS does.
             also_allowed=(LOOPBACK, LINK_LOCAL_EXCEPT_METADATA),
-            uses_proxy=True,
+            trusts_proxy=True,
             corrects_region=True,
             # Endpoints that know no newer checksums compare bodies with the hash that is signed.
             signs_payload=True,

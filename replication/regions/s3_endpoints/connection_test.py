@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from cluster.errors import PeerError
 from replication.log.errors import EventRefused
 from replication.regions.core.region_checks import Check, Verdict, clock_check
-from replication.regions.s3_endpoints import endpoint_connection
+from replication.regions.s3_endpoints import endpoint_connection, write_probes
 from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, open_client
 from replication.regions.s3_endpoints.endpoint_connection import Connection
 from replication.regions.s3_endpoints.errors import ignoring, translate_errors
@@ -28,6 +28,7 @@ from replication.regions.s3_endpoints.feature_detection import (
 from replication.regions.s3_endpoints.reader import md5_of
 from rs3gw.common import clock, units
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
+from rs3gw.common.s3_client.object_versions import has_default_retention
 from rs3gw.storage.core.capabilities import METADATA_BYTES
 
 __all__ = ["CANARY_KEY", "check_region"]
@@ -57,16 +58,10 @@ class BucketChecks(FeatureTests):
         if not self._try("bucket", "Bucket", self._find_bucket, NO_BUCKET):
             return self.checks
         try:
-            if self._try("write", "Write an object", self._write, NEEDED):
-                self._try("read", "Read it back", self._read, NEEDED)
-                self._try("metadata", "Object metadata", self._metadata, NEEDED)
-                self._try("tags", "Object tags", self.tags, NO_TAGS, "kept")
-                self._try("checksums", "Checksums", self._checksums, NEEDED)
-            has_parts = self._try("multipart", "Multipart uploads", self._multipart, NO_PARTS)
-            if has_parts and self._is_first:
-                title, found = "Parts of different sizes", "accepted unchanged"
-                self._try("uneven_parts", title, self.uneven_parts, EVEN_PARTS, found)
-            self._try("encryption", "Server-side encryption", self._encryption, NO_ENCRYPTION)
+            if self._keeps_test_objects():
+                self._check_with_aborted_uploads()
+            else:
+                self._check_with_objects()
             self._try("versioning", "Object versions", self._versioning, NO_VERSIONS)
             self._try("object_lock", "Object lock", self._object_lock, LOCKED)
             self._try("delete", "Delete objects", self._delete, NO_DELETES)
@@ -78,6 +73,56 @@ class BucketChecks(FeatureTests):
         if self.found:
             self._connection.features.learn(**self.found)
         return self.checks
+
+    def _keeps_test_objects(self) -> bool:
+        """Ask for the bucket's default retention, or else try with a few bytes."""
+        # The checks that follow report these errors.
+        with (
+            contextlib.suppress(PeerError, EventRefused),
+            translate_errors(self._connection.address),
+        ):
+            is_locked = has_default_retention(self._client, self._bucket)
+            is_kept = is_locked is None and not write_probes.write_and_delete(
+                self._client, self._bucket, CANARY
+            )
+            self._connection.features.note_test_object(self._bucket, is_kept=is_kept)
+            return is_locked or is_kept
+        return False
+
+    def _check_with_objects(self) -> None:
+        if self._try("write", "Write an object", self._write, NEEDED):
+            self._try("read", "Read it back", self._read, NEEDED)
+            self._try("metadata", "Object metadata", self._metadata, NEEDED)
+            self._try("tags", "Object tags", self.tags, NO_TAGS, "kept")
+            self._try("checksums", "Checksums", self._checksums, NEEDED)
+        has_parts = self._try("multipart", "Multipart uploads", self._multipart, NO_PARTS)
+        if has_parts and self._is_first:
+            title, found = "Parts of different sizes", "accepted unchanged"
+            self._try("uneven_parts", title, self.uneven_parts, EVEN_PARTS, found)
+        self._try("encryption", "Server-side encryption", self._encryption, NO_ENCRYPTION)
+
+    def _check_with_aborted_uploads(self) -> None:
+        def write() -> str:
+            self.detect_without_objects()
+            return "accepted; the upload was aborted, because a test object could not be removed"
+
+        def read() -> None:
+            with ignoring(is_absent):
+                self._client.head_object(**self.named())
+
+        def tags() -> None:
+            if not self.found.get("tags", True):
+                raise CheckFailed("the endpoint refuses objects with tags")
+
+        def encrypt() -> None:
+            write_probes.write_and_abort(
+                self._client, self._bucket, CANARY, ServerSideEncryption="AES256"
+            )
+
+        if self._try("write", "Write an object", write, NEEDED):
+            self._try("read", "Read objects", read, NEEDED, "allowed")
+            self._try("tags", "Object tags", tags, NO_TAGS, "accepted")
+            self._try("encryption", "Server-side encryption", encrypt, NO_ENCRYPTION, "AES256")
 
     def _find_bucket(self) -> str:
         if endpoint_connection.bucket_exists(self._connection, self._bucket):

@@ -18,6 +18,7 @@ from replication.regions.s3_endpoints.errors import ignoring, translate_errors
 from rs3gw.common.database import wait_for_sync
 from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
 from rs3gw.common.s3_client.error_responses import is_absent
+from rs3gw.common.s3_client.outgoing_proxy import proxies_for
 
 CONNECT_SECONDS = 5.0
 # Attempts of boto3 itself; lanes and circuit breakers repeat requests too.
@@ -54,9 +55,11 @@ def open_client(access: EndpointConfig) -> Any:
         DestinationRefused: Its address is forbidden.
     """
     url = urlsplit(access.endpoint)
-    address_checks.resolve_and_check_host(
-        url.hostname or "", url.port or 443, called=access.endpoint
-    )
+    # With a proxy this machine need not know the name, and the client checks what it can.
+    if not proxies_for(access.endpoint):
+        address_checks.resolve_and_check_host(
+            url.hostname or "", url.port or 443, called=access.endpoint
+        )
     with translate_errors(access.endpoint):
         return _client(access)
 
@@ -100,7 +103,7 @@ def _throttled(chunks: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def _error_for(refusal: Refusal, message: str) -> PeerError:
-    if refusal is Refusal.NODE_UNCONFIRMED:
+    if refusal in {Refusal.NODE_UNCONFIRMED, Refusal.PROXY_FAILED}:
         return PeerUnreachable(message)
     is_address = refusal is Refusal.FORBIDDEN_ADDRESS
     return DestinationRefused(message, Outcome.CONFIG_ERROR if is_address else Outcome.FAILED)

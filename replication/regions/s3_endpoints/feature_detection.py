@@ -10,6 +10,7 @@ import secrets
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 from botocore.exceptions import ClientError
@@ -17,8 +18,10 @@ from botocore.exceptions import ClientError
 from cluster.rpc.peer_threads import release_database
 from replication.regions.s3_endpoints.errors import ignoring, is_refusal, is_unsupported
 from replication.regions.s3_endpoints.reader import md5_of
+from replication.regions.s3_endpoints.write_probes import write_and_abort
 from rs3gw.common import clock, process_state
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload
+from rs3gw.common.s3_client.object_versions import has_default_retention
 from rs3gw.storage import endpoint_features
 from rs3gw.storage.core.capabilities import METADATA_BYTES, Capabilities
 from rs3gw.storage.core.checksums import multipart_etag
@@ -73,6 +76,15 @@ class FeatureTests:
                     test()
         finally:
             self.clean_up()
+        return self.found
+
+    def detect_without_objects(self) -> dict[str, Any]:
+        """Test what aborted uploads can show, for a bucket that would keep test objects."""
+        write = partial(write_and_abort, self._client, self._bucket, CANARY)
+        write()
+        if not self._accepts(write, Tagging="canary=yes"):
+            self.found["tags"] = False
+        self.found["sha256"] = self._accepts(write, ChecksumAlgorithm="SHA256")
         return self.found
 
     def named(self, name: str = "") -> dict[str, str]:
@@ -200,6 +212,19 @@ class KnownCapabilities:
         """Store capabilities that a response has revealed."""
         self.known = endpoint_features.update_capabilities(self._endpoint, **detected)
 
+    def keeps_test_objects(self, bucket: str) -> bool:
+        """Return whether an object that is written to a bucket could not be removed again."""
+        return bucket in self.known.undeletable_buckets or bool(
+            has_default_retention(self._client, bucket)
+        )
+
+    def note_test_object(self, bucket: str, *, is_kept: bool) -> None:
+        """Store whether a bucket has refused to delete a test object."""
+        if is_kept != (bucket in self.known.undeletable_buckets):
+            self.learn(
+                undeletable_buckets=tuple(sorted({*self.known.undeletable_buckets} ^ {bucket}))
+            )
+
     def retry_with_detection(self, bucket: str, attempt: Callable[[], T]) -> T:
         """Run `attempt`; if it is refused and the capabilities have changed, run it again."""
         seen = self.known
@@ -219,8 +244,13 @@ class KnownCapabilities:
             if self.known != seen or clock.monotonic() - last < PAUSE_SECONDS:
                 return self.known != seen
             _detected_at[target] = clock.monotonic()
+            tests = FeatureTests(self._client, bucket)
             try:
-                self.learn(**FeatureTests(self._client, bucket).detect(has_parts=has_parts))
+                # Only a completed upload shows whether parts may differ in size.
+                if not has_parts and self.keeps_test_objects(bucket):
+                    self.learn(**tests.detect_without_objects())
+                else:
+                    self.learn(**tests.detect(has_parts=has_parts))
             except ClientError:
                 # Not even a plain object can be written, so this says nothing about features.
                 return False

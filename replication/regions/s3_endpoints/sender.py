@@ -1,6 +1,5 @@
 """Sends a lane's events to an S3 region, by synchronising each key that they name."""
 
-import secrets
 from collections.abc import Callable, Sequence
 
 from django.conf import settings
@@ -16,7 +15,7 @@ from replication.log.senders import Original, OutgoingEvent
 from replication.models import ReplicationRegion
 from replication.regions.core.copy_comparison import ComparisonResponse, KeyRange
 from replication.regions.delete_guard.delete_counts import DELETE_KINDS
-from replication.regions.s3_endpoints import endpoint_connection, listing_comparison
+from replication.regions.s3_endpoints import endpoint_connection, listing_comparison, write_probes
 from replication.regions.s3_endpoints.endpoint_client import ping
 from replication.regions.s3_endpoints.errors import KeyResult, result_for_error, translate_errors
 from replication.regions.s3_endpoints.key_rechecks import schedule_recheck
@@ -26,7 +25,6 @@ from rs3gw.common import clock, stopping
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
-CANARY_KEY = "rs3gw-canary"
 # Less than a lane's lease of one minute; the next turn does the rest.
 TURN_SECONDS = 25.0
 
@@ -41,20 +39,19 @@ class S3Sender:
         ping(self._connection.client, self._connection.address, self._bucket)
 
     def canary(self, data: bytes) -> None:
-        """Write these bytes to a rule's destination bucket, read them back and remove them."""
-        named = {"Bucket": self._bucket, "Key": f"{CANARY_KEY}/{secrets.token_hex(8)}"}
-        client = self._connection.client
+        """Check with these bytes that a rule's destination bucket takes writes."""
+        client, features, bucket = self._connection.client, self._connection.features, self._bucket
         try:
             with translate_errors(self._connection.address):
-                version_id = client.put_object(**named, Body=data).get("VersionId")
-                read_back = client.get_object(**named)["Body"].read(len(data) + 1)
-                # With versioning, a plain delete would leave the version and a delete marker.
-                version = {"VersionId": version_id} if version_id else {}
-                client.delete_object(**named, **version)
+                if not features.keeps_test_objects(bucket):
+                    is_deleted = write_probes.write_and_delete(client, bucket, data)
+                    features.note_test_object(bucket, is_kept=not is_deleted)
+                elif write_probes.may_abort_uploads(client, bucket):
+                    write_probes.write_and_abort(client, bucket, data)
+                else:
+                    client.head_bucket(Bucket=bucket)
         except EventRefused as error:
             raise DestinationRefused(error.message, Outcome.FAILED) from None
-        if read_back != data:
-            raise PeerUnreachable("The test object came back with different data.")
 
     def send(self, parcels: Sequence[OutgoingEvent]) -> tuple[int, list[ItemResult]]:
         """Synchronise every key that the events name."""

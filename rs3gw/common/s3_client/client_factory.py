@@ -1,5 +1,8 @@
 """Makes boto3 clients with timeouts, address checks and a limit on the size of responses."""
 
+import base64
+import copy
+import hashlib
 import io
 import socket
 import threading
@@ -13,7 +16,8 @@ from urllib.parse import urlsplit
 import boto3
 from botocore.awsrequest import AWSConnection
 from botocore.config import Config
-from botocore.exceptions import ConnectionClosedError, HTTPClientError
+from botocore.exceptions import ConnectionClosedError, HTTPClientError, ProxyConnectionError
+from botocore.httpsession import ProxyConfiguration
 from django.conf import settings
 from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.connectionpool import HTTPConnectionPool, HTTPSConnectionPool
@@ -22,6 +26,8 @@ from urllib3.response import HTTPResponse
 
 from rs3gw.common import node_confirmation, trusted_authorities
 from rs3gw.common.allowed_addresses import refusal_reason
+from rs3gw.common.connection_errors import failure_reason
+from rs3gw.common.s3_client.outgoing_proxy import ProxyFirst, proxies_for
 
 BLOCK_BYTES = 1024 * 1024
 # More than a listing of a thousand keys of a kilobyte with every byte escaped.
@@ -36,6 +42,7 @@ class Refusal(Enum):
 
     FORBIDDEN_ADDRESS = auto()
     RESPONSE_TOO_LARGE = auto()
+    PROXY_FAILED = auto()
     # A restored or copied node may only read.
     NODE_UNCONFIRMED = auto()
 
@@ -50,8 +57,8 @@ class ClientOptions:
         attempts: How often boto3 sends a request before it gives up.
         make_error: Returns the exception for a refusal and its message.
         also_allowed: Kinds of addresses that are allowed besides those in RS3GW_LOCAL_TARGETS.
-        uses_proxy: Whether HTTP_PROXY and HTTPS_PROXY apply. A proxy resolves the host name
-            itself, so the address is not checked then.
+        trusts_proxy: Whether the environment's proxy is always used, without a check of the
+            address. Only for a URL from the node's own settings; others follow `outgoing_proxy`.
         corrects_region: Whether a request is repeated once for the region that the server names.
         signs_payload: Whether the hash of a body is signed over HTTPS too.
         throttle: Splits the bytes for the socket into pieces, and delays them. boto3 may read a
@@ -70,7 +77,7 @@ class ClientOptions:
     connections: int
     make_error: Callable[[Refusal, str], Exception]
     also_allowed: Collection[str] = ()
-    uses_proxy: bool = False
+    trusts_proxy: bool = False
     corrects_region: bool = False
     signs_payload: bool = False
     throttle: Callable[[Iterable[bytes]], Iterable[bytes]] = iter
@@ -78,6 +85,8 @@ class ClientOptions:
 
 def make_client(options: ClientOptions) -> Any:
     """Return a new boto3 client for S3."""
+    url = options.url or f"https://s3.{options.signing_region}.amazonaws.com"
+    proxies = None if options.trusts_proxy else proxies_for(url)
     config = Config(
         signature_version="s3v4",
         s3={"addressing_style": options.addressing}
@@ -89,7 +98,7 @@ def make_client(options: ClientOptions) -> Any:
         # Many servers know no checksums beyond MD5.
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
-        proxies=None if options.uses_proxy else {},
+        proxies=proxies,
     )
     with _session_lock:
         client = _session().client(
@@ -103,13 +112,19 @@ def make_client(options: ClientOptions) -> Any:
     trusted_authorities.add_to_boto3(client)
     # boto3 has no options for the class of its connections, or for the size of responses.
     session = client._endpoint.http_session
-    session._manager.pool_classes_by_scheme = {
+    session._manager.pool_classes_by_scheme = session._pool_classes_by_scheme = {
         "http": partial(_PlainPool, options=options),
         "https": partial(_SecurePool, options=options),
     }
+    if proxies:
+        direct = copy.copy(session)
+        direct._proxy_config = ProxyConfiguration()
+        session.send = ProxyFirst(session.send, direct.send).send
     session.send = partial(_send, options, session.send)
     events = client.meta.events
     events.register("before-call.s3", partial(_require_confirmed_node, options))
+    for upload in ("PutObject", "UploadPart"):
+        events.register(f"before-call.s3.{upload}", _add_missing_checksum)
     # boto3 asks for a bucket's region with HeadBucket, endlessly if that is redirected too.
     never_redirected = "s3.HeadBucket" if options.corrects_region else "s3"
     events.register(f"before-call.{never_redirected}", _disable_redirects)
@@ -132,11 +147,17 @@ class _CheckedConnection(HTTPConnection):
         """Connect, and check the address: DNS may give another one at each lookup."""
         sock = super()._new_conn()
         allowed = [*settings.RS3GW_LOCAL_TARGETS, *self._options.also_allowed]
-        if reason := refusal_reason(str(sock.getpeername()[0]), allowed):
-            sock.close()
-            raise _ForbiddenAddress(
-                f"Nothing is sent to {self.host}: {reason}. RS3GW_LOCAL_TARGETS can allow it."
-            )
+        host, addresses = self.host, [str(sock.getpeername()[0])]
+        if self.proxy:
+            # The operator has chosen the proxy, so the check is for the server behind it.
+            host = urlsplit(self._options.url).hostname or ""
+            addresses = [] if self._options.trusts_proxy else _known_addresses(host)
+        for address in addresses:
+            if reason := refusal_reason(address, allowed):
+                sock.close()
+                raise _ForbiddenAddress(
+                    f"Nothing is sent to {host}: {reason}. RS3GW_LOCAL_TARGETS can allow it."
+                )
         return sock
 
     def send(self, data: Any) -> None:
@@ -163,11 +184,28 @@ class _SecurePool(HTTPSConnectionPool):
     ConnectionCls = _SecureConnection
 
 
+def _known_addresses(host: str) -> list[str]:
+    """Return the addresses of a host; none if only the proxy can resolve its name."""
+    try:
+        return [str(entry[4][0]) for entry in socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)]
+    except (OSError, UnicodeError):
+        return []
+
+
 def _send(options: ClientOptions, send: Callable[[Any], Any], request: Any) -> Any:
     """Send a request. Unless its response is streamed, read that up to `RESPONSE_BYTES_MAX`."""
     is_streamed, request.stream_output = request.stream_output, True
     try:
         response = send(request)
+    except ProxyConnectionError as error:
+        if options.trusts_proxy:
+            raise
+        url, cause = urlsplit(request.url), error.kwargs["error"]
+        raise options.make_error(
+            Refusal.PROXY_FAILED,
+            f"{url.hostname} cannot be reached through the proxy in {url.scheme.upper()}_PROXY: "
+            f"{failure_reason(cause.original_error)}.",
+        ) from None
     except HTTPClientError as error:
         if isinstance(cause := error.kwargs.get("error"), _ForbiddenAddress):
             raise options.make_error(Refusal.FORBIDDEN_ADDRESS, str(cause)) from None
@@ -192,6 +230,23 @@ def _read_bounded(options: ClientOptions, raw: Any, url: str) -> bytes:
     except HTTPError as error:
         raise ConnectionClosedError(endpoint_url=url, error=error) from None
     return bytes(content)
+
+
+def _add_missing_checksum(params: dict[str, Any], **_: Any) -> None:
+    """Amazon S3 and Backblaze B2 refuse a body without a checksum if the bucket locks it."""
+    headers, body = params["headers"], params["body"]
+    checksums = ("content-md5", "x-amz-checksum-", "x-amz-sdk-checksum-")
+    if any(name.lower().startswith(checksums) for name in headers):
+        return
+    md5 = hashlib.md5(usedforsecurity=False)
+    if hasattr(body, "read"):
+        start = body.tell()
+        while block := body.read(BLOCK_BYTES):
+            md5.update(block)
+        body.seek(start)
+    else:
+        md5.update(body)
+    headers["Content-MD5"] = base64.b64encode(md5.digest()).decode()
 
 
 def _require_confirmed_node(options: ClientOptions, model: Any, **_: Any) -> None:

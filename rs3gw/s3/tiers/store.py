@@ -4,17 +4,20 @@ import hashlib
 import secrets
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
+from functools import cached_property
 
 from botocore.exceptions import ClientError
 from django.db import DatabaseError
 
+from cluster import selectors as cluster
 from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.log.transfers.body_transfers import Paced
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.s3_endpoints import endpoint_connection
-from replication.regions.s3_endpoints.errors import is_unsupported, translate_errors
+from replication.regions.s3_endpoints.errors import ignoring, translate_errors
 from rs3gw.common import clock, crowd
+from rs3gw.common.s3_client import object_versions
 from rs3gw.common.s3_client.error_responses import code_of, is_absent
 from rs3gw.common.s3_client.listing_times import dated_objects
 from rs3gw.common.s3_client.multipart_upload import (
@@ -31,6 +34,8 @@ from rs3gw.storage.core.checksums import multipart_etag
 PART_BYTES = 16 * 2**20
 READ_BYTES = 512 * 1024
 DEFAULT_CLASS = "STANDARD"
+# Nodes without this feature leave versions behind.
+DELETES_VERSIONS = "promises"
 
 
 class EndpointStore:
@@ -53,16 +58,8 @@ class EndpointStore:
                 self._connection, name
             ):
                 endpoint_connection.create_in_accepted_location(self._connection, name)
-            try:
-                versioning = self._client.get_bucket_versioning(Bucket=name).get("Status")
-            except ClientError as error:
-                if not is_unsupported(error):
-                    raise
-                versioning = None
-        if versioning == "Enabled":
-            raise ControlError(
-                f"{name} keeps versions, so deletes would free nothing. Use another bucket."
-            )
+            if self._keeps_versions:
+                self._check_versions_can_go()
         if self.tier.endpoint_class == endpoint_classes.INTELLIGENT_TIERING:
             self._check_no_archive_tiers()
         copy = Copy(hashlib.sha256(data).hexdigest(), 0, 0, 0)
@@ -77,9 +74,31 @@ class EndpointStore:
             with suppress(EndpointFailed):
                 self.delete(copy)
             raise
-        self.delete(copy)
+        self._delete_test_copy(copy)
         if not is_working:
             raise EndpointFailed(f"{self.tier.endpoint} does not return what was written.")
+
+    @cached_property
+    def _keeps_versions(self) -> bool:
+        return object_versions.keeps_versions(self._client, self.tier.bucket)
+
+    def _check_versions_can_go(self) -> None:
+        name = self.tier.bucket
+        if object_versions.has_default_retention(self._client, name):
+            raise ControlError(
+                f"{name} locks every new object, so deletes would free nothing. Use another bucket."
+            )
+        if older := cluster.nodes_without(DELETES_VERSIONS):
+            raise ControlError(
+                f"Upgrade {', '.join(older)} first, or deletes would leave versions in {name}."
+            )
+
+    def _delete_test_copy(self, copy: Copy) -> None:
+        if not self.delete(copy):
+            raise EndpointFailed(
+                "it keeps versions and refuses to delete them. Allow s3:ListBucketVersions and "
+                "s3:DeleteObjectVersion, and use no default retention."
+            )
 
     def _check_no_archive_tiers(self) -> None:
         # Other servers do not know this request, and it needs a permission of its own.
@@ -123,16 +142,21 @@ class EndpointStore:
             if stored_bytes <= part_bytes:
                 data = b"".join(parts)
                 etag = hashlib.md5(data, usedforsecurity=False).hexdigest()
-                self._client.put_object(
+                answer = self._client.put_object(
                     **self._object(copy), Body=data, **checksum_argument(etag), **chosen
                 )
             else:
-                _, md5s = upload_in_parts(self._client, self._object(copy), parts, **chosen)
+                answer, md5s = upload_in_parts(self._client, self._object(copy), parts, **chosen)
                 etag = multipart_etag(md5s)
         # Entity tags are not MD5 everywhere.
         is_proved = self._head(copy) == (stored_bytes, etag)
         if not is_proved and not self.is_intact(copy, size_bytes, paced):
             raise EndpointFailed(f"{self.tier.endpoint} does not return what was written.")
+        if answer.get("VersionId"):
+            # A repair or a retry has replaced a version. If it stays now, it goes with the copy.
+            with suppress(EndpointFailed), self._request():
+                key = self._object(copy)["Key"]
+                object_versions.delete_older_versions(self._client, self.tier.bucket, key)
         self.tier.add(moved_bytes=stored_bytes, stored_bytes=stored_bytes)
 
     def _head(self, copy: Copy) -> tuple[int, str]:
@@ -223,9 +247,19 @@ class EndpointStore:
                 for key, size_bytes, written_at in dated_objects(page):
                     yield key.removeprefix(self.tier.folder), size_bytes, written_at
 
-    def delete(self, copy: Copy) -> None:
+    def delete(self, copy: Copy) -> bool:
+        """Delete a copy with all its versions; return False if it could only be hidden."""
+        location, is_plain = self._object(copy), False
         with self._request():
-            self._client.delete_object(**self._object(copy))
+            with ignoring(object_versions.is_delete_refused):
+                if self._keeps_versions:
+                    object_versions.delete_all_versions(
+                        self._client, self.tier.bucket, location["Key"]
+                    )
+                    return True
+                is_plain = True
+            self._client.delete_object(**location)
+        return is_plain
 
     def abort_old_uploads(self) -> None:
         """Abort the uploads of nodes that were killed, because their parts take space."""

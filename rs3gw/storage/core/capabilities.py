@@ -22,6 +22,7 @@ class Capabilities:
             that goes into signatures.
         opaque_tag_buckets: Buckets whose entity tags are not MD5 hashes, for example because a key
             service encrypts them.
+        undeletable_buckets: Buckets that have refused to delete a test object.
     """
 
     tags: bool = True
@@ -32,6 +33,7 @@ class Capabilities:
     keeps_metadata_case: bool = True
     location: str | None = None
     opaque_tag_buckets: tuple[str, ...] = ()
+    undeletable_buckets: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         return asdict(self)
@@ -40,7 +42,9 @@ class Capabilities:
     def from_json(cls, value: Mapping[str, Any]) -> "Capabilities":
         """Read what `to_json` wrote, and ignore fields of other releases."""
         known = {name: value[name] for name in cls.__dataclass_fields__ if name in value}
-        return cls(**{**known, "opaque_tag_buckets": tuple(known.get("opaque_tag_buckets", ()))})
+        for name in ("opaque_tag_buckets", "undeletable_buckets"):
+            known[name] = tuple(known.get(name, ()))
+        return cls(**known)
 
     def limits(self) -> list[str]:
         """Return in plain sentences what is done differently for this endpoint."""
@@ -62,5 +66,7 @@ class Capabilities:
             f"New buckets are created in {self.location}.": bool(self.location),
             f"Entity tags are not content hashes in {', '.join(self.opaque_tag_buckets)}: "
             "checksums or sizes are compared there.": bool(self.opaque_tag_buckets),
+            f"A test object could not be deleted in {', '.join(self.undeletable_buckets)}, so no "
+            "more are stored there.": bool(self.undeletable_buckets),
         }
         return [sentence for sentence in applies if applies[sentence]]

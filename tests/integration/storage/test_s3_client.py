@@ -2,12 +2,14 @@
 
 import hashlib
 import ipaddress
+import secrets
 import threading
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from cluster.errors import PeerUnreachable
 from replication.log.errors import DestinationRefused
 from replication.regions.s3_endpoints.endpoint_client import EndpointConfig, open_client
 from replication.regions.s3_endpoints.errors import translate_errors
@@ -15,6 +17,7 @@ from rs3gw.common import allowed_addresses
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, refusal_reason
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
 from rs3gw.common.s3_client.multipart_upload import upload_in_parts
+from rs3gw.common.s3_client.outgoing_proxy import proxies_for
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.s3_body_client import S3Endpoint
 
@@ -40,7 +43,7 @@ class Handler(BaseHTTPRequestHandler):
             for chunk in chunks if self.command != "HEAD" else ():
                 self.wfile.write(chunk)
 
-    do_HEAD = do_PUT = do_POST = do_DELETE = do_GET  # noqa: N815
+    do_CONNECT = do_HEAD = do_PUT = do_POST = do_DELETE = do_GET  # noqa: N815
 
     def log_message(self, *_):
         pass
@@ -64,8 +67,10 @@ def body_store(url):
 
 
 def region_client(url):
+    # Clients are cached by their settings, and keep the proxy that they were made with.
+    keys = KEYS | {"access_key": secrets.token_hex(8)}
     return open_client(
-        EndpointConfig(endpoint=url, signing_region="us-east-1", addressing="path", **KEYS)
+        EndpointConfig(endpoint=url, signing_region="us-east-1", addressing="path", **keys)
     )
 
 
@@ -137,6 +142,54 @@ def test_body_store_uses_the_proxy_of_the_environment(server, monkeypatch):
 
     assert body_store("http://127.0.0.1:9").owner() == "node-1"
     assert server.requests[0].path == "http://127.0.0.1:9/bodies/node-1/owner"
+
+
+@pytest.fixture
+def proxy(server, settings, monkeypatch):
+    """The server is the proxy too: a request that it gets as such names a whole URL."""
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    for name in ("http_proxy", "https_proxy"):
+        monkeypatch.setenv(name, server.url.replace("//", "//me:hidden@"))
+    monkeypatch.setenv("no_proxy", "other.test, 10.0.0.0/8")
+    server.respond = lambda _: (200, {}, [])
+    return server
+
+
+def test_region_uses_the_proxy(proxy):
+    region_client(proxy.url).head_bucket(Bucket="bodies")
+    assert [request.path for request in proxy.requests] == [f"{proxy.url}/bodies"]
+
+
+def test_proxy_is_not_used_for_listed_hosts_or_unprovable_names(proxy):
+    assert proxies_for("https://s3.example.test")
+    for url in ("https://s3.other.test", "https://10.1.2.3:9000", "http://s3.example.test"):
+        assert not proxies_for(url)
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_proxy_is_not_asked_for_a_forbidden_address(proxy, settings, scheme):
+    settings.RS3GW_LOCAL_TARGETS = []
+    with pytest.raises(DestinationRefused, match="this machine itself"):
+        region_client(proxy.url.replace("http", scheme)).head_bucket(Bucket="bodies")
+    assert proxy.requests == []
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_endpoint_that_the_proxy_cannot_reach_is_reached_directly(proxy, monkeypatch, is_down):
+    if is_down:
+        monkeypatch.setenv("http_proxy", "http://127.0.0.1:9")
+    proxy.respond = lambda request: (200 if request.path.startswith("/") else 503, {}, [])
+    client = region_client(proxy.url)
+    for _ in range(2):
+        client.put_object(**LOCATION, Body=b"data")
+    assert [request.path for request in proxy.requests][not is_down :] == ["/bodies/large"] * 2
+
+
+def test_refused_tunnel_names_the_proxy_but_not_its_password(proxy):
+    proxy.respond = lambda _: (407, {}, [])
+    with pytest.raises(PeerUnreachable, match=r"HTTPS_PROXY.*407") as failed:
+        region_client("https://127.0.0.1:9").head_bucket(Bucket="bodies")
+    assert "hidden" not in failed.value.message
 
 
 @pytest.fixture

@@ -1,5 +1,6 @@
 """One node moves objects to MinIO, step by step."""
 
+import hashlib
 import io
 import secrets
 from dataclasses import replace
@@ -33,6 +34,7 @@ from rs3gw.notifications import delivery, targets
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.tiers import classes, moved_versions, store, transition_job
+from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.storage import blobs, clock_shards, commit, rows, selectors, versions
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyLost
@@ -573,3 +575,35 @@ def test_remote_storage_class_requires_upgraded_nodes_but_old_format_updates_app
     put_register(scope=classes.SCOPE, name=f"COLD/{tier.uid}", value=value, author="")
 
     assert classes.get("COLD").brings_back
+
+
+def test_versioned_bucket_keeps_no_replaced_or_deleted_copies(far_client):
+    far = far_client
+    far.create_bucket(Bucket="kept")
+    far.put_bucket_versioning(Bucket="kept", VersioningConfiguration={"Status": "Enabled"})
+    made = classes.create({"name": "KEPT", "endpoint": "far", "bucket": "kept"}, author="")
+    folder = classes.open_store(made)
+    # The name of the first is a prefix of the second's.
+    first, second = (Copy(hashlib.sha256(DATA).hexdigest(), 1, 1, move) for move in (1, 16))
+
+    def stored():
+        page = far.list_object_versions(Bucket="kept")
+        return len(page.get("Versions", []) + page.get("DeleteMarkers", []))
+
+    for copy in (first, second, first):
+        folder.put(copy, len(DATA), [DATA])
+    assert stored() == 2
+    folder.delete(first)
+    assert stored() == 1
+    assert folder.is_intact(second, len(DATA))
+
+
+def test_bucket_with_default_retention_is_refused_before_any_write(far_client):
+    far, rule = far_client, {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}
+    far.create_bucket(Bucket="vault", ObjectLockEnabledForBucket=True)
+    far.put_object_lock_configuration(
+        Bucket="vault", ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": rule}
+    )
+    with pytest.raises(ControlError, match="locks every new object"):
+        classes.create({"name": "VAULT", "endpoint": "far", "bucket": "vault"}, author="")
+    assert "Versions" not in far.list_object_versions(Bucket="vault")

@@ -126,6 +126,8 @@ class StandIn:
 
     Attributes:
         asked: Names of the operations that were asked for, as the library calls them.
+        locked: Buckets with a default retention.
+        denied: Operations that the access key may not use.
         received_bytes: Of bodies.
         damage: Changes what is stored of a body, by its key; None for nothing.
         garbled: Keys whose next answer has another first byte.
@@ -136,6 +138,8 @@ class StandIn:
         self.provider = provider
         self.buckets: dict[str, dict[str, list[Stored]]] = {}
         self.versioned: set[str] = set()
+        self.locked: set[str] = set()
+        self.denied: set[str] = set()
         self.uploads: dict[str, Upload] = {}
         self.asked: list[str] = []
         self.received_bytes = 0
@@ -213,6 +217,7 @@ class _Handler(BaseHTTPRequestHandler):
             here.received_bytes += len(self.body) if operation in BODIES else 0
             try:
                 self._check_headers(operation)
+                self._check_access(operation, bucket)
                 if key and bucket not in here.buckets:
                     raise Refused(404, "NoSuchBucket")
                 status, headers, body = getattr(self, f"on_{xform_name(operation)}")(bucket, key)
@@ -269,6 +274,13 @@ class _Handler(BaseHTTPRequestHandler):
         is_versions = "Version" in operation and not provider.has_versioning
         if is_tagging or is_versions:
             raise Refused(status, code, f"{operation} is not implemented")
+
+    def _check_access(self, operation: str, bucket: str) -> None:
+        if operation in self.server_side.denied:
+            raise Refused(403, "AccessDenied")
+        has_checksum = "Content-MD5" in self.headers or "x-amz-checksum-sha256" in self.headers
+        if bucket in self.server_side.locked and operation in BODIES and not has_checksum:
+            raise Refused(400, "InvalidRequest", "A checksum is required with Object Lock")
 
     def _metadata(self) -> dict[str, str]:
         provider = self.server_side.provider
@@ -363,6 +375,9 @@ class _Handler(BaseHTTPRequestHandler):
         here = self.server_side
         versions = here.buckets[bucket].get(key, [])
         if "versionId" in self.query:
+            objects = {one.version_id for one in versions if not one.is_marker}
+            if bucket in here.locked and self.query["versionId"] in objects:
+                raise Refused(403, "AccessDenied")
             versions[:] = [one for one in versions if one.version_id != self.query["versionId"]]
         elif bucket in here.versioned:
             here.store(bucket, key, Stored(body=b"", etag="", headers={}, is_marker=True))
@@ -510,7 +525,10 @@ class _Handler(BaseHTTPRequestHandler):
         self.server_side.versioned.add(bucket)
         return 200, {}, b""
 
-    def on_get_bucket_object_lock(self, *_: str) -> tuple[int, dict[str, str], bytes]:
+    def on_get_bucket_object_lock(self, bucket: str, _: str) -> tuple[int, dict[str, str], bytes]:
+        if bucket in self.server_side.locked:
+            retention = "<DefaultRetention><Mode>COMPLIANCE</Mode><Days>9</Days></DefaultRetention>"
+            return _xml(f"<R {NAMESPACE}><Rule>{retention}</Rule></R>")
         raise Refused(404, "ObjectLockConfigurationNotFoundError")
 
     def on_list_objects_v2(self, bucket: str, _: str) -> tuple[int, dict[str, str], bytes]:
