@@ -4,10 +4,11 @@ import random
 
 from django.conf import settings
 
+from cluster import auto_certificate, certificates
 from cluster.services import heartbeat_and_gossip
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
-from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun, for_check
 
 _rng = random.Random()
 
@@ -36,3 +37,12 @@ def gossip(**_: object) -> NextRun:
     """Exchange the list of members with other nodes."""
     heartbeat_and_gossip.gossip_tick(clock.monotonic(), _rng)
     return AGAIN
+
+
+@background_task("cluster.tasks.renew_certificate", Every(3600.0, "renew-certificate"))
+def renew_certificate(**_: object) -> NextRun:
+    """Renew this node's certificate for the cluster port, with RS3GW_CLUSTER_TLS=auto."""
+    if not certificates.tls_mode().is_automatic:
+        return IDLE
+    auto_certificate.renew_if_due()
+    return for_check(86_400.0)

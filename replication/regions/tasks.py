@@ -6,7 +6,7 @@ from replication.log.status import link_samples
 from replication.models import UnconfirmedKey
 from replication.regions.agreed import grant_rows
 from replication.regions.conflicts import kept_bodies
-from replication.regions.connections import member_exchange
+from replication.regions.connections import key_replacement, member_exchange
 from replication.regions.copying import job_scheduler, resending, unchanged_copies
 from replication.regions.grants import late_claims
 from replication.regions.pauses import region_pauses
@@ -147,3 +147,9 @@ def fetch_conflict_bodies(**_: object) -> NextRun:
     """Fetch the data of replaced writes whose conflict waits for a decision."""
     are_all_here = kept_bodies.fetch_missing()
     return IDLE if are_all_here else AGAIN
+
+
+@background_task("replication.tasks.replace_pairing_keys", Every(15.0, "replace-pairing-keys"))
+def replace_pairing_keys(**_: object) -> NextRun:
+    """Replace the pairing keys that a removed node still holds."""
+    return AGAIN if key_replacement.replace_exposed_keys() else IDLE
