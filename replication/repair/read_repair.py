@@ -36,7 +36,7 @@ REQUEST_TIMEOUT_SECONDS = 0.4
 _NOT_ACTIVE_YET = frozenset({Lifecycle.STARTING, Lifecycle.JOINING})
 _remote_lookups = Counter(
     "rs3gw_missing_asked_total",
-    "Lookups on other nodes for something that this node did not find while it was behind.",
+    "Times that this node, being behind, asked others for a key or bucket: found or missing.",
     ["what", "outcome"],
 )
 

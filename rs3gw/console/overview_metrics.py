@@ -13,11 +13,13 @@ LEVEL_VALUES = {"ok": 0, "warning": 1, "critical": 2}
 def collect() -> Iterator[Metric]:
     state = assess()
     yield GaugeMetricFamily(
-        "rs3gw_overview_level", "0 ok, 1 warning, 2 critical.", value=LEVEL_VALUES[state.level]
+        "rs3gw_overview_level",
+        "Level of the overview: 0 ok, 1 warning, 2 critical.",
+        value=LEVEL_VALUES[state.level],
     )
     yield GaugeMetricFamily(
         "rs3gw_overview_age_seconds",
-        "Age of the oldest information that the level rests on.",
+        "Age of the oldest information that the overview's level rests on.",
         value=state.age_seconds,
     )
     yield GaugeMetricFamily(

@@ -7,10 +7,15 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from replication.repair.healing import disk_reports
 from replication.repair.healing.disk_reports import DiskReport
 
+METRIC_LABELS = ("disk", "path")
 _GAUGES: tuple[tuple[str, str, Callable[[DiskReport], float]], ...] = (
     ("rs3gw_disk_failed", "1 while a disk has failed.", lambda disk: disk.has_failed),
     ("rs3gw_disk_size_bytes", "Size of a disk.", lambda disk: disk.total_bytes),
-    ("rs3gw_disk_free_bytes", "Free space of a disk.", lambda disk: disk.free_bytes),
+    (
+        "rs3gw_disk_free_bytes",
+        "Free space of a disk, to half a percent of its size.",
+        lambda disk: disk.free_bytes,
+    ),
     (
         "rs3gw_disk_objects_at_risk",
         "Objects that have one copy fewer because a disk has failed.",
@@ -22,7 +27,7 @@ _GAUGES: tuple[tuple[str, str, Callable[[DiskReport], float]], ...] = (
 def collect() -> Iterator[Metric]:
     disks = disk_reports.local_reports()
     for name, text, value_of in _GAUGES:
-        gauge = GaugeMetricFamily(name, text, labels=["disk", "path"])
+        gauge = GaugeMetricFamily(name, text, labels=METRIC_LABELS)
         for disk in disks:
             gauge.add_metric([disk.id, disk.path], value_of(disk))
         yield gauge

@@ -78,7 +78,8 @@ def _write_lock_metrics() -> Iterator[Metric]:
         bounds = [*map(str, lock_holds.BOUNDS_SECONDS), "+Inf"]
         yield HistogramMetricFamily(
             "rs3gw_write_lock_held_seconds",
-            "How long a transaction held SQLite's write lock.",
+            "How long a transaction that changed rows held SQLite's write lock; holds over 0.5 s "
+            "are logged. Absent on PostgreSQL.",
             buckets=list(zip(bounds, accumulate(counts), strict=True)),
             sum_value=seconds,
         )
@@ -104,8 +105,12 @@ def _counter_family(name: str, text: str, *labels: str) -> CounterMetricFamily:
 def _bucket_metrics() -> Iterator[Metric]:
     served = Bucket.objects.filter(state__in=SERVED_STATES).count()
     yield _gauge("rs3gw_buckets", "Buckets that are served.", served)
-    objects = _gauge_family("rs3gw_bucket_objects", "Objects in a bucket.", "bucket")
-    size = _gauge_family("rs3gw_bucket_size_bytes", "Bytes of all versions.", "bucket")
+    objects = _gauge_family(
+        "rs3gw_bucket_objects", "Objects when last counted, for the 1000 largest buckets.", "bucket"
+    )
+    size = _gauge_family(
+        "rs3gw_bucket_size_bytes", "Bytes of all versions, for the 1000 largest buckets.", "bucket"
+    )
     for name, object_count, size_bytes in largest_buckets(BUCKETS_NAMED_MAX):
         objects.add_metric([name], object_count)
         size.add_metric([name], size_bytes)
@@ -114,8 +119,10 @@ def _bucket_metrics() -> Iterator[Metric]:
 
 def _quota_metrics() -> Iterator[Metric]:
     labels = ["kind", "name"]
-    size = _gauge_family("rs3gw_quota_bytes", "Quota in bytes.", *labels)
-    objects = _gauge_family("rs3gw_quota_objects", "Quota in objects.", *labels)
+    size = _gauge_family("rs3gw_quota_bytes", "Quota of a bucket or account in bytes.", *labels)
+    objects = _gauge_family(
+        "rs3gw_quota_objects", "Quota of a bucket or account in objects.", *labels
+    )
     used = _gauge_family("rs3gw_quota_used_ratio", "Used part of the quota.", *labels)
     for usage in quota_usage.all_quotas():
         owner = [usage.kind, usage.name]
@@ -128,12 +135,18 @@ def _quota_metrics() -> Iterator[Metric]:
 
 
 def _peer_metrics() -> Iterator[Metric]:
-    liveness = _gauge_family("rs3gw_cluster_peer_heard", "1 alive, 0.5 suspect, 0 failed.", "node")
+    liveness = _gauge_family(
+        "rs3gw_cluster_peer_heard",
+        "Another node as this one sees it: 1 up, 0.5 suspect, 0 failed.",
+        "node",
+    )
     reached = _gauge_family(
         "rs3gw_cluster_peer_reached", "1 when the last heartbeat was answered.", "node"
     )
     seconds = _gauge_family(
-        "rs3gw_cluster_peer_round_trip_seconds", "Time of the last heartbeat.", "node"
+        "rs3gw_cluster_peer_round_trip_seconds",
+        "How long a heartbeat took; at most a minute old.",
+        "node",
     )
     for row in cluster.peer_views():
         liveness.add_metric([row.node_id], LIVENESS_VALUES[row.liveness])
@@ -153,7 +166,11 @@ def _cluster_metrics() -> Iterator[Metric]:
         "1 while this node was restored or copied and is not confirmed.",
         float(not node_confirmation.is_confirmed()),
     )
-    nodes = _gauge_family("rs3gw_cluster_nodes_total", "Nodes of the region by state.", "state")
+    nodes = _gauge_family(
+        "rs3gw_cluster_nodes_total",
+        "Nodes of the region: starting, joining, active, leaving or failed.",
+        "state",
+    )
     for state, count in cluster.node_counts().items():
         nodes.add_metric([state], count)
     yield nodes
@@ -178,7 +195,7 @@ def _replication_metrics(stats: replication.ReplicationStats) -> Iterator[Metric
     )
     yield _gauge(
         "rs3gw_replication_lag_seconds",
-        "Age of the oldest change that has not arrived, over all lanes.",
+        "Age of the oldest change that has not arrived, over all lanes; 0 if nothing waits.",
         stats.lag.max_seconds,
     )
     yield _gauge(
@@ -244,7 +261,11 @@ def _link_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric
 
 def _failover_metrics() -> Iterator[Metric]:
     held = Bucket.objects.filter(state__in=SERVED_STATES).exclude(writes_held_for="")
-    yield _gauge("rs3gw_buckets_held", "Buckets that have another main region.", held.count())
+    yield _gauge(
+        "rs3gw_buckets_held",
+        "Buckets that refuse writes because they have another main region.",
+        held.count(),
+    )
     failed = _gauge_family("rs3gw_drill_failed", "1 if the last drill failed.", "destination")
     rpo = _gauge_family("rs3gw_drill_rpo_seconds", "RPO of the last drill.", "destination")
     rto = _gauge_family("rs3gw_drill_rto_seconds", "RTO of the last drill.", "destination")
@@ -258,7 +279,9 @@ def _failover_metrics() -> Iterator[Metric]:
 
 def _maintenance_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator[Metric]:
     yield _gauge(
-        "rs3gw_cluster_evicted", "Members that have to join again.", len(failures.evicted_nodes())
+        "rs3gw_cluster_evicted",
+        "Members that were away for too long and must join again.",
+        len(failures.evicted_nodes()),
     )
     yield _gauge(
         "rs3gw_alert_channels_failing",
@@ -273,7 +296,7 @@ def _maintenance_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator
     yield from _failover_metrics()
     yield _gauge(
         "rs3gw_held_deletes",
-        "Deletes of other regions that wait for a decision.",
+        "Deletes of other regions that wait for a decision in this region.",
         failures.held_deletes(),
     )
     yield _gauge(
@@ -298,10 +321,14 @@ def _maintenance_metrics(statuses: Sequence[replication.LaneStatus]) -> Iterator
     )
     yield _gauge(
         "rs3gw_tombstones_held",
-        "1 when records of deletes cannot be cleaned up now.",
+        "1 while no tombstone may be removed: a node is joining, down, or has changes in transit.",
         float(bool(failures.tombstone_retention_reason())),
     )
-    removed = _counter_family("rs3gw_upkeep_removed", "Rows removed by garbage collection.", "kind")
+    removed = _counter_family(
+        "rs3gw_upkeep_removed",
+        "Database rows removed: tombstones, attributes, buckets, revisions or deliveries.",
+        "kind",
+    )
     for kind, total in sorted(failures.purged_row_counts().items()):
         removed.add_metric([kind], total)
     yield removed
@@ -315,7 +342,7 @@ def _conflict_metrics() -> Iterator[Metric]:
     yield detected
     yield _gauge(
         "rs3gw_conflicts_open",
-        "Conflicts that wait for a decision.",
+        "Conflicts in the region that wait for a person.",
         failures.open_conflicts().count,
     )
     yield _gauge(
@@ -330,8 +357,14 @@ def _conflict_metrics() -> Iterator[Metric]:
 
 
 def _flow_control_metrics() -> Iterator[Metric]:
-    text = "0: changes are sent; 1: the destination is tested; 2: nothing is sent after failures."
-    states = _gauge_family("rs3gw_breaker_state", text, "kind", "destination", "traffic")
+    states = _gauge_family(
+        "rs3gw_breaker_state",
+        "0: changes are sent; 1: the destination is tested; 2: nothing is sent after failures."
+        " The traffic is 'data', or 'control' for what writers wait for.",
+        "kind",
+        "destination",
+        "traffic",
+    )
     for link, state in sorted(failures.breaker_states().items()):
         states.add_metric(list(link), BREAKER_VALUES[state])
     yield states
@@ -349,25 +382,29 @@ def _flow_control_metrics() -> Iterator[Metric]:
 def _healing_metrics() -> Iterator[Metric]:
     state = body_health.summary()
     missing = state.missing
-    yield _gauge("rs3gw_healing_missing_bodies", "Bodies to be fetched.", missing.bodies)
+    yield _gauge(
+        "rs3gw_healing_missing_bodies",
+        "Copies that this node should have and lacks.",
+        missing.bodies,
+    )
     yield _gauge(
         "rs3gw_healing_missing_bytes", "Bytes of the bodies to be fetched.", missing.size_bytes
     )
     yield _gauge("rs3gw_healing_lost_bodies", "Bodies that no reachable node has.", state.lost)
     yield _gauge(
         "rs3gw_healing_suspect_bodies",
-        "Bodies that wait for a checksum test.",
+        "Files of a wrong size that wait for a checksum test.",
         state.suspects,
     )
     yield _gauge("rs3gw_damaged_bodies", "Damaged bodies without a good copy here.", state.damaged)
     yield _gauge(
         "rs3gw_damaged_entries",
-        "Damaged entries of the index without a readable copy here.",
+        "Damaged index entries of which no reachable node has a good copy.",
         state.damaged_entries,
     )
     yield _gauge(
         "rs3gw_placement_violations",
-        "Placement requirements that cannot be met.",
+        "1 or more if there are too few nodes or zones for all copies.",
         len(state.violations),
     )
     yield _gauge(
@@ -380,10 +417,17 @@ def _healing_metrics() -> Iterator[Metric]:
         "When the last full scrub ended, 0 before the first.",
         body_health.last_scrub_at(),
     )
-    jobs = _gauge_family("rs3gw_healing_jobs", "Open jobs.", "kind", "state")
+    jobs = _gauge_family(
+        "rs3gw_healing_jobs",
+        "Open jobs: audit, rebuild, repair, drain, scrub or tiers; running or paused.",
+        "kind",
+        "state",
+    )
     for kind_and_state, count in body_health.open_job_counts().items():
         jobs.add_metric(kind_and_state, count)
-    bodies = _counter_family("rs3gw_healing_bodies", "Bodies that healing has processed.", "what")
+    bodies = _counter_family(
+        "rs3gw_healing_bodies", "Files fetched, sent, dropped, scrubbed, or found damaged.", "what"
+    )
     size_bytes = _counter_family("rs3gw_healing_bytes", "Bytes that healing has processed.", "what")
     for name, load in body_health.healing_counts().items():
         bodies.add_metric([name], load.bodies)
@@ -393,7 +437,10 @@ def _healing_metrics() -> Iterator[Metric]:
 
 def _storage_class_metrics() -> Iterator[Metric]:
     size = _counter_family(
-        "rs3gw_storage_class_bytes", "Bytes moved, read back and freed.", "name", "what"
+        "rs3gw_storage_class_bytes",
+        "Bytes that this node has 'moved', 'read' back and 'freed'.",
+        "name",
+        "what",
     )
     failing = _gauge_family(
         "rs3gw_storage_class_failing", "1 while moving or deleting fails.", "name"

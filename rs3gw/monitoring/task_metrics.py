@@ -7,6 +7,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import NOT_RUNNING_STATES, TaskState, TaskStatus
 
+METRIC_LABELS = ("task",)
 GAUGES: tuple[tuple[str, str, Callable[[TaskStatus], float]], ...] = (
     (
         "rs3gw_task_hanging",
@@ -25,7 +26,7 @@ GAUGES: tuple[tuple[str, str, Callable[[TaskStatus], float]], ...] = (
     ),
     (
         "rs3gw_task_last_duration_seconds",
-        "Duration of the task's last run.",
+        "Duration of the task's last run; 0 before the first.",
         lambda task: task.last_duration_seconds or 0.0,
     ),
 )
@@ -34,11 +35,13 @@ GAUGES: tuple[tuple[str, str, Callable[[TaskStatus], float]], ...] = (
 def collect() -> Iterator[Metric]:
     tasks = task_states.local_statuses()
     for name, text, value_of in GAUGES:
-        gauges = GaugeMetricFamily(name, text, labels=["task"])
+        gauges = GaugeMetricFamily(name, text, labels=METRIC_LABELS)
         for task in tasks:
             gauges.add_metric([task.name], float(value_of(task)))
         yield gauges
-    runs = CounterMetricFamily("rs3gw_task_runs", "Runs that have ended.", labels=["task"])
+    runs = CounterMetricFamily(
+        "rs3gw_task_runs", "Runs that have ended since the worker started.", labels=METRIC_LABELS
+    )
     for task in tasks:
         runs.add_metric([task.name], task.runs)
     yield runs

@@ -15,6 +15,7 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 DROP_ALERT_SECONDS = 3600
 LATE_SECONDS = 60
+METRIC_LABELS = ("target",)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,21 +103,37 @@ def alert_measures() -> Iterator[tuple[tuple[str, str], float]]:
 
 def metrics() -> Iterator[Metric]:
     states = all_target_statuses()
-    for name, field, text in (
-        ("rs3gw_notifications_waiting", "waiting", "Events that wait for a target."),
-        ("rs3gw_notifications_lag_seconds", "lag_seconds", "Age of the oldest waiting event."),
-        ("rs3gw_notifications_failing", "error", "1 while a target does not accept events."),
-        ("rs3gw_notifications_delivered_total", "delivered", "Events that the region delivered."),
-        ("rs3gw_notifications_dropped_total", "dropped", "Events that this node dropped."),
-        ("rs3gw_notifications_recovered_total", "recovered", "Events whose rule arrived late."),
+    for name, text, field in (
+        (
+            "rs3gw_notifications_waiting",
+            "Events that wait for a target. Each node has a copy: take the maximum, not the sum.",
+            "waiting",
+        ),
+        ("rs3gw_notifications_lag_seconds", "Age of the oldest waiting event.", "lag_seconds"),
+        ("rs3gw_notifications_failing", "1 while a target does not accept events.", "error"),
+        (
+            "rs3gw_notifications_delivered_total",
+            "Events that the region delivered, or that a person skipped.",
+            "delivered",
+        ),
+        (
+            "rs3gw_notifications_dropped_total",
+            "Events that this node dropped at the limits of the queue, or could not recover.",
+            "dropped",
+        ),
+        (
+            "rs3gw_notifications_recovered_total",
+            "Events that this node queued late, because their rule reached it after the write.",
+            "recovered",
+        ),
         (
             "rs3gw_notifications_sent_early_total",
+            "Events sent although a member that was up could not serve the object yet.",
             "sent_early",
-            "Events that a member lagged behind.",
         ),
     ):
         family = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
-        metric = family(name, text, labels=["target"])
+        metric = family(name, text, labels=METRIC_LABELS)
         for one in states:
             metric.add_metric(
                 [one.name], bool(one.error) if field == "error" else getattr(one, field)

@@ -10,10 +10,15 @@ SECONDS = Histogram(
     buckets=(0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30),
 )
 IGNORED_HEADERS = Counter(
-    "rs3gw_s3_ignored_headers_total", "Unknown x-amz-* headers that were ignored.", ["header"]
+    "rs3gw_s3_ignored_headers_total",
+    "Unknown x-amz-* headers that were ignored. The first 100 names get a label; later and"
+    " unusual ones count as 'other'.",
+    ["header"],
 )
 SHED = Counter(
-    "rs3gw_shed_requests_total", "S3 requests answered with 503 because of overload.", ["reason"]
+    "rs3gw_shed_requests_total",
+    "S3 requests refused with 503 because the queue was 'full', or they 'waited' too long.",
+    ["reason"],
 )
 for _reason in ("full", "waited"):
     SHED.labels(_reason)

@@ -43,7 +43,8 @@ STILL_FETCHING = (
 )
 FETCHES = Counter(
     "rs3gw_latest_changes_fetches_total",
-    "Fetches of changes that a client needed before their lane had delivered them.",
+    "Fetches of changes that a client needed before their lane had delivered them: 'done',"
+    " or 'failed' and served from local data.",
     ["outcome"],
 )
 _CHANGES = READ_CHANGES.parsed_by(decode_batch)

@@ -35,7 +35,7 @@ _lookups = threading.BoundedSemaphore(6)
 _pieces = threading.BoundedSemaphore(3)
 _lookups_total = Counter(
     "rs3gw_read_through_total",
-    "Times that another region was asked for an object that is not here.",
+    "Times that another region was asked for an object: found, missing or unreachable.",
     ["region", "outcome"],
 )
 
