@@ -9,6 +9,7 @@ from replication.log.errors import ReadRefused
 from replication.log.writes import bucket_writes
 from replication.repair import catch_up, read_repair
 from rs3gw.common import clock
+from rs3gw.storage import selectors
 from tests.answers import members_answer
 
 WRITER = 77 << 8
@@ -40,9 +41,11 @@ def careful(bucket):
 def test_quorum_listing_waits_for_majority_confirmed_changes(region, others, careful, monkeypatch):
     others |= {"east-2": {str(WRITER): [1, []]}, "east-3": {str(WRITER): [1, []]}}
     monkeypatch.setattr(clock, "sleep", lambda _: region.arrive(careful, "k", WRITER, 1))
+    assert selectors.find_entry(careful, "k") is None
+
     read_repair.prepare_listing(careful)
 
-    assert list(others) == ["east-2", "east-3"]
+    assert selectors.find_entry(careful, "k") is not None
 
 
 @pytest.mark.parametrize(
@@ -68,8 +71,20 @@ def test_quorum_listing_does_not_wait_for_unconfirmed_write(others, careful, mon
     read_repair.prepare_listing(careful)
 
 
-def test_listing_without_quorum_reads_contacts_no_peer(others, bucket):
+@pytest.mark.parametrize(("read", "asks_peers"), [("local", False), ("quorum", True)])
+def test_listing_asks_peers_unless_reads_are_local(others, bucket, monkeypatch, read, asks_peers):
+    bucket_writes.save_consistency(bucket=bucket, wanted=make_consistency(read=read), author="test")
+    bucket.refresh_from_db()
+    asked = []
+
+    def answer(_, path, __):
+        asked.append(path)
+        return b"{}"
+
+    members_answer(monkeypatch, answer)
     read_repair.prepare_listing(bucket)
+
+    assert bool(asked) == asks_peers
 
 
 def test_catch_up_response_is_empty_when_digests_match(region, bucket):
