@@ -18,6 +18,7 @@ from cluster.rpc import EMPTY, Endpoint, json_of, start_calls
 from cluster.services import disk_space
 from rs3gw.common import clock, process_state, shared_state
 from rs3gw.storage.disks import disk_list
+from rs3gw.storage.disks.shared_space import space_at
 from rs3gw.usage import request_rates
 
 REFRESH_SECONDS = 1.5
@@ -120,7 +121,7 @@ def _disk_id() -> str:
     except OSError:
         machine = socket.gethostname()
     devices = sorted({disk.device for disk in disk_list.all_disks() if disk.is_working})
-    device = ",".join(map(str, devices)) or Path(settings.RS3GW_DATA_DIR).stat().st_dev
+    device = ",".join(map(str, devices)) or space_at(settings.RS3GW_DATA_DIR).device
     return hashlib.sha256(f"{machine}/{device}".encode()).hexdigest()[:16]
 
 

@@ -5,33 +5,50 @@ import math
 import os
 import secrets
 import threading
+from collections.abc import Iterator
 from pathlib import Path
 
 PROCESSES_MAX = 64
 # All processes together must stay below PostgreSQL's default of 100 connections.
 POSTGRESQL_PROCESSES_MAX = 8
 MEMORY_PER_PROCESS_BYTES = 256 * 2**20
+OWN_GROUPS = Path("/proc/self/cgroup")
+GROUPS = Path("/sys/fs/cgroup")
 # Nodes that share a large machine should not all use its first cores.
 _FIRST_CORE = secrets.randbelow(2**16)
 
 
 def default_web_processes(*, has_postgresql: bool) -> int:
-    """Return one for each core, within the limits of this process's control group."""
+    """Return one for each core, within the limits of this process's control groups."""
     limits = [
         len(os.sched_getaffinity(0)),
         POSTGRESQL_PROCESSES_MAX if has_postgresql else PROCESSES_MAX,
     ]
-    if cpu := _cgroup_limit("cpu.max"):
-        limits.append(math.ceil(cpu[0] / cpu[1]))
-    if memory := _cgroup_limit("memory.max"):
-        limits.append(memory[0] // MEMORY_PER_PROCESS_BYTES)
+    for group in _control_groups():
+        quota = _numbers(group / "cpu.max") or [
+            *_numbers(group / "cpu.cfs_quota_us"),
+            *_numbers(group / "cpu.cfs_period_us"),
+        ]
+        if len(quota) == 2 and min(quota) > 0:
+            limits.append(math.ceil(quota[0] / quota[1]))
+        memory = _numbers(group / "memory.max") or _numbers(group / "memory.limit_in_bytes")
+        limits += [size_bytes // MEMORY_PER_PROCESS_BYTES for size_bytes in memory]
     return max(1, min(limits))
 
 
-def _cgroup_limit(name: str) -> list[int]:
+def _control_groups() -> Iterator[Path]:
+    """Yield the folders of this process's groups and all their parents, in version 1 or 2."""
+    with contextlib.suppress(OSError, ValueError):
+        for line in OWN_GROUPS.read_text(encoding="utf-8").splitlines():
+            _, controllers, name = line.split(":", 2)
+            if {"", "cpu", "memory"}.intersection(controllers.split(",")):
+                group = Path(name.lstrip("/"))
+                yield from (GROUPS / controllers / one for one in (group, *group.parents))
+
+
+def _numbers(file: Path) -> list[int]:
     try:
-        group = Path("/proc/self/cgroup").read_text(encoding="ascii").partition("0::")[2].strip()
-        return [int(word) for word in Path(f"/sys/fs/cgroup{group}/{name}").read_bytes().split()]
+        return [int(word) for word in file.read_bytes().split()]
     except (OSError, ValueError):
         # There is no such file, or it says `max`.
         return []

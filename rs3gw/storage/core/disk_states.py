@@ -60,7 +60,8 @@ class Disk:
         problem_ms: When it was last seen slow or with errors.
         recovered_ms: When it last stopped hanging or failing.
         relapses: How often in a row it has failed soon after it had recovered.
-        device: The number of its file system. Disks that share one have the same.
+        device: The number of its file system or ZFS pool. Disks that share one have the same.
+        dataset: The number of its ZFS dataset, whose total leaves out what the others use.
         is_indexed: False while the database may not know all of its files.
     """
 
@@ -76,6 +77,7 @@ class Disk:
     total_bytes: int = 0
     free_bytes: int = 0
     device: int = 0
+    dataset: int = 0
     is_indexed: bool = True
 
     @property
@@ -139,6 +141,7 @@ class Probe:
     total_bytes: int = 0
     free_bytes: int = 0
     device: int = 0
+    dataset: int = 0
 
 
 def follow_markers(disks: Sequence[Disk], probes: Mapping[str, Probe]) -> list[Disk]:
@@ -214,10 +217,15 @@ def _with_space(disk: Disk, probe: Probe) -> Disk:
     is_same = change_bytes <= min(
         STORED_CHANGE_FRACTION_MIN * probe.total_bytes, STORED_FREE_FRACTION_MIN * probe.free_bytes
     )
-    if not probe.total_bytes or (is_same and probe.device == disk.device):
+    has_moved = (probe.device, probe.dataset) != (disk.device, disk.dataset)
+    if not probe.total_bytes or (is_same and not has_moved):
         return disk
     return replace(
-        disk, total_bytes=probe.total_bytes, free_bytes=probe.free_bytes, device=probe.device
+        disk,
+        total_bytes=probe.total_bytes,
+        free_bytes=probe.free_bytes,
+        device=probe.device,
+        dataset=probe.dataset,
     )
 
 
@@ -244,5 +252,8 @@ def sharing_file_system(disks: Sequence[Disk]) -> list[list[Disk]]:
 
 def space_of(disks: Sequence[Disk]) -> tuple[int, int]:
     """Return the free and total bytes of these disks, counting each file system once."""
-    distinct = {disk.device: disk for disk in disks}.values()
-    return sum(disk.free_bytes for disk in distinct), sum(disk.total_bytes for disk in distinct)
+    # A quota may leave a dataset less than its pool has free, so the largest figure counts.
+    ordered = sorted(disks, key=lambda disk: disk.free_bytes)
+    free = {disk.device: disk.free_bytes for disk in ordered}
+    used = {(disk.device, disk.dataset): disk.total_bytes - disk.free_bytes for disk in ordered}
+    return sum(free.values()), sum(free.values()) + sum(used.values())

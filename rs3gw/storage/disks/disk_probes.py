@@ -22,6 +22,7 @@ from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, Marker, Pro
 from rs3gw.storage.disks import disk_list
 from rs3gw.storage.disks.body_folders import SLOW_SECONDS, disk_folder, state_after_write_error
 from rs3gw.storage.disks.disk_threads import Call, DiskTimeout, threads_of
+from rs3gw.storage.disks.shared_space import space_at
 
 MARKER_NAME = "rs3gw-disk.json"
 MARKER_BYTES_MAX = 4096
@@ -140,7 +141,7 @@ def _probe(disk: Disk, node_id: str) -> Probe:
     try:
         if disk.use == DiskUse.NEW:
             Path(disk.path).mkdir(parents=True, exist_ok=True)
-        usage, device = shutil.disk_usage(disk.path), Path(disk.path).stat().st_dev
+        usage, space = shutil.disk_usage(disk.path), space_at(disk.path)
         marker = _read_marker(disk.path)
         if marker is None and disk.has_marker and Path(disk_folder(disk).root).is_dir():
             write_marker(disk, node_id)
@@ -153,7 +154,8 @@ def _probe(disk: Disk, node_id: str) -> Probe:
         marker=marker,
         total_bytes=max(1, usage.used + usage.free),
         free_bytes=usage.free,
-        device=device,
+        device=space.device,
+        dataset=space.dataset,
     )
     try:
         _check_writes(disk, marker)
