@@ -122,7 +122,8 @@ services:
   postgres:
     image: postgres:17-bookworm
     restart: unless-stopped
-    command: [postgres, -c, max_connections=300]
+    # Each of the four nodes opens up to 88; the rest is for commands.
+    command: [postgres, -c, max_connections=400]
     environment:
       POSTGRES_USER: rs3gw
       POSTGRES_PASSWORD_FILE: /run/secrets/postgres_password

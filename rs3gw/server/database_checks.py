@@ -5,7 +5,7 @@ import sqlite3
 from contextlib import closing
 from typing import Any, NamedTuple
 
-from django.db import DatabaseError, NotSupportedError, connection
+from django.db import DatabaseError, NotSupportedError, connection, transaction
 
 from rs3gw.common.errors import Rs3gwError
 
@@ -17,6 +17,12 @@ _STATUS_QUERY = (
     "coalesce(has_schema_privilege(current_schema(), 'CREATE'), false), "
     "to_regclass('storage_objectversion') IS NOT NULL, "
     "'off' IN (current_setting('fsync'), current_setting('synchronous_commit'))"
+)
+# What `postgresql_session` sets, a pooler may not restore, and the server's default gets wrong.
+_WRONG_DEFAULTS = (
+    "SELECT name, boot_val FROM pg_settings "
+    "WHERE (name IN ('default_transaction_isolation', 'IntervalStyle') AND reset_val <> boot_val) "
+    "OR (name = 'extra_float_digits' AND reset_val NOT IN ('1', '2', '3'))"
 )
 _CREATE = "CREATE DATABASE name OWNER user ENCODING 'UTF8' LOCALE 'C' TEMPLATE template0"
 
@@ -32,6 +38,7 @@ class _PostgresqlStatus(NamedTuple):
     may_create: bool
     has_tables: bool
     loses_commits: bool
+    pooler_problem: str
 
 
 def check() -> None:
@@ -55,6 +62,8 @@ def log_warnings() -> None:
             facts.encoding,
             _CREATE,
         )
+    if facts.pooler_problem:
+        logger.warning("%s", facts.pooler_problem)
     if facts.loses_commits:
         logger.warning(
             "PostgreSQL has fsync or synchronous_commit off: a crash can lose confirmed writes"
@@ -97,6 +106,8 @@ def _check_postgresql(facts: _PostgresqlStatus) -> None:
             f"The database has the encoding {facts.encoding}, and rs3gw needs UTF8. Create "
             f"another one, and name it in RS3GW_DATABASE_URL: {_CREATE}"
         )
+    if facts.pooler_problem:
+        raise UnusableDatabase(facts.pooler_problem)
     if not facts.may_create:
         raise UnusableDatabase(
             "The user in RS3GW_DATABASE_URL may not create tables. Make it the owner of the "
@@ -106,9 +117,10 @@ def _check_postgresql(facts: _PostgresqlStatus) -> None:
 
 def _read_postgresql_status() -> _PostgresqlStatus:
     try:
-        with connection.cursor() as cursor:
+        # In a transaction, so that a pooler that allows none says so now.
+        with transaction.atomic(), connection.cursor() as cursor:
             cursor.execute(_STATUS_QUERY)
-            return _PostgresqlStatus(*cursor.fetchone())
+            return _PostgresqlStatus._make([*cursor.fetchone(), _pooler_problem()])
     except NotSupportedError as error:
         raise UnusableDatabase(
             f"{error} Upgrade the server, or name another one in RS3GW_DATABASE_URL."
@@ -118,6 +130,21 @@ def _read_postgresql_status() -> _PostgresqlStatus:
             "PostgreSQL cannot be used. Start it, or correct RS3GW_DATABASE_URL. The reason: "
             f"{_connection_error() or error}"
         ) from None
+
+
+def _pooler_problem() -> str:
+    wrapper: Any = connection
+    if not wrapper.is_behind_pooler:
+        return ""
+    with connection.cursor() as cursor:
+        cursor.execute(_WRONG_DEFAULTS)
+        fixes = " ".join(
+            f"ALTER ROLE CURRENT_USER SET {name} = '{value}';" for name, value in cursor
+        )
+    return fixes and (
+        "A pooler such as PgBouncer can lose the settings that rs3gw gives each connection. Run "
+        f"this as the user of RS3GW_DATABASE_URL, and restart the pooler: {fixes}"
+    )
 
 
 def _connection_error() -> str:

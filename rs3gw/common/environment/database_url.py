@@ -37,11 +37,9 @@ def database_settings(
     if parts.scheme not in {"postgres", "postgresql"} or not parts.path.strip("/"):
         raise SettingError("RS3GW_DATABASE_URL", urls.without_password(url), allowed)
     query = dict(parse_qsl(parts.query))
-    if is_read_only:
-        words = [query.get("options", ""), "-c default_transaction_read_only=on"]
-        query["options"] = " ".join(filter(None, words))
     return {
-        "ENGINE": "django.db.backends.postgresql",
+        "ENGINE": "rs3gw.common.postgresql",
+        "IS_READ_ONLY": is_read_only,
         "NAME": unquote(parts.path.strip("/")),
         "USER": unquote(parts.username or ""),
         "PASSWORD": unquote(parts.password or ""),
