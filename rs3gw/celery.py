@@ -9,7 +9,7 @@ So no results are kept, and nothing waits long for the broker.
 
 import os
 from functools import partial
-from typing import Any
+from typing import Any, ClassVar
 
 import django
 from celery import Celery, Task
@@ -22,8 +22,10 @@ from kombu.transport import TRANSPORT_ALIASES
 
 from rs3gw.common import trusted_authorities
 from rs3gw.common.background_tasks import declarations, message_threads, run_records
+from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
 from rs3gw.common.background_tasks.declarations import Declaration, Queue
 from rs3gw.common.database import release_connections
+from rs3gw.common.environment.socket_directory import socket_directory
 from rs3gw.common.logs import request_ids
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
@@ -44,6 +46,21 @@ class NodeTask(Task):  # type: ignore[type-arg]
         return message_threads.run(declared, run) if is_from_message else run()
 
 
+class NodeApp(Celery):
+    """In `rs3gw worker`, its tasks run even if the broker does not take their messages."""
+
+    fallback: ClassVar[BrokerFallback | None] = None
+
+    def send_task(  # type: ignore[override]
+        self, name: str, args: Any = None, kwargs: Any = None, **options: Any
+    ) -> Any:
+        publish = partial(super().send_task, name, args, kwargs, **options)
+        if self.fallback is None:
+            return publish()
+        delay_seconds = options.get("countdown") or 0.0
+        return self.fallback.send(publish, self.tasks[name], kwargs or {}, delay_seconds)
+
+
 def make_app(name: str) -> Celery:
     """Return a Celery application with the tasks and the schedule of a node.
 
@@ -52,7 +69,7 @@ def make_app(name: str) -> Celery:
     """
     # Celery's stubs know fixups by name only.
     fixups: Any = [_set_up_django]
-    application: Celery = Celery(
+    application: Celery = NodeApp(
         name, set_as_current=name == MAIN, fixups=fixups, task_cls=NodeTask
     )
     if name == MAIN:
@@ -81,7 +98,7 @@ def _configuration() -> dict[str, object]:
             "socket_timeout": 10.0,
             "socket_connect_timeout": BROKER_TIMEOUT_SECONDS,
             "retry_policy": {"max_retries": 0, "timeout": BROKER_TIMEOUT_SECONDS},
-            "directory": str(settings.RS3GW_DATA_DIR / "run"),
+            "directory": str(socket_directory(settings.RS3GW_DATA_DIR)),
         },
         "task_acks_late": True,
         "task_reject_on_worker_lost": True,

@@ -6,6 +6,7 @@ Redis uses `pipe_transport` instead.
 """
 
 import logging
+import os
 import socket
 import subprocess
 import threading
@@ -30,14 +31,15 @@ class EmbeddedBroker:
         self._socket = socket_path(data_dir)
         self._pid_file = data_dir / "run" / "broker.pid"
         self._process: subprocess.Popen[bytes] | None = None
+        self._has_exited = False
         self._stopping = threading.Event()
 
     def start(self) -> None:
-        """Start the broker and its watchdog thread; return when the broker listens."""
+        """Start the broker and its watchdog thread; return when it listens or has failed."""
         # The parent-death signal is bound to a thread, so the watchdog starts every process.
         threading.Thread(target=self._watch, name="broker-watch", daemon=True).start()
         deadline = clock.monotonic() + START_SECONDS
-        while not self._is_listening() and clock.monotonic() < deadline:
+        while not (self._has_exited or self._is_listening()) and clock.monotonic() < deadline:
             clock.sleep(0.01)
 
     def stop(self) -> None:
@@ -58,8 +60,10 @@ class EmbeddedBroker:
         command += ["--unixsocketperm", "600", "--save", "", "--appendonly", "no"]
         command += ["--maxmemory", MEMORY_MAX, "--maxmemory-policy", "allkeys-lru"]
         command += ["--dir", str(self._socket.parent), "--loglevel", "warning", "--hz", "2"]
+        # Redis exits if the locale is not installed, such as one that ssh has forwarded.
+        variables = os.environ | {"LC_ALL": "C"}
         self._process = subprocess.Popen(  # noqa: S603  (no user input)
-            command, stdin=subprocess.DEVNULL, preexec_fn=die_with_parent
+            command, env=variables, stdin=subprocess.DEVNULL, preexec_fn=die_with_parent
         )
         self._pid_file.write_text(str(self._process.pid))
         return self._process
@@ -83,7 +87,11 @@ class EmbeddedBroker:
                 self._stopping.wait(WATCH_SECONDS)
                 continue
             started = clock.monotonic()
-            self._wait_for(self._launch())
+            try:
+                self._wait_for(self._launch())
+            except OSError as error:
+                logger.warning("the embedded broker cannot be started: %s", error)
+            self._has_exited = True
             if self._stopping.is_set():
                 return
             logger.warning("the embedded broker exited; restarting it")

@@ -17,12 +17,15 @@ from typing import Any
 from kombu.transport import virtual
 from kombu.utils.json import dumps, loads
 
-from rs3gw.common import clock
+from rs3gw.common import clock, process_state
 
 MESSAGE_BYTES = select.PIPE_BUF
 MESSAGES_MAX = 256
 # How soon a worker whose threads are all busy notices that one is free.
 BUSY_SECONDS = 0.02
+RETRY_SECONDS = 5.0
+# The pipes that this process could not create, with the reason.
+_refused: dict[Path, str] = process_state.resettable({})
 
 
 class Channel(virtual.Channel):
@@ -53,6 +56,8 @@ class Channel(virtual.Channel):
         data = dumps(message).encode().ljust(MESSAGE_BYTES)
         if len(data) > MESSAGE_BYTES:
             raise ValueError(f"a message of {len(data)} bytes is too large for a pipe")
+        if reason := _refused.get(self._path(queue)):
+            raise OSError(reason)
         with contextlib.suppress(OSError):
             writer = os.open(self._path(queue), os.O_WRONLY | os.O_NONBLOCK)
             try:
@@ -82,15 +87,26 @@ class Channel(virtual.Channel):
                 if os.path.samestat(os.fstat(self._readers[queue]), path.stat()):
                     return self._readers[queue]
             os.close(self._readers.pop(queue))
-        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with contextlib.suppress(FileExistsError):
-            os.mkfifo(path, 0o600)
+        _create_pipe(path)
         # Open for writing too: otherwise the pipe would report its end after each sender.
         reader = self._readers[queue] = os.open(path, os.O_RDWR | os.O_NONBLOCK)
         # If the system allows no larger pipes, the usual 16 messages have to do.
         with contextlib.suppress(OSError):
             fcntl.fcntl(reader, fcntl.F_SETPIPE_SZ, MESSAGES_MAX * MESSAGE_BYTES)
         return reader
+
+
+def _create_pipe(path: Path) -> None:
+    try:
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with contextlib.suppress(FileExistsError):
+            os.mkfifo(path, 0o600)
+    except OSError as error:
+        _refused[path] = f"{path} cannot be created: {error.strerror}"
+        # Celery tries again at once.
+        clock.sleep(RETRY_SECONDS)
+        raise
+    _refused.pop(path, None)
 
 
 class Transport(virtual.Transport):

@@ -29,6 +29,7 @@ from replication.log.sending import lanes
 from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.database import release_connections
+from rs3gw.common.environment.socket_directory import socket_directory
 
 TASK_DRAIN_LANE = "replication.tasks.drain_lane"
 TASK_CARRY = "replication.tasks.carry"
@@ -146,8 +147,12 @@ def _queue_drain_tasks(lane_ids: Iterable[int]) -> None:
         )
 
 
+def _pipe_path(name: str) -> str:
+    return f"{socket_directory(settings.RS3GW_DATA_DIR)}/{name}"
+
+
 def _relay_path() -> str:
-    return f"{settings.RS3GW_DATA_DIR}/run/waiting-lanes"
+    return _pipe_path("waiting-lanes")
 
 
 def _write_to_relay(lane_ids: Iterable[int]) -> bool:
@@ -176,12 +181,12 @@ def notify_callback(shard: int) -> Callable[[], None]:
 def wake_workers(shard: int) -> None:
     """Wake the workers that wait for a shard; opening fails at once if there are none."""
     with contextlib.suppress(OSError):
-        os.close(os.open(f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", os.O_WRONLY | os.O_NONBLOCK))
+        os.close(os.open(_pipe_path(f"log-{shard}"), os.O_WRONLY | os.O_NONBLOCK))
 
 
 def wait_for_log_growth(has_grown: Callable[[], bool], shard: int, seconds_max: float) -> bool:
     """Wait until a shard of the log has grown; return False if the time runs out first."""
-    path, ends_at = f"{settings.RS3GW_DATA_DIR}/run/log-{shard}", clock.monotonic() + seconds_max
+    path, ends_at = _pipe_path(f"log-{shard}"), clock.monotonic() + seconds_max
     while clock.monotonic() < ends_at:
         # The pipe is opened before the log is checked, so no change falls in between.
         pipe = _open_fifo(path, os.O_RDONLY | os.O_NONBLOCK)

@@ -8,7 +8,6 @@ That needs neither the database nor the broker, and writes nothing to the disk.
 import atexit
 import json
 import logging
-import os
 import secrets
 import socket
 import threading
@@ -25,6 +24,7 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import published_values, run_records
 from rs3gw.common.background_tasks.run_records import RunReport
+from rs3gw.common.environment.socket_directory import short_socket_path, socket_directory
 
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -86,7 +86,7 @@ class StatusSocket:
         self._listener.settimeout(REOPEN_SECONDS)
         # Renamed once it listens, so that no other process removes it as stale.
         new = self._path.with_suffix(".new")
-        with _short_socket_path(new) as address:
+        with short_socket_path(new) as address:
             self._listener.bind(address)
         self._listener.listen()
         new.rename(self._path)
@@ -171,7 +171,7 @@ def _parse(document: Any) -> ProcessReport:
 
 
 def _directory() -> Path:
-    return Path(settings.RS3GW_DATA_DIR) / "run" / "tasks"
+    return socket_directory(Path(settings.RS3GW_DATA_DIR)) / "tasks"
 
 
 def _remove_stale_sockets(directory: Path) -> None:
@@ -188,16 +188,6 @@ def _remove_stale_sockets(directory: Path) -> None:
 def _connect(path: Path, timeout_seconds: float = TIMEOUT_SECONDS) -> Iterator[socket.socket]:
     with socket.socket(socket.AF_UNIX) as client:
         client.settimeout(timeout_seconds)
-        with _short_socket_path(path) as address:
+        with short_socket_path(path) as address:
             client.connect(address)
         yield client
-
-
-@contextmanager
-def _short_socket_path(path: Path) -> Iterator[str]:
-    """Yield a short name of a path: the address of a socket has at most 107 bytes."""
-    directory = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
-    try:
-        yield f"/proc/self/fd/{directory}/{path.name}"
-    finally:
-        os.close(directory)

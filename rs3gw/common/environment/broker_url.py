@@ -5,6 +5,8 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from rs3gw.common.environment.socket_directory import socket_directory
+
 # A socket's address holds 107 bytes on Linux.
 SOCKET_PATH_BYTES_MAX = 100
 PIPES = "pipe://localhost"
@@ -17,7 +19,7 @@ def redis_program() -> str | None:
 
 def socket_path(data_dir: Path) -> Path:
     """Return the broker's socket; a short path elsewhere when the data directory's is too long."""
-    path = data_dir / "run" / "broker.sock"
+    path = socket_directory(data_dir) / "broker.sock"
     if len(str(path).encode()) <= SOCKET_PATH_BYTES_MAX:
         return path
     digest = hashlib.sha256(str(data_dir).encode()).hexdigest()[:16]

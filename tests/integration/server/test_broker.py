@@ -14,7 +14,9 @@ pytestmark = pytest.mark.needs("redis-server")
 
 
 @pytest.fixture
-def broker(tmp_path):
+def broker(tmp_path, monkeypatch):
+    # Not installed, like one that ssh forwards.
+    monkeypatch.setenv("LC_ALL", "xx_XX.UTF-8")
     made = EmbeddedBroker(tmp_path, redis_program())
     made.start()
     wait_until(lambda: is_responding(tmp_path), seconds=10, what="the broker answers")

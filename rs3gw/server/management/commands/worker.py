@@ -12,9 +12,10 @@ from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from kombu.asynchronous import set_event_loop
 
-from rs3gw.celery import app, make_app
+from rs3gw.celery import NodeApp, app, make_app
 from rs3gw.common import clock, live_columns, stopping
 from rs3gw.common.background_tasks import message_threads, status_socket
+from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
@@ -40,6 +41,8 @@ class Command(BaseCommand):
             broker = background.prepare()
         except Rs3gwError as error:
             raise CommandError(error.message) from None
+        fallback = BrokerFallback(settings.RS3GW_WORKER_THREADS, settings.RS3GW_CARRY_THREADS)
+        NodeApp.fallback = fallback
         workers = [
             SupervisedWorker(app, list(TRANSFER_QUEUES), settings.RS3GW_WORKER_THREADS),
             SupervisedWorker(
@@ -58,7 +61,7 @@ class Command(BaseCommand):
         self.stdout.flush()
         signals.wait()
         stopping.begin()
-        has_ended = _stop([beat, *workers], signals.forced)
+        has_ended = _stop([beat, fallback, *workers], signals.forced)
         if broker is not None:
             broker.stop()
         if not has_ended or message_threads.has_hanging_runs():
@@ -68,7 +71,9 @@ class Command(BaseCommand):
             os._exit(0)
 
 
-def _stop(working: Sequence["Beat | SupervisedWorker"], forced: threading.Event) -> bool:
+def _stop(
+    working: Sequence["Beat | BrokerFallback | SupervisedWorker"], forced: threading.Event
+) -> bool:
     """Let running tasks finish; return whether they did in time."""
     ended = threading.Event()
 
