@@ -35,6 +35,7 @@ from rs3gw.common.environment.env import (
 from rs3gw.common.environment.join_grant import load as load_grant
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.environment.offline_commands import is_offline
+from rs3gw.common.environment.socket_directory import choose_socket_directory
 from rs3gw.common.errors import SettingError
 from rs3gw.common.installation import HOME, IS_INSTALLED
 from rs3gw.common.web.proxy_headers import THIS_MACHINE, parse_networks
@@ -351,6 +352,7 @@ RS3GW_OIDC_CLIENT_ID = envstr("RS3GW_OIDC_CLIENT_ID")
 RS3GW_OIDC_CLIENT_SECRET = envsecret("RS3GW_OIDC_CLIENT_SECRET", bytes_min=1)
 RS3GW_OIDC_NAME = envstr("RS3GW_OIDC_NAME", "single sign-on")
 RS3GW_OIDC_CLAIM = envstr("RS3GW_OIDC_CLAIM", "groups")
+RS3GW_OIDC_SCOPES = " ".join(envlist("RS3GW_OIDC_SCOPES")).split()
 RS3GW_OIDC_ROLES = {
     item.rpartition("=")[0]: Role(item.rpartition("=")[2])
     for item in envlist(
@@ -448,6 +450,8 @@ DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 RS3GW_BROKER_URL = envstr("RS3GW_BROKER_URL", pattern=r"(redis|rediss|redis\+socket|memory)://.*")
 if RS3GW_BROKER_URL.startswith(("redis://", "rediss://")):
     urls.check_redis("RS3GW_BROKER_URL", RS3GW_BROKER_URL)
+if _command in {"serve", "worker"}:
+    choose_socket_directory(RS3GW_DATA_DIR)
 CELERY_BROKER_URL = RS3GW_BROKER_URL or broker_url(RS3GW_DATA_DIR)
 
 # --- Django ---------------------------------------------------------------------------------

@@ -22,6 +22,8 @@ SHARED_NAMES = {
     *("services", "tasks", "urls", "views"),
     # Programs import these by name.
     *("node", "vector_clock"),
+    # Django finds a database backend by it.
+    "base",
 }
 
 tests = sorted(path for path in (ROOT / "tests").rglob("*.py") if path != Path(__file__))

@@ -1,22 +1,16 @@
 """The login page of the admin, with second factor and single sign-on."""
 
-import logging
 from typing import Any
 
 from allauth.account.forms import LoginForm as AllauthLoginForm
-from allauth.socialaccount.providers.openid_connect.views import login as begin_sign_on
 from django.conf import settings
-from django.contrib import messages
 from django.contrib.admin.forms import AdminAuthenticationForm
 from django.contrib.auth.forms import PasswordChangeForm
 from django.contrib.auth.views import LoginView
 from django.core.exceptions import NON_FIELD_ERRORS
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.shortcuts import render
+from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
-from requests import RequestException
 
-logger = logging.getLogger(__name__)
 PASSWORD_HELP = "At least 8 characters, and not a common password."  # noqa: S105
 
 
@@ -70,23 +64,6 @@ def sso_provider() -> dict[str, str] | None:
         "name": settings.RS3GW_OIDC_NAME,
         "url": reverse("openid_connect_login", kwargs={"provider_id": "sso"}),
     }
-
-
-def redirect_to_sso(request: HttpRequest, provider_id: str) -> HttpResponse:
-    """Send a person to the single sign-on service.
-
-    Browsers apply `form-action` to every redirect that follows a form, also to those of the
-    service. So this is a page that redirects by itself.
-    """
-    try:
-        answer: HttpResponse = begin_sign_on(request, provider_id)
-    except RequestException as error:
-        logger.warning("single sign-on does not work: %s", error)
-        messages.error(request, f"{settings.RS3GW_OIDC_NAME} does not answer. Try again later.")
-        return HttpResponseRedirect(reverse("admin:login"))
-    if not isinstance(answer, HttpResponseRedirect):
-        return answer
-    return render(request, "admin/sign_on.html", {"url": answer.url, "sign_on": sso_provider()})
 
 
 def admin_context(request: HttpRequest) -> dict[str, Any]:

@@ -75,19 +75,35 @@ class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
         """Refuse people without a role, and update the role of known ones."""
         role = self._role(sociallogin)
         if role is None:
-            messages.error(
-                request, "You are logged in, but none of your groups has a role on this node."
-            )
+            text = "You are logged in, but none of your groups has a role on this node."
+            if settings.RS3GW_OIDC_CLAIM not in self._claims(sociallogin):
+                text += (
+                    " The provider sent no groups: check RS3GW_OIDC_CLAIM and RS3GW_OIDC_SCOPES."
+                )
+            messages.error(request, text)
             raise ImmediateHttpResponse(HttpResponseRedirect(reverse("admin:login")))
         if sociallogin.is_existing:
             services.set_role(sociallogin.user, role)
+        # Only the provider's subject identifies a person. An address that another login has
+        # neither leads to that login, nor stands in the way of a new one.
+        sociallogin.email_addresses = []
+
+    def on_authentication_error(self, request: HttpRequest, *args: Any, **kwargs: Any) -> None:
+        # It loads `requests`, which a login by password does not need.
+        from rs3gw.people.sso_redirect import after_refused_scope
+
+        if request.GET.get("error") == "invalid_scope":
+            raise ImmediateHttpResponse(after_refused_scope(request))
 
     def save_user(self, request: HttpRequest, sociallogin: Any, form: Any = None) -> Any:
         user = super().save_user(request, sociallogin, form)
         services.set_role(user, self._role(sociallogin))
         return user
 
-    def _role(self, sociallogin: Any) -> Any:
+    def _claims(self, sociallogin: Any) -> dict[str, Any]:
         data = sociallogin.account.extra_data
-        claims = {**(data.get("id_token") or {}), **(data.get("userinfo") or {})}
+        return {**(data.get("id_token") or {}), **(data.get("userinfo") or {})}
+
+    def _role(self, sociallogin: Any) -> Any:
+        claims = self._claims(sociallogin)
         return role_from_claims(claims, settings.RS3GW_OIDC_CLAIM, settings.RS3GW_OIDC_ROLES)

@@ -6,7 +6,7 @@ from allauth.socialaccount import views as socialaccount
 from django.urls import include, path
 from django.views.generic import RedirectView
 
-from rs3gw.people.login import redirect_to_sso
+from rs3gw.people.sso_redirect import redirect_to_sso
 
 providers.registry.load()
 

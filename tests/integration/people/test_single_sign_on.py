@@ -2,6 +2,7 @@
 
 import re
 from html import unescape
+from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 import requests
@@ -16,6 +17,9 @@ from tests.servers import SignOnServer
 PEOPLE = (
     '{"sub": "1", "preferred_username": "ada", "groups": ["staff", "storage"]}',
     '{"sub": "2", "preferred_username": "eve", "groups": ["guests"]}',
+    '{"sub": "3", "preferred_username": "dee", "groups": ["staff"], "email": "dee@example.com",'
+    ' "email_verified": true}',
+    '{"sub": "4", "groups": ["staff"], "email": "DEE@example.com", "email_verified": true}',
 )
 
 
@@ -77,3 +81,49 @@ def test_unreachable_sso_provider_is_reported_on_login_page(signed_on, settings)
     answer = Client().post("/admin/account/sso/login/", follow=True)
 
     assert "Example does not answer" in answer.content.decode()
+
+
+def test_same_name_and_address_give_a_separate_login(signed_on):
+    local = User.objects.create_superuser("dee", "dee@example.com", "a password of hers")
+
+    people = [log_in_via_provider(subject)[1].wsgi_request.user for subject in "343"]
+
+    assert [role_of(person) for person in people] == [Role.VIEWER] * 3
+    assert len({local.pk, *(person.pk for person in people)}) == 3
+    assert role_of(User.objects.get(username="dee")) == Role.ADMIN
+
+
+def asked_by(page):
+    url = re.search(r'content="0; url=([^"]+)"', page.content.decode()).group(1)
+    return dict(parse_qsl(urlsplit(unescape(url)).query))
+
+
+def test_groups_are_asked_for_where_offered_until_they_are_refused(signed_on, monkeypatch):
+    browser, read = Client(), requests.Response.json
+    assert "groups" not in asked_by(browser.post("/admin/account/sso/login/"))["scope"]
+    monkeypatch.setattr(
+        requests.Response, "json", lambda r: read(r) | {"scopes_supported": ["groups"]}
+    )
+
+    page = browser.post("/admin/account/sso/login/")
+    for has_groups in (True, False):
+        asked = asked_by(page)
+        assert ("groups" in asked["scope"]) == has_groups
+        refusal = {"error": "invalid_scope", "state": asked["state"]}
+        page = browser.get(asked["redirect_uri"], refusal, follow=True)
+
+    assert "RS3GW_OIDC_SCOPES" in page.content.decode()
+
+
+def test_scopes_can_be_set(signed_on, settings):
+    settings.RS3GW_OIDC_SCOPES = ["roles"]
+    asked = asked_by(Client().post("/admin/account/sso/login/"))
+    assert set(asked["scope"].split()) == {"openid", "roles"}
+
+
+@pytest.mark.parametrize("answer", [{"error": "access_denied"}, {"error": "odd"}, {"code": "old"}])
+def test_failed_sign_on_is_no_server_error(signed_on, answer):
+    browser = Client()
+    asked = asked_by(browser.post("/admin/account/sso/login/"))
+    page = browser.get(asked["redirect_uri"], answer | {"state": asked["state"]}, follow=True)
+    assert page.status_code in {200, 401}

@@ -22,5 +22,5 @@ class Command(ReportCommand):
         before, after = shrink(Path(connection.settings_dict["NAME"]))
         self.show(
             {"before_bytes": before, "after_bytes": after},
-            [f"The database had {units.format_bytes(before)}, and has {units.format_bytes(after)}."],
+            [f"Shrunk from {units.format_bytes(before)} to {units.format_bytes(after)}."],
         )
