@@ -8,6 +8,7 @@ PYTEST := $(BIN)/python -m pytest
 DEMO := .demo
 S3_ENDPOINT_TESTS := $(addprefix tests/integration/,replication/regions/s3_endpoints replication/regions/importing storage/s3_bodies)
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --no-emit-index-url --custom-compile-command "make lock"
+BENCH_OUTPUT := $(if $(BEFORE),--before $(BEFORE),--write-docs)
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
 LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
 
@@ -129,15 +130,15 @@ readme-pictures: setup apt ## the README's pictures, from a demo that runs for 1
 
 ##@ Benchmarks
 
-bench: setup ## compare three nodes with MinIO and Garage; BEFORE=commit adds a column, WORDS=--help lists options; writes into docs/reference/benchmarks.md and the README
+bench: setup ## compare three nodes with MinIO and Garage; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md and the README
 	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
-	$(BIN)/python -m tests.bench.cluster_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
+	$(BIN)/python -m tests.bench.cluster_bench $(BENCH_OUTPUT) $(WORDS)
 
 bench-nodes: setup ## measure how throughput grows from 1 to 3 and 5 nodes; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.node_count_bench --write-docs $(WORDS)
 
-bench-consistency: setup ## what it costs that every node shows every write; BEFORE=commit compares, WORDS=--help lists options; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.consistency_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
+bench-consistency: setup ## what it costs that every node shows every write; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md
+	$(BIN)/python -m tests.bench.consistency_bench $(BENCH_OUTPUT) $(WORDS)
 
 bench-single: setup .venv-3.14/.installed .venv-foreign/.installed .venv-bench/.installed ## compare a single node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.server_bench --write-docs
@@ -155,12 +156,12 @@ bench-scale: setup apt ## measure a node with up to a million objects, OBJECTS=1
 bench-throttle: setup ## measure how exactly bandwidth limits are kept; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.throttle_bench
 
-bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit adds a column, WORDS=--help lists more tables; writes into docs/reference/benchmarks.md and the README
+bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit only prints a comparison, WORDS=--help lists more tables; writes into docs/reference/benchmarks.md and the README
 	bash .ci/conda.sh minio-server minio-client
-	$(BIN)/python -m tests.bench.distance --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
+	$(BIN)/python -m tests.bench.distance $(BENCH_OUTPUT) $(WORDS)
 
 bench-sync: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.region_bench --write-docs $(if $(BEFORE),--before $(BEFORE)) $(WORDS)
+	$(BIN)/python -m tests.bench.region_bench $(BENCH_OUTPUT) $(WORDS)
 
 bench-growth: setup ## how each request's cost grows with ten times the versions, buckets and more; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.growth_bench --write-docs

@@ -78,7 +78,7 @@ def actual_value(limit, setting):
 
 
 def test_documented_limits_match_the_code():
-    rows = ROW.findall(PAGE.read_text(encoding="utf-8"))
+    rows = ROW.findall(PAGE.read_text(encoding="utf-8").partition("## Size of a region")[0])
 
     assert {limit for limit, _, setting in rows if not setting} == set(CONSTANTS)
     assert {limit: documented_value(text) for limit, text, _ in rows} == {

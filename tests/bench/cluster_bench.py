@@ -26,14 +26,13 @@ def parse_options(words):
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--servers", **report.some_of(SERVERS))
     parser.add_argument("--rows", **report.some_of(ROWS))
-    parser.add_argument("--before", metavar="COMMIT", help="add a column for this commit of rs3gw")
     parser.add_argument("--rounds", type=report.positive(int), default=3)
     parser.add_argument(
         "--seconds", type=report.positive(float), default=3.0, help="of each load of small requests"
     )
     parser.add_argument("--idle-seconds", type=report.positive(float), default=25.0)
     parser.add_argument("--all-nodes", action="store_true", help="spread the clients over them")
-    parser.add_argument("--write-docs", action="store_true", help="if all servers and rows ran")
+    report.add_output_options(parser)
     return parser.parse_args(words)
 
 
@@ -98,9 +97,9 @@ def publish(facts, measurements, costs, *, is_written):
     rates = _medians(measurements, lambda one: one.rate)
     figures = {name: found | costs[name] for name, found in rates.items()}
     times = _medians(measurements, lambda one: sum(one.node_ms))
-    tables = [facts, cluster_tables.rates(figures), cluster_tables.processor_times(times)]
-    report.publish("clusters", "\n\n".join(tables), is_written)
-    sys.stdout.write(f"{cluster_tables.by_node(measurements)}\n")
+    details = [cluster_tables.processor_times(times), cluster_tables.by_node(measurements)]
+    text = f"{facts}\n\n{cluster_tables.rates(figures)}"
+    report.publish("clusters", text, is_written, details=details)
     if is_written:
         write_table(ROOT / "README.md", "clusters", cluster_tables.readme(figures))
 

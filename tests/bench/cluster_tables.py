@@ -124,7 +124,6 @@ def readme(figures):
     shown = {
         name: {key: value for key, value in found.items() if ROWS[key].is_in_readme}
         for name, found in figures.items()
-        if name != BEFORE
     }
     text = _comparison("Three nodes, every write synced", shown, ROWS, shows_rates=True)
     return text.replace(_cell(shown[DOUBTFUL[0]][DOUBTFUL[1]], "/s") + " (?)", "not comparable")

@@ -50,10 +50,9 @@ def parse_options(words):
     """Return the options of a command line."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--rows", **report.some_of(list(ROWS)))
-    parser.add_argument("--before", metavar="COMMIT", help="compare with this commit")
     parser.add_argument("--rounds", type=report.positive(int), default=4)
     parser.add_argument("--seconds", type=report.positive(float), default=2.0, help="of each load")
-    parser.add_argument("--write-docs", action="store_true", help="if all rows are compared")
+    report.add_output_options(parser)
     return parser.parse_args(words)
 
 
@@ -124,11 +123,11 @@ def main():
     options = parse_options(sys.argv[1:])
     more = {BEFORE: f"commit {options.before}"} if options.before else {}
     facts = report.facts(rounds=f"{options.rounds} of {options.seconds:g} s", **more)
-    is_whole = bool(options.before) and options.rows == list(ROWS)
+    is_whole = options.rows == list(ROWS)
     text = f"{facts}\n\n{table(measure(options))}"
     report.publish("consistency", text, options.write_docs and is_whole)
     if options.write_docs and not is_whole:
-        sys.stdout.write("The docs are unchanged: they show all rows, beside a commit BEFORE.\n")
+        sys.stdout.write("The docs are unchanged: they show all rows.\n")
 
 
 if __name__ == "__main__":

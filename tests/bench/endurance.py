@@ -32,7 +32,16 @@ def _requests_of_a_client(port):
 def _usage(node, answered):
     processes = psutil.Process(node.pid).children()
     threads, files = sum(p.num_threads() for p in processes), sum(p.num_fds() for p in processes)
-    return [f"{answered:,}", f"{taken_mib([node.pid]):.0f} MiB", str(threads), str(files)]
+    return answered, round(taken_mib([node.pid])), threads, files
+
+
+def _summary(rows):
+    memory = [mib for _, mib, _, _ in rows]
+    answered, _, threads, files = rows[-1]
+    return (
+        f"Memory was {memory[0]} MiB at the start, {max(memory)} MiB at most, and {memory[-1]} MiB "
+        f"after {answered:,} requests, with {threads} threads and {files} open files."
+    )
 
 
 def main():
@@ -52,8 +61,9 @@ def main():
                 assert not result.failures, node.log_tail()
                 answered += sum(result.answers)
             rows.append(_usage(node, answered))
-    table = report.table(["Requests", "Memory of `serve`", "Threads", "Open files"], rows)
-    report.publish("endurance", table, options.write_docs)
+    cells = [[f"{value:,}" for value in row] for row in rows]
+    table = report.table(["Requests", "MiB of `serve`", "Threads", "Open files"], cells)
+    report.publish("endurance", _summary(rows), options.write_docs, details=[table])
 
 
 if __name__ == "__main__":

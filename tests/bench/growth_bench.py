@@ -130,18 +130,31 @@ def _row(dimension, name, usual, grown):
     return [f"{dimension}: {name}", *times, ratio, f"{grown.hold_ms:.0f} ms"]
 
 
+def _steepest(costs):
+    ratios = {
+        name: grown.busy_ms / usual.busy_ms
+        for name, (usual, grown) in costs.items()
+        if has_grown(usual, grown)
+    }
+    if not ratios:
+        return "-"
+    name = max(ratios, key=ratios.get)
+    return (
+        f"{report.number(ratios[name])} ×, to {report.number(costs[name][1].busy_ms)} ms ({name})"
+    )
+
+
 def tables(found, *, shows_all=False):
     """Return a summary of each dimension, and the calls that grew."""
     summary, grew = [], []
     for dimension, costs in found.items():
         ratios = [grown.busy_ms / usual.busy_ms for usual, grown in costs.values()]
-        longest = max(costs, key=lambda name, costs=costs: costs[name][1].hold_ms)
         summary.append(
             [
                 dimension,
-                str(len(costs)),
                 report.number(statistics.median(ratios)),
-                f"{costs[longest][1].hold_ms:.0f} ms ({longest})",
+                _steepest(costs),
+                f"{max(grown.hold_ms for _, grown in costs.values()):.0f} ms",
             ]
         )
         grew += [
@@ -150,9 +163,10 @@ def tables(found, *, shows_all=False):
             if shows_all or has_grown(usual, grown)
         ]
     return (
-        report.table(["What grows", "Calls", "Median ratio", "Longest lock hold"], summary)
-        + "\n\n"
-        + report.table(["Call", "Before", "Ten times", "Ratio", "Longest lock hold"], grew)
+        report.table(
+            ["What grows", "Median ratio", "Call that grows most", "Longest lock hold"], summary
+        ),
+        report.table(["Call", "Usual", "Ten times", "Ratio", "Longest lock hold"], grew),
     )
 
 
@@ -165,11 +179,8 @@ def main():
     parser.add_argument("--all", action="store_true", help="also list calls that did not grow")
     options = parser.parse_args()
     found = measure_growth(options.dimensions.split(","), options.rounds, options.calls)
-    text = tables(found, shows_all=options.all)
-    if options.calls:
-        text = f"This run measured only the calls with `{options.calls}` in their name.\n\n{text}"
-    text += f"\n\nThe whole run took {time.process_time():.0f} s of processor time."
-    report.publish("growth", text, options.write_docs)
+    summary, calls = tables(found, shows_all=options.all)
+    report.publish("growth", summary, options.write_docs and not options.calls, details=[calls])
 
 
 if __name__ == "__main__":

@@ -274,14 +274,11 @@ def main():
     """Measure, print, and write the section of docs/reference/benchmarks.md when asked to."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--rounds", type=report.positive(int), help="3, or 2 with --only-lag")
-    parser.add_argument("--before", metavar="COMMIT", help="add a column for this commit of rs3gw")
     parser.add_argument(
         "--only-lag", action="store_true", help="small objects beside filer.sync; prints only"
     )
     parser.add_argument("--only-rs3gw", action="store_true", help="leave the others out")
-    parser.add_argument(
-        "--write-docs", action="store_true", help="write docs/reference/benchmarks.md"
-    )
+    report.add_output_options(parser)
     options = parser.parse_args()
     options.rounds = options.rounds or (2 if options.only_lag else 3)
     more = {"before": f"commit {options.before}"} if options.before else {}

@@ -16,12 +16,19 @@ SYNC_SECONDS = 1.0
 APPEND_BYTES = 4096
 
 
-def publish(name, text, is_written):
-    """Print a section, and write it between its markers in benchmarks.md when asked to."""
-    sys.stdout.write(f"{text}\n\n")
+def publish(name, text, is_written, *, details=()):
+    """Print a section and its details; write the section into benchmarks.md when asked to."""
+    sys.stdout.writelines(f"{part}\n\n" for part in (text, *details))
     sys.stdout.flush()
     if is_written:
         write_table(PAGE, name, text)
+
+
+def add_output_options(parser):
+    """Add `--write-docs` and `--before`, which exclude each other: the page shows this code."""
+    group = parser.add_mutually_exclusive_group()
+    group.add_argument("--before", metavar="COMMIT", help="print a comparison with this commit")
+    group.add_argument("--write-docs", action="store_true", help="if the whole benchmark ran")
 
 
 def positive(kind):
@@ -75,9 +82,8 @@ def requests(servers):
         rates[-1].append(f"{own.client_share:.0%}")
         busy.append([name, f"{number(own.busy_ms)} ms", *(_busy(own, one) for one in figures)])
     return (
-        table(["Rate", "node", *others, "clients"], rates)
-        + "\n\n"
-        + table(["Processor time of a request", "node", *others], busy)
+        table(["Rate", "node", *others, "clients"], rates),
+        table(["Processor time of a request", "node", *others], busy),
     )
 
 
@@ -113,17 +119,15 @@ def pages(found, keys):
 
 def facts(**more):
     """Return a sentence about this machine as it is before a run."""
-    found = {
-        "date": datetime.now(UTC).strftime("%Y-%m-%d"),
-        "processor": _processor(),
-        "cores": os.cpu_count(),
-        "load average at the start": f"{os.getloadavg()[0]:.1f}",
-        "appends of 4 KiB, each synced": f"{appends_per_second():,.0f} /s",
-        "Python": platform.python_version(),
-        "system": f"{platform.system()} {platform.release()}",
-        **more,
-    }
-    return "; ".join(f"{name}: {value}" for name, value in found.items()) + "."
+    found = [
+        datetime.now(UTC).strftime("%Y-%m-%d"),
+        f"{_processor()}, {os.cpu_count()} cores",
+        f"load {os.getloadavg()[0]:.1f}",
+        f"{appends_per_second():,.0f} syncs/s",
+        f"Python {platform.python_version()}",
+        *(f"{name}: {value}" for name, value in more.items()),
+    ]
+    return f"*{'; '.join(found)}.*"
 
 
 def _processor():

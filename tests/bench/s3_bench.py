@@ -114,8 +114,9 @@ def main():
     facts = report.facts(rounds=options.rounds)
     figures = compare(names, options.rounds, options.seconds)
     durable = report.durable(figures["node"]["PUT 4 KiB"].rate, CONNECTIONS)
-    tables = [facts, report.requests(figures), durable]
-    report.publish("requests", "\n\n".join(tables), options.write_docs)
+    rates, times = report.requests(figures)
+    is_written = options.write_docs and "0.1.0" not in names
+    report.publish("requests", f"{facts}\n\n{rates}", is_written, details=[times, durable])
     pages = listing.compare(options.keys, options.rounds)
     report.publish("listing", report.pages(pages, options.keys), options.write_docs)
 

@@ -208,8 +208,17 @@ def rates_at(limit, sink):
     return rates
 
 
+def summary(found):
+    """Return the largest deviation from a limit, as a sentence."""
+    worst = max(abs(sum(rates) / limit - 1) for (limit, _), rates in found.items())
+    return (
+        f"With limits from {_rate(min(LIMITS))} to {_rate(max(LIMITS))}, the rate was off by at "
+        f"most {worst * 100:.1f} % (load {os.getloadavg()[0]:.1f} on {os.cpu_count()} cores)."
+    )
+
+
 def table(found):
-    """Return the section as Markdown."""
+    """Return all rates as Markdown."""
     lines = []
     for limit in LIMITS:
         cells = [_rate(limit)]
@@ -255,7 +264,7 @@ def main():
         finally:
             redis.kill()
             redis.wait()
-    report.publish("throttle", table(found), is_written=True)
+    report.publish("throttle", summary(found), is_written=True, details=[table(found)])
 
 
 if __name__ == "__main__":

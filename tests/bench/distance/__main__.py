@@ -37,13 +37,12 @@ def parse_options():
     )
     parser.add_argument("--rows", **report.some_of(ROWS))
     parser.add_argument("--stores", **report.some_of(STORES))
-    parser.add_argument("--before", metavar="COMMIT", help="also measure this commit of rs3gw")
     parser.add_argument("--round-trip", type=float, default=ROUND_TRIP_MS, metavar="MS")
     parser.add_argument("--tls", action="store_true", help="for all of backlog and narrow")
     parser.add_argument(
         "--seconds", type=report.positive(float), default=15.0, help="then a slow row stops"
     )
-    parser.add_argument("--write-docs", action="store_true", help="if all rows and stores ran")
+    report.add_output_options(parser)
     return parser.parse_args()
 
 
@@ -56,10 +55,7 @@ def publish_main(releases, options, *, is_written):
     table = beside_minio.table(figures, options.round_trip)
     report.publish("line-main", f"{facts}\n\n{table}", is_written)
     if is_written:
-        present = {name: figures[name] for name in (OURS, MINIO)}
-        write_table(
-            ROOT / "README.md", "line-main", beside_minio.table(present, options.round_trip)
-        )
+        write_table(ROOT / "README.md", "line-main", table)
 
 
 def main():

@@ -47,6 +47,12 @@ def test_invalid_option_is_refused(word, capsys):
     assert word.partition("=")[0] in capsys.readouterr().err.splitlines()[-1]
 
 
+def test_comparison_with_another_commit_cannot_be_written_into_the_docs(capsys):
+    with pytest.raises(SystemExit):
+        cluster_bench.parse_options(["--before=HEAD~1", "--write-docs"])
+    assert "not allowed with" in capsys.readouterr().err
+
+
 def test_minio_is_left_out_without_a_network_namespace():
     assert "root" in cluster_bench.reason_to_leave_out("minio", has_private_network=False)
     assert cluster_bench.reason_to_leave_out("rs3gw", has_private_network=False) is None
@@ -59,7 +65,7 @@ def test_run_writes_all_rows_into_the_docs_and_an_extract_into_the_readme(tmp_pa
     shutil.copy(report.PAGE, page)
     monkeypatch.setattr(report, "PAGE", page)
     rounds = {row: [Measurement(123.0, (1.0, 2.0))] for row in cluster_tables.LOADS}
-    servers = ["before", *cluster_bench.SERVERS]
+    servers = cluster_bench.SERVERS
     costs = dict.fromkeys(servers, dict.fromkeys(cluster_tables.COSTS, 0.0))
 
     cluster_bench.publish("facts", dict.fromkeys(servers, rounds), costs, is_written=True)

@@ -19,14 +19,14 @@ def test_benchmark_ratio_exceeds_one_when_rs3gw_outperforms_other_server():
         "node": {"GET 4 KiB": Figure(200.0, 2.0, 0.05)},
         "slower": {"GET 4 KiB": Figure(100.0, 6.0, 0.05)},
     }
-    rates, busy = (text.splitlines()[-1] for text in report.requests(servers).split("\n\n"))
+    rates, busy = (text.splitlines()[-1] for text in report.requests(servers))
     assert rates == "| GET 4 KiB | 200 /s | 100 (2.00) | 5% |"
     assert busy == "| GET 4 KiB | 2.00 ms | 6.00 (3.00) |"
 
 
 def test_benchmark_report_shows_errors_for_server_with_failed_requests():
     servers = {"node": {"DELETE": Figure(200.0, 2.0, 0.05)}, "broken": {}}
-    for text in report.requests(servers).split("\n\n"):
+    for text in report.requests(servers):
         assert "| errors |" in text
 
 
