@@ -7,7 +7,7 @@ from typing import Any
 from uuid import uuid4
 
 from django.conf import settings
-from django.db.models import Count, Exists, F, Min, OuterRef, Q, QuerySet
+from django.db.models import Count, Exists, F, OuterRef, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeInfo
@@ -23,7 +23,6 @@ from replication.models import (
     DestinationKind,
     Lane,
     LaneState,
-    ReplicationEventRecord,
     ReplicationRegion,
 )
 from rs3gw.common import clock, database, identity, process_state
@@ -128,13 +127,11 @@ def _restart_lanes_of_new_disks(peers: Sequence[NodeInfo], existing: Sequence[La
             )
 
 
-def restart_region_lanes(region_name: str, bucket: str = "") -> None:
-    """Send the log to a region again, from a bucket's first event on: a rule selects more of it."""
+def interrupt_region_lanes(region_name: str) -> QuerySet[Lane]:
+    """End the leases of the lanes to a region, so that their cursors stand still; return them."""
     lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region_name)
-    lanes.update(**_RESET | {"cursor": F("cursor") if bucket else 0})
-    events = ReplicationEventRecord.objects.filter(bucket=bucket)
-    for shard, first in events.values_list("shard").annotate(Min("position")):
-        lanes.filter(shard=shard, cursor__gte=first).update(cursor=first - 1)
+    lanes.update(**_RESET | {"cursor": F("cursor")})
+    return lanes
 
 
 def waiting_lane_ids(shards: Collection[int], *, for_members: bool = True) -> list[int]:

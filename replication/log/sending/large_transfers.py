@@ -35,7 +35,7 @@ from replication.log.sending.batches_in_flight import (
 from replication.log.sending.lane_routes import route_of
 from replication.log.sending.throttling import meter
 from replication.log.sending.worker_wakeup import TASK_CARRY
-from replication.log.status import lane_counters
+from replication.log.status import lane_counters, rule_index
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane, LaneState
 from rs3gw.common import clock, database, stopping
 from rs3gw.common.background_tasks.declarations import Queue
@@ -184,11 +184,13 @@ def send_stream(lane_id: int, stream: str, *, seconds_max: float = TURN_SECONDS)
     deadline = clock.monotonic() + seconds_max
     try:
         lane = Lane.objects.filter(pk=lane_id, state=LaneState.RUNNING).first()
+        # Before the route, so that the turn notices an edit between the two.
+        rule = None if lane is None else _rule_of_stream(lane, stream)
         route = None if lane is None else route_of(lane)
         rule_name = bandwidth_shares.rule_name_of_stream(stream)
         if lane is None or route is None or throttling.is_paused(lane_id, rule_name):
             return False
-        has_more = _StreamTurn(lane, route, stream, deadline).run()
+        has_more = _StreamTurn(lane, route, stream, rule, deadline).run()
     finally:
         with _lock:
             has_grown = _sending.pop(key)
@@ -201,12 +203,20 @@ def send_all_streams(lane_id: int, *, seconds_max: float) -> None:
             send_stream(lane_id, stream, seconds_max=seconds_max)
 
 
+def _rule_of_stream(lane: Lane, stream: str) -> Rule | None:
+    name = bandwidth_shares.rule_name_of_stream(stream)
+    return rule_index.rules_to_region(lane.destination).by_name.get(name) if name else None
+
+
 class _StreamTurn:
-    def __init__(self, lane: Lane, route: Route, stream: str, deadline: float) -> None:
+    def __init__(
+        self, lane: Lane, route: Route, stream: str, rule: Rule | None, deadline: float
+    ) -> None:
         self._lane = lane
         self._link = link_breakers.lane_key(lane)
         self._route = route
         self._stream = stream
+        self._rule = rule
         self._deadline = deadline
         # The events that were read and not sent yet, and the rows of those that are under way.
         self._waiting: Retries = []
@@ -296,6 +306,10 @@ class _StreamTurn:
             }
             self._has_read_all = len(by_event) < events_max
             if not by_event:
+                return []
+            if _rule_of_stream(self._lane, self._stream) != self._rule:
+                # This turn's route would drop what the edited rule has queued; start anew.
+                _sending[self._lane.pk, self._stream] = self._has_read_all = True
                 return []
             selected = [
                 (by_event[entry.row_id], parcel)

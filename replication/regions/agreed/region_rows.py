@@ -116,7 +116,7 @@ def _waiting_work(name: str) -> tuple[QuerySet[Any], ...]:
 def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) -> None:
     """Update a rule's row.
 
-    If the rule selects more than before, its lanes read the log again, because a node may have
+    If the rule selects more than before, its logged changes are sent, because a node may have
     written objects before it received the rule. A job copies what has left the log.
 
     Args:
@@ -168,7 +168,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
         if former is None and region.kind != RegionKind.S3 and not saved.filter.depends_on_tags():
             new_rules.send_logged_changes(saved, is_copied=value.get("is_bucket_copied") is True)
         else:
-            lanes.restart_region_lanes(region.name, rule.bucket)
+            new_rules.reconnect_and_resend(saved)
     if rule.is_enabled:
         link_breakers.probe_soon(link_breakers.region_key(region.name))
 

@@ -210,7 +210,7 @@ def test_lane_paused_while_leased_resumes_at_its_cursor(region, bucket, taker, m
 
 def test_lane_restarted_while_leased_resends_from_start(region, bucket, taker, meanwhile):
     def rejoin_as_new():
-        lanes.restart_region_lanes("eu")
+        lanes.interrupt_region_lanes("eu").update(cursor=0)
         region.put(bucket, "two")
 
     region.put(bucket, "one")
@@ -245,7 +245,7 @@ def test_sending_continues_while_lane_row_update_is_blocked(held, monkeypatch):
 
 
 def test_lost_lease_stops_sending(held):
-    lanes.restart_region_lanes("eu")
+    lanes.interrupt_region_lanes("eu").update(cursor=0)
     held.advance(1, 1)
     with pytest.raises(link_breakers.RequestNotSent):
         held.save()

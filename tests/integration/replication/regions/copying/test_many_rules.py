@@ -9,7 +9,7 @@ from django.db.models.signals import post_init
 
 from replication.core.filters import ReplicationFilter
 from replication.log import event_log
-from replication.log.sending import drain, lanes, new_rules
+from replication.log.sending import drain, lanes, large_transfers, new_rules
 from replication.log.status import rule_backlog, rule_index
 from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationEventRecord
@@ -131,6 +131,36 @@ def test_new_rule_sends_old_changes_without_rewinding_the_lane(regions, west, mo
     assert drain.drain(lane.pk) == 2
     with regions.at(WEST):
         assert (texts("quiet"), texts("busy")) == ({"k": "old"}, {})
+
+
+@pytest.mark.parametrize("is_edit", [False, True])
+def test_rule_for_a_bucket_with_many_changes_gives_others_no_lag(
+    regions, west, monkeypatch, is_edit
+):
+    monkeypatch.setattr(new_rules, "QUEUED_EVENTS_MAX", 2)
+    monkeypatch.setattr(new_rules, "REREAD_EVENTS_MAX", 2)
+    scans, busy = bucket_writes.create_bucket(name="scans"), add_rule(west, "busy")
+    rule = {"name": "scans", "bucket": "scans", "region": west}
+    if is_edit:
+        rule_writes.save_rule(**rule, filter=ReplicationFilter.prefix("2026/none"))
+    for key in ("2025/a", "2026/a", "2026/b"):
+        put(scans, key)
+        put(busy, key)
+    lanes.ensure_lanes()
+    lane = Lane.objects.get()
+    drain.drain(lane.pk)
+
+    rule_writes.save_rule(**rule, filter=ReplicationFilter.prefix("2026/"))
+    assert rule_backlog.backlog_by_rule()["busy"].changes == 0
+    put(busy, "new")
+    drain.drain(lane.pk)
+    with regions.at(WEST):
+        assert "new" in texts("busy")
+        assert texts("scans") == {}
+    large_transfers.send_all_streams(lane.pk, seconds_max=600)
+    assert not lanes.has_pending_events()
+    with regions.at(WEST):
+        assert set(texts("scans")) == {"2026/a", "2026/b"}
 
 
 def test_rule_added_while_lane_is_leased_takes_effect_immediately(regions, west):
