@@ -138,6 +138,17 @@ class ReplicationFilter:
         prefixes = [self.key_prefix, *(part.fixed_prefix() for part in self.parts)]
         return max(prefixes, key=len)
 
+    def key_prefixes(self) -> list[str]:
+        """Return sorted prefixes; each selected key starts with exactly one of them."""
+        choices = [[self.key_prefix], *(part.key_prefixes() for part in self.parts)]
+        if self.any_of:
+            choices.append([prefix for part in self.any_of for prefix in part.key_prefixes()])
+        disjoint: list[str] = []
+        for prefix in sorted(max(choices, key=lambda prefixes: min(map(len, prefixes)))):
+            if not disjoint or not prefix.startswith(disjoint[-1]):
+                disjoint.append(prefix)
+        return disjoint
+
     def to_json(self) -> dict[str, Any]:
         """Return a JSON object; an empty one selects everything."""
         value: dict[str, Any] = {

@@ -1,7 +1,8 @@
 """Previews a rule against the current objects of its bucket."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain, takewhile
 
 import zstandard
 from django.conf import settings
@@ -31,10 +32,11 @@ from replication.regions.transforms.core.event_rewriting import (
 )
 from rs3gw.common import clock, database, process_state
 from rs3gw.storage import rows, selectors
+from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import BodyMissing
 
-PAGE_ROWS = 2000
+PAGE_ROWS = 500
 SECONDS_MAX = 2.0
 COMPRESSED_OBJECTS_MAX = 8
 COMPRESSED_BYTES_MAX = 256 * 1024
@@ -43,7 +45,8 @@ FREE_BYTES_TTL_SECONDS = 30.0
 _free_bytes_cache: dict[str, tuple[float, int | None]] = process_state.resettable({})
 _PAGE = (
     f"SELECT {rows.ENTRY_COLUMNS} FROM storage_objectversion "  # noqa: S608  (our own columns)
-    "WHERE bucket_id = %s AND key > %s AND is_latest AND state = 'live' ORDER BY key LIMIT %s"
+    "WHERE bucket_id = %s AND key >= %s AND key <> %s AND is_latest AND state = 'live' "
+    "ORDER BY key LIMIT %s"
 )
 
 
@@ -53,6 +56,7 @@ class Preview:
 
     Attributes:
         is_complete: False if the time ran out before all objects were counted.
+        has_all_matches: Whether all objects under the filter's prefixes were; they come first.
         overlaps: The number of objects for which another rule wins, by that rule's name.
         wire_bytes: Bytes on the link, with the compression ratio of some samples.
         seconds_left: Duration at the rule's limit, else at the link's best rate so far; None if
@@ -62,6 +66,7 @@ class Preview:
     """
 
     is_complete: bool
+    has_all_matches: bool
     objects: int
     size_bytes: int
     left_out: int
@@ -122,19 +127,21 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
     samples: list[Entry] = []
     limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
     deadline, is_complete = clock.monotonic() + limit_seconds, True
-    for entry in _current_objects(bucket.pk):
+    prefixes, has_all_matches = tuple(rule.filter.key_prefixes()), True
+    for entry in chain(_objects_under(bucket.pk, prefixes), _objects_outside(bucket.pk, prefixes)):
         before = tally.objects
         tally.add(entry_properties(entry))
         if tally.objects > before and len(samples) < COMPRESSED_OBJECTS_MAX:
             samples.append(entry)
         if clock.monotonic() > deadline:
-            is_complete = False
+            is_complete, has_all_matches = False, not entry.key.startswith(prefixes)
             break
     share = _compression_ratio(samples, rule.compression_level) if rule.compression else 1.0
     wire_bytes = int(tally.size_bytes * share)
     free_bytes = _free_bytes(rule.region)
     return Preview(
         is_complete=is_complete,
+        has_all_matches=has_all_matches,
         objects=tally.objects,
         size_bytes=tally.size_bytes,
         left_out=tally.left_out,
@@ -145,7 +152,10 @@ def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
         seconds_left=time_left_seconds(wire_bytes, _bytes_per_second(rule)),
         leaving=copies_no_longer_selected(rule, seconds_max=limit_seconds),
         free_bytes=free_bytes,
-        warnings=[*_warnings(tally, free_bytes), *_policy_warnings(rule)],
+        warnings=[
+            *_warnings(tally, free_bytes, has_all_matches=has_all_matches),
+            *_policy_warnings(rule),
+        ],
     )
 
 
@@ -165,7 +175,7 @@ def copies_no_longer_selected(edited: Rule, *, seconds_max: float | None = None)
     ranked, sent_by = sort_by_priority(rules), [replace(former, is_enabled=True)]
     limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
     own, deadline = settings.RS3GW_REGION, clock.monotonic() + limit_seconds
-    for entry in _current_objects(bucket.pk):
+    for entry in _objects_under(bucket.pk, former.filter.key_prefixes()):
         event = entry_conversion.event_from_entry(
             entry, bucket, origin_region=entry.origin_region or own
         )
@@ -177,9 +187,24 @@ def copies_no_longer_selected(edited: Rule, *, seconds_max: float | None = None)
     return result
 
 
-def _current_objects(bucket_id: int) -> Iterator[Entry]:
+def _objects_under(bucket_id: int, prefixes: Sequence[str]) -> Iterator[Entry]:
+    for prefix in prefixes:
+        yield from _objects_between(bucket_id, prefix, successor(prefix))
+
+
+def _objects_outside(bucket_id: int, prefixes: Sequence[str]) -> Iterator[Entry]:
+    for start, end in zip(["", *map(successor, prefixes)], [*prefixes, None], strict=True):
+        if start is not None and start != end:
+            yield from _objects_between(bucket_id, start, end)
+
+
+def _objects_between(bucket_id: int, start: str, end: str | None) -> Iterator[Entry]:
+    return takewhile(lambda entry: end is None or entry.key < end, _objects_from(bucket_id, start))
+
+
+def _objects_from(bucket_id: int, start: str) -> Iterator[Entry]:
     last = ""
-    while page := database.fetch_all(_PAGE, (bucket_id, last, PAGE_ROWS)):
+    while page := database.fetch_all(_PAGE, (bucket_id, last or start, last, PAGE_ROWS)):
         yield from rows.intact_entries(page)
         last = page[-1][2]
 
@@ -232,9 +257,9 @@ def _policy_warnings(rule: Rule) -> tuple[str, ...]:
     return () if is_s3 else copy_policies.policy_warnings(rule)
 
 
-def _warnings(tally: Tally, free_bytes: int | None) -> list[str]:
+def _warnings(tally: Tally, free_bytes: int | None, *, has_all_matches: bool) -> list[str]:
     warnings = []
-    if not tally.objects and not tally.overlaps:
+    if has_all_matches and not tally.objects and not tally.overlaps:
         warnings.append("No object matches now. New ones may.")
     for name, count in tally.overlaps.items():
         warnings.append(f"{count} objects match, but the rule {name} has a higher priority.")

@@ -22,6 +22,7 @@ RulePreviewSerializer = serializer_of(
     Preview,
     "RulePreview",
     is_complete="Whether all objects were checked.",
+    has_all_matches="Whether all that can match were checked. If not, the figures are minimums.",
     overlaps="Objects that a rule with a higher priority matches.",
     wire_bytes="After compression, measured on samples.",
     leaving="Existing copies that would no longer match the rule.",

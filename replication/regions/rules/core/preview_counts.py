@@ -84,6 +84,8 @@ class Leaving:
             self.sample.append(facts.key)
 
     def __str__(self) -> str:
+        if not self.objects and not self.is_complete:
+            return "An unknown number of objects"
         many = "1 object" if self.objects == 1 else f"{self.objects:,} objects"
         return many if self.is_complete else f"At least {many}"
 

@@ -82,6 +82,29 @@ def test_preview_of_large_bucket_is_partial(console, objects, region, monkeypatc
     assert found["objects"] == 1
 
 
+@pytest.mark.parametrize(
+    ("wanted", "first_count", "count", "has_verdict"),
+    [
+        ({"prefix": "photos/c"}, 1, 1, False),
+        ({"or": [{"prefix": "photos/"}, {"prefix": "ph"}, {"prefix": "logs/b"}]}, 1, 2, False),
+        ({"and": [{"size_min": 1}, {"prefix": "p"}]}, 1, 1, False),
+        ({"size_min": 8000}, 0, 1, False),
+        ({"not": [{"prefix": "logs/"}]}, 0, 1, False),
+        ({"prefix": "music/"}, 0, 0, True),
+    ],
+)
+@pytest.mark.usefixtures("objects", "region")
+def test_preview_starts_at_the_prefix_and_judges_only_what_it_saw(
+    console, monkeypatch, wanted, first_count, count, has_verdict
+):
+    whole = ask(console, "/api/rules/preview/", {**RULE, "filter": wanted}).json()
+    assert (whole["objects"], whole["left_out"]) == (count, 3 - count)
+    monkeypatch.setattr(rule_preview, "SECONDS_MAX", -1.0)
+    found = ask(console, "/api/rules/preview/", {**RULE, "filter": wanted}).json()
+    assert (found["objects"], found["has_all_matches"]) == (first_count, has_verdict)
+    assert ("No object matches" in str(found["warnings"])) == has_verdict
+
+
 def test_preview_refuses_invalid_rule(console, objects, region):
     answer = ask(console, "/api/rules/preview/", {**RULE, "transforms": [{"kind": "no"}]})
     assert answer.status_code == 400
