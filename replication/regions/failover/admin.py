@@ -52,7 +52,7 @@ class PromoteForm(forms.Form):
     )
     force = forms.BooleanField(
         required=False,
-        label="Force the fail-over, and accept that writes may be missing",
+        label="Force the fail-over, and accept the loss of recent writes",
         help_text=(
             "Switches immediately. Missing writes are copied later if the old main region "
             "returns with its data."

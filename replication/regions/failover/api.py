@@ -29,6 +29,8 @@ serializer_of(
     unfit="Why the bucket cannot fail over.",
     is_left_out="Whether it was deleted or has another owner; the others fail over without it.",
     is_mirrored="Whether it is part of the mirror, which fails over as a whole.",
+    is_partial_here="Whether the rules of the other region leave out objects.",
+    is_partial_there="Whether the rules of this region leave out objects.",
     blocker="Why only a forced fail-over is possible now.",
 )
 PlanSerializer = serializer_of(

@@ -104,6 +104,7 @@ class BucketReport:
 
     Attributes:
         is_sending: Whether an enabled rule copies it to the other region.
+        is_partial: Whether its rules leave out objects, by a filter or by age.
         is_mirrored: Whether it only details the report of a whole mirror.
         is_deleted: Whether the bucket that was copied no longer exists.
         is_held: Whether every node holds its writes.
@@ -121,6 +122,7 @@ class BucketReport:
     other_bucket: Text
     owner: Text = ""
     is_sending: bool = False
+    is_partial: bool = False
     is_mirrored: bool = False
     is_deleted: bool = False
     is_held: bool = False

@@ -44,6 +44,7 @@ from replication.regions.failover.core import (
     sum_reports,
 )
 from replication.regions.region_endpoints import NODE_REPORTS, BucketReports
+from replication.regions.sync_status.remote_copies import is_copied_in_part
 from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock, hlc, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -224,6 +225,7 @@ def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
     report = replace(
         report,
         owner=bucket.owner,
+        is_partial=is_copied_in_part(bucket, rules),
         unfit=unfit,
         notes=tuple(notes),
         delete_markers=all(rule.delete_markers for rule in rules),

@@ -31,6 +31,13 @@ def describe_unreadable(names: Collection[str]) -> str:
     )
 
 
+def describe_partial(names: Collection[str], region: str) -> str:
+    return (
+        f"{_listed(names)} {'is' if len(names) == 1 else 'are'} copied in part: {region} lacks the "
+        "objects that the rules leave out, also after a fail-over."
+    )
+
+
 def describe_left(job: CopyJob) -> str:
     """Describe the keys that a comparison has left different; "" if there are none."""
     if not job.left:

@@ -44,6 +44,8 @@ def build_display(plan: FailoverPlan) -> PlanDisplay:
     flow = f"Copied to {other if sends else local}"
     if sends == receives:
         flow = "Copied both ways" if sends else "Copied by rules"
+    if any(row.is_partial_here or row.is_partial_there for row in plan.outside):
+        flow = flow.replace("Copied", "Copied in part", 1)
     mirrored = [row for row in plan.buckets if row.is_mirrored]
     busy = [row for row in mirrored if row.missing_changes or row.unsent_changes or row.blocker]
     busy.sort(key=lambda row: (not row.blocker, -row.missing_changes - row.unsent_changes))

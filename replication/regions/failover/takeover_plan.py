@@ -95,6 +95,8 @@ class FailoverBucket:
     differences: Sequence[CopyDifferences]
     decision: Decision | None
     is_mirrored: bool = False
+    is_partial_here: bool = False
+    is_partial_there: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -180,6 +182,7 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
     is_reachable = bool(last.heard_at) and not last.error and age_seconds < FRESH_SECONDS
     report_age_seconds = 0.0 if is_reachable else age_seconds
     ours, inventory = lag_reports.region_reports(region), bucket_inventory.get_inventory(region)
+    reported = reported if is_reachable else [_without_advice(one, region) for one in reported]
     summary = json_codec.decode(RegionSummary, last.summary or {})
     rows, shown, unreturned = [], [], report_exchange.counts_missing_at_source(region)
     for here, there in _paired_reports(
@@ -200,8 +203,7 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
     if last.heard_at:
         units = [whole, *rows] if whole else rows
         loss = _describe_loss(region, units, None if is_reachable else age_seconds)
-    if not is_reachable and any(one.is_copying or one.blocker for one in shown):
-        loss += " That report may be incomplete, and older objects may be missing too."
+    loss = " ".join([loss, *_uncounted_losses(rows, () if is_reachable else shown)])
     absent, absent_count = _remote_only_buckets(summary, ours, inventory, is_reachable=is_reachable)
     if absent_count:
         loss += " " + _describe_missing_buckets(region, absent, absent_count, summary.bucket_count)
@@ -233,6 +235,23 @@ def build_plan(region: str, buckets: Sequence[str] = (), *, asks: bool = True) -
         conflicts=mirror_reports.split_brain_warnings(),
         other_page_url=f"{summary.admin_url}failover/" if is_link else "",
     )
+
+
+def _uncounted_losses(
+    rows: Sequence[FailoverBucket], outdated: Sequence[BucketReport]
+) -> Iterator[str]:
+    if any(one.is_copying or one.blocker for one in outdated):
+        yield "That report may be incomplete, so this region may lack older objects too."
+    if partial := [row.bucket for row in rows if row.is_partial_here]:
+        yield missing_copies.describe_partial(partial, settings.RS3GW_REGION)
+
+
+def _without_advice(report: BucketReport, region: str) -> BucketReport:
+    """Cut what to do from a blocker: nobody can do it in a region that does not answer."""
+    if not report.blocker:
+        return report
+    fact = report.blocker.partition(": ")[0].removesuffix(".")
+    return replace(report, blocker=f"{region} last reported: {fact}.")
 
 
 def _add_unreadable(row: FailoverBucket, names: set[str]) -> FailoverBucket:
@@ -287,6 +306,8 @@ def _plan_notes(
 ) -> Iterator[str]:
     if left_out := [row.bucket for row in rows if row.is_left_out or (has_mirror and row.unfit)]:
         yield f"A fail-over leaves out: {', '.join(left_out)}."
+    if partial := [row.bucket for row in rows if row.is_partial_there]:
+        yield missing_copies.describe_partial(partial, region)
     yield from _notes_on_held_deletes(region)
     if body_health.has_objects_at_risk():
         yield (
@@ -469,6 +490,8 @@ def _row_from_reports(
         seconds_at_risk=round(there.waiting_seconds + report_age_seconds, 1),
         estimated_changes=math.ceil(there.changes_per_minute * report_age_seconds / 60),
         unsent_changes=here.waiting,
+        is_partial_here=there.is_partial,
+        is_partial_there=here.is_partial,
         conflicts=0,
         status="",
         unfit="",
@@ -519,7 +542,7 @@ def _describe_loss(
     at_risk = max((row.seconds_at_risk for row in rows), default=report_age_seconds)
     return (
         f"The writes of the last {format_duration(at_risk)} in {region} may be missing here. "
-        f"At its last report, {format_duration(report_age_seconds)} ago, it had {missing} left to "
-        "send. What it has accepted since cannot be known; at its last rate, the estimate is "
+        f"At its last report, it had {missing} left to send. "
+        "What it has accepted since cannot be known; at its last rate, the estimate is "
         f"{sum(row.estimated_changes for row in rows):,} more."
     )

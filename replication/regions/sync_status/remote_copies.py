@@ -13,6 +13,7 @@ from enum import IntEnum
 from django.db.models import QuerySet
 
 from replication.core.filters import ReplicationFilter
+from replication.core.rules import Rule
 from replication.log.status import rule_index
 from replication.log.writes import bucket_writes
 from replication.models import (
@@ -113,6 +114,16 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
         lacking=names[_Copy.LACKING],
         under_way=names[_Copy.UNDER_WAY],
         not_needed=names[None],
+    )
+
+
+def is_copied_in_part(bucket: Bucket, rules: Sequence[Rule]) -> bool:
+    """Return whether each of a bucket's rules to one region leaves out objects."""
+    # The older objects of a copy are in the region that they came from.
+    return bool(rules) and all(
+        rule.filter != _EVERYTHING
+        or (rule.since_hlc and not rule.is_mirror and bucket.region != rule.region)
+        for rule in rules
     )
 
 

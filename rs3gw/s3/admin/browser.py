@@ -1,23 +1,25 @@
 """The list of buckets, and the browser of their objects."""
 
+from collections.abc import Sequence
 from urllib.parse import unquote
 
 from django.conf import settings
 from django.contrib import messages
-from django.db.models import Exists, OuterRef
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views.decorators.http import require_POST, require_safe
 
 from replication.log.errors import WriteIndeterminate
+from replication.log.status import rule_index
 from replication.log.status import selectors as replication
 from replication.log.visibility import latest_changes
-from replication.models import OPEN_STATES, BucketReplicationConfig, CopyJob, RefusedBucket
+from replication.models import OPEN_STATES, CopyJob, RefusedBucket
 from replication.regions.agreed import mirror_terms
 from replication.regions.failover import bucket_copies
 from replication.regions.openings.selectors import taken_names
+from replication.regions.sync_status.remote_copies import is_copied_in_part
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.s3 import quota_checks
+from rs3gw.s3 import bucket_settings, quota_checks
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
 from rs3gw.s3.admin.copy_pages import replica_page_context
@@ -25,6 +27,7 @@ from rs3gw.s3.admin.rows import DELIMITER, breadcrumbs, encode_key, folder_row, 
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.bulk_jobs import KINDS
 from rs3gw.s3.objects.presigned_links import can_sign
+from rs3gw.s3.setting_handlers.public_access_block_setting import is_bucket_public
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -39,7 +42,7 @@ def show_buckets(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
     find = request.GET.get("find", "")
     found, match_count = selectors.find_buckets_with_usage(find, limit=BUCKETS_SHOWN)
-    regions = _destinations_by_bucket([bucket.name for bucket in found])
+    regions = _destinations_by_bucket(found)
     shown = [(one, selectors.usage_of(one), regions.get(one.name)) for one in found]
     marks = policy_warnings.badges_by_bucket(bucket for bucket, *_ in shown)
     copies = bucket_copies.statuses_by_name(bucket for bucket, *_ in shown)
@@ -48,6 +51,7 @@ def show_buckets(request: HttpRequest) -> HttpResponse:
         **selectors.bucket_totals(),
         "main_region": _region_that_creates_buckets(),
         "find": find,
+        "public": {one.name for one in bucket_settings.preloading(found) if is_bucket_public(one)},
         "taken_names": {one.bucket for one in taken_names()},
         "buckets": [(*row, marks.get(row[0].name, ""), copies.get(row[0].name)) for row in shown],
         "hidden_count": match_count - len(shown),
@@ -55,16 +59,16 @@ def show_buckets(request: HttpRequest) -> HttpResponse:
     return respond(request, "s3/buckets.html", context)
 
 
-def _destinations_by_bucket(names: list[str]) -> dict[str, list[tuple[str, bool]]]:
-    """Return the regions that rules send each bucket to, and whether each refuses the bucket."""
-    refusals = RefusedBucket.objects.filter(
-        bucket=OuterRef("bucket"), region=OuterRef("region__name")
-    )
-    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, bucket__in=names)
-    rows = rules.values_list("bucket", "region__name", Exists(refusals))
-    destinations: dict[str, list[tuple[str, bool]]] = {}
-    for bucket, region, is_refused in sorted(set(rows)):
-        destinations.setdefault(bucket, []).append((region, is_refused))
+def _destinations_by_bucket(buckets: Sequence[Bucket]) -> dict[str, list[tuple[str, bool, bool]]]:
+    """Return each bucket's regions, whether each refuses it, and whether it gets only a part."""
+    refused = set(RefusedBucket.objects.values_list("region", "bucket"))
+    destinations: dict[str, list[tuple[str, bool, bool]]] = {}
+    for region, index in sorted(rule_index.enabled_rules().items()):
+        for bucket in buckets:
+            named = index.by_bucket.get(bucket.name, ())
+            if rules := [rule for rule in named if rule.owner in ("", bucket.owner)]:
+                state = region, (region, bucket.name) in refused, is_copied_in_part(bucket, rules)
+                destinations.setdefault(bucket.name, []).append(state)
     return destinations
 
 
@@ -96,6 +100,7 @@ def browse(request: HttpRequest) -> HttpResponse:
         "title": crumbs[-1].name or "Folder without a name",
         "bucket": bucket,
         **replica_page_context(request, bucket),
+        "is_public": is_bucket_public(bucket),
         "prefix_code": encode_key(prefix),
         "keeps_versions": bucket.versioning == "Enabled",
         "can_sign": can_sign(bucket),

@@ -91,6 +91,7 @@ def test_conflict_page_shows_differences_and_resolves(console, conflict, bucket)
     assert b"photos" in console.get(PAGE).content
     page = console.get(f"{PAGE}{record.pk}/change/?text=1").content.decode()
     assert "node-1 and node-2 wrote this object 1.0 s apart" in page
+    assert "at the same time" not in page
     assert "colour=red" in page and "Both versions contain the same text." in page
     assert page.count("(differs)") == 4
     write = str(record.values.first())

@@ -7,6 +7,7 @@ from django.core.management import CommandError, call_command
 
 from cluster import selectors as cluster
 from cluster.errors import PeerError
+from replication.core.filters import ReplicationFilter
 from replication.jobs import turns
 from replication.log.errors import ControlError, WritesHeld
 from replication.log.writes import bucket_writes, object_writes
@@ -434,3 +435,32 @@ def test_new_rule_does_not_resend_changes_of_other_buckets(sites, west):
     deliver(WEST)
     rule_writes.save_rule(name="new", bucket="new", region=west)
     assert deliver(WEST) == ["applied"]
+
+
+def test_both_regions_show_a_filtered_bucket_as_copied_in_part(sites, admin_client):
+    assert "in part" not in admin_client.get("/admin/failover/").text
+    rule = BucketReplicationConfig.objects.get()
+    options = rule.to_rule().options() | {"filter": ReplicationFilter.prefix("2026/")}
+    rule_writes.save_rule(
+        name=rule.name, bucket="photos", region=rule.region, left="keep", **options
+    )
+    assert f"{WEST}, copied in part" in admin_client.get("/admin/buckets/").text
+    for site, column in ((EAST, "Missing there"), (WEST, "Missing here")):
+        sites.work(site)
+        with sites.at(site):
+            page = admin_client.get("/admin/failover/").text
+        assert f"{NAMES[site]} is copied in part: {WEST} lacks" in page
+        assert f'"{column}"><div>What rules leave out' in page
+
+
+def test_emergency_page_names_the_loss_once_and_asks_nothing_of_the_dead_region(
+    sites, admin_client
+):
+    rule_writes.pause_rule(BucketReplicationConfig.objects.get(), author="admin")
+    with sites.at(WEST):
+        assert "resume it" in admin_client.get(f"/admin/failover/{EAST}/promote/").text
+        sites.regions.is_down = True
+        page = admin_client.get(f"/admin/failover/{EAST}/promote/").text
+    assert page.count("may be missing") == 1
+    assert "is paused" in page
+    assert "resume it" not in page
