@@ -237,7 +237,7 @@ def _connect_for_proof(
         connection.connect()
     except ssl.SSLEOFError:
         # A node that is stopping says nothing about TLS.
-        raise
+        raise ConnectionResetError("it closed the connection") from None
     except ssl.SSLError:
         if plain is Plain.NEVER:
             raise TlsMissing from None

@@ -116,6 +116,8 @@ def test_unconfirmed_node_refuses_all_peer_requests(settings):
             path = re.sub("<.*>", "x", f"/{top.pattern}{inner.pattern}")
             answers[path] = member.send("GET", path).status_code
     assert answers["/_cluster/events"] == answers["/_cluster/ping"] == 503
+    # Callers need it to trust the refusals.
+    assert answers.pop("/_cluster/tls/proof") == 200
     # Some paths are not for members.
     assert set(answers.values()) <= {401, 503}, answers
 

@@ -51,7 +51,11 @@ class Command(ReportCommand):
             metavar="COUNT",
             help="folders for large objects on each node, as stand-ins for disks",
         )
-        parser.add_argument("--tls", action="store_true", help="use TLS on all ports")
+        parser.add_argument(
+            "--tls",
+            action="store_true",
+            help="use TLS on all ports; for the cluster ports only, set RS3GW_CLUSTER_TLS=auto",
+        )
         parser.add_argument(
             "--no-wait", action="store_true", help="restart: do not wait for the node"
         )
