@@ -49,6 +49,8 @@ _TABLE: Format[MemberTable] = json_of(_Table).converted(
     lambda table: _Table(node_id=table[0], records=[record.to_json() for record in table[1]]),
 )
 
+#: Answers while the node is up. An unconfirmed node answers 503 `NodeUnconfirmed` on every path;
+#: here it adds its `node_id`, and in `unconfirmed` a token by which it recognises itself.
 PING = Endpoint(
     "GET",
     "/_cluster/ping",
@@ -57,27 +59,36 @@ PING = Endpoint(
     timeout_seconds=3.0,
     scopes=MEMBERS_AND_REGIONS,
 )
+#: Proves that both sides are up. `agrees`: the receiver has the sender's newest record; `members`:
+#: the [nodes that it counts](#results), as in `X-Rs3gw-Members`.
 HEARTBEAT = Endpoint(
     "POST",
     "/_cluster/heartbeat",
     request=json_of(Heartbeat, is_compact=True),
     answer=json_of(HeartbeatAnswer),
 )
+#: Compares digests of the membership and exchanges what differs, with frontiers, removed nodes
+#: (`removals`), and what [forgetting deletes](#forgetting) needs.
 GOSSIP: Endpoint[GossipMessage, GossipReply] = Endpoint(
     "POST",
     "/_cluster/gossip",
     request=_COMPACT.converted(message_from_json, GossipMessage.to_json),
     answer=JSON_OBJECT.converted(reply_from_json, GossipReply.to_json),
 )
+#: Answers which of the named nodes the receiver can reach now.
 PROBE = Endpoint(
     "POST",
     "/_cluster/probe",
     request=json_of(ProbeRequest, is_compact=True),
     answer=json_of(ProbeAnswer),
 )
+#: Adds the sender to the membership and answers with all members.
 JOIN = Endpoint("POST", "/_cluster/join", request=_RECORD, answer=_TABLE, timeout_seconds=2.0)
+#: Reports that the sender has left.
 LEAVE = Endpoint("POST", "/_cluster/leave", request=_RECORD, answer=_TABLE)
 # The timeout is long enough for two rounds of votes and a broadcast.
+#: Asks to join.
+#: By: new nodes with a join token
 INTRODUCE = Endpoint(
     "POST",
     "/_cluster/introduce",

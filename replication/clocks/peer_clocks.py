@@ -21,6 +21,8 @@ class ClockAnswer(TypedDict):
     newest_ms: int
 
 
+#: Answers `now_ms`, the time of its newest change (`newest_ms`), and `is_set_back` if this node has
+#: stored later times.
 CLOCK = Endpoint(
     "GET",
     "/_cluster/clock",

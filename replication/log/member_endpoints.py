@@ -63,6 +63,8 @@ class HeldBodies(TypedDict):
     present: list[str]
 
 
+#: Applies a batch and answers a result for each event. Another region may send it in
+#: [frames](#frames).
 EVENTS = Endpoint(
     "POST",
     "/_cluster/events",
@@ -76,6 +78,9 @@ CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE))
 SPANS_PATH = "/_cluster/bodies"
 SPAN_RESULTS = json_of(SpanResults)
 FORWARDED_BODY_PATH = "/_cluster/blobs/forwarded"
+#: Answers which of the named bodies this node needs. The node also asks for all missing bodies in
+#: `take`, for which it stands in for an unreachable member. After an interrupted transfer,
+#: `missing` has the ranges that a body still lacks, or `begun` the bytes that `PUT blob` has left.
 WANTED_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/wanted",
@@ -83,6 +88,8 @@ WANTED_BODIES = Endpoint(
     answer=json_of(WantedBodies),
     scopes=MEMBERS_AND_REGIONS,
 )
+#: Answers, of the named bodies, those that are `present` here, and those that are `held`: on disk,
+#: needed by the index, and not about to be dropped.
 HELD_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/held",
@@ -92,6 +99,8 @@ HELD_BODIES = Endpoint(
 )
 # A canary of this size asks only whether it could be written. Earlier releases write it.
 CANARY_PROBE_BYTES = 17
+#: Writes the bytes to disk and database, reads them back, and answers their hash. For 17 bytes it
+#: only checks that its disk is writable.
 CANARY = Endpoint(
     "POST",
     "/_cluster/canary",
@@ -144,6 +153,9 @@ class ControlSnapshot(TypedDict):
     registers: list[dict[str, Any]]
 
 
+#: Answers how far each writer's log was applied here; with `?highest=1` the highest applied number,
+#: regardless of gaps. With `?told=` and its writer id, a member gets in `told` the frontiers that
+#: it last reported.
 FRONTIER = Endpoint(
     "GET",
     "/_cluster/frontier",
@@ -151,6 +163,8 @@ FRONTIER = Endpoint(
     answer=JSON_OBJECT,
     scopes=MEMBERS_AND_REGIONS,
 )
+#: Answers buckets, registers and frontiers, for a node that joins. The registers of mirrors and of
+#: their fail-overs have all their `revisions`. With `?bucket=`, those of one name.
 READ_REGISTERS = Endpoint(
     "GET",
     "/_cluster/registers",
@@ -158,9 +172,11 @@ READ_REGISTERS = Endpoint(
     answer=json_of(ControlSnapshot),
     timeout_seconds=PAGE_SECONDS,
 )
+#: Merges the sender's registers and buckets.
 MERGE_REGISTERS = Endpoint(
     "PUT", "/_cluster/registers", request=json_of(ControlSnapshot), answer=ACKNOWLEDGED
 )
+#: Answers the page of the index `after` a row, for a node that joins.
 ENTRY_PAGE = Endpoint(
     "GET",
     "/_cluster/entries",
@@ -168,10 +184,13 @@ ENTRY_PAGE = Endpoint(
     answer=bytes_of("application/octet-stream"),
     timeout_seconds=PAGE_SECONDS,
 )
+#: Answers entries by their dots.
 ENTRIES_BY_DOT = Endpoint(
     "POST", "/_cluster/entries", request=json_of(Dots), answer=_BATCH, timeout_seconds=QUICK_SECONDS
 )
+#: Merges the sender's entries.
 MERGE_ENTRIES = Endpoint("PUT", "/_cluster/entries", request=_BATCH, answer=_MERGED)
+#: Answers the entries in this node's index that a writer made after a number.
 ENTRIES_BY_WRITER = Endpoint(
     "GET",
     "/_cluster/written",
@@ -179,6 +198,9 @@ ENTRIES_BY_WRITER = Endpoint(
     answer=_BATCH,
     timeout_seconds=PAGE_SECONDS,
 )
+#: Answers a rejoining node about up to 500 entries (`keys`: bucket incarnation, key, version id,
+#: actor, seq): whether this node has the entry (`row`) or its `version`, has `applied` it, has it
+#: in its log (`sends`), or has evicted its writer (`refuses`).
 KNOWN_VERSIONS = Endpoint(
     "POST",
     "/_cluster/entries/known",
@@ -186,6 +208,7 @@ KNOWN_VERSIONS = Endpoint(
     answer=json_of(KnownVersions),
     timeout_seconds=PAGE_SECONDS,
 )
+#: Answers a question of a [comparison](#comparisons).
 DIGEST = Endpoint("POST", "/_cluster/digest", request=JSON_OBJECT, answer=JSON_OBJECT)
 
 
@@ -207,6 +230,8 @@ class ClaimRequest(TypedDict):
 _IS_GRANTED: Format[bool] = text_of().converted(
     lambda text: text == "granted", lambda is_granted: "granted" if is_granted else "held"
 )
+#: Answers this node's state of a key, unless it matches the digest in the request; 409 `NoMember`
+#: while the node is joining or has just started, as for claims.
 READ_KEY = Endpoint(
     "POST",
     "/_cluster/key",
@@ -214,9 +239,11 @@ READ_KEY = Endpoint(
     answer=_BATCH,
     timeout_seconds=QUICK_SECONDS,
 )
+#: Merges the sender's versions of a key.
 MERGE_KEY = Endpoint(
     "PUT", "/_cluster/key", request=_BATCH, answer=_MERGED, timeout_seconds=QUICK_SECONDS
 )
+#: Grants the sender the right to decide about a key for 15 s or fewer `seconds`.
 CLAIM_KEY = Endpoint(
     "POST",
     "/_cluster/claim",
@@ -224,6 +251,7 @@ CLAIM_KEY = Endpoint(
     answer=_IS_GRANTED,
     timeout_seconds=QUICK_SECONDS,
 )
+#: Releases the sender's claim.
 RELEASE_KEY = Endpoint(
     "DELETE",
     "/_cluster/claim",
@@ -248,6 +276,9 @@ class ChangesRequest(TypedDict):
     is_prefix: bool
 
 
+#: Promises notes for 0.7 s. Answers `term`, which changes if a note was left out and is 0 without a
+#: promise, and `writers`: each writer id with the numbers of its newest acknowledged change and
+#: setting.
 PROMISE = Endpoint(
     "POST",
     "/_cluster/promise",
@@ -255,6 +286,8 @@ PROMISE = Endpoint(
     answer=json_of(Promise),
     timeout_seconds=QUICK_SECONDS,
 )
+#: Takes `notes` of writer id, slot and number. Slot 0 is for settings; that of a key is 1 + CRC-32
+#: of `bucket/key` modulo 2047, and that of a bucket's objects has an empty key.
 NOTE_CHANGES = Endpoint(
     "POST",
     "/_cluster/notes",
@@ -263,6 +296,8 @@ NOTE_CHANGES = Endpoint(
     timeout_seconds=QUICK_SECONDS,
 )
 NOTE_STREAM_PATH = "/_cluster/notes/stream"
+#: Answers a batch of the events of `actor` from `after` to `through` about a `key` or prefix of a
+#: `bucket`; without a bucket, those about no object.
 READ_CHANGES = Endpoint("POST", "/_cluster/changes", request=json_of(ChangesRequest), answer=_BATCH)
 
 
@@ -299,18 +334,21 @@ class UploadPage(TypedDict, total=False):
     uploads: list[dict[str, Any]]
 
 
+#: Answers the record and parts of a multipart upload, or how it ended.
 READ_UPLOAD = Endpoint(
     "GET",
     "/_cluster/uploads/<upload_id>",
     request=query_of(PartsQuery),
     answer=json_of(UploadDescription),
 )
+#: Reports that the upload has ended: `outcome`, `result`.
 END_UPLOAD = Endpoint(
     "POST",
     "/_cluster/uploads/<upload_id>",
     request=json_of(UploadOutcomeReport),
     answer=ACKNOWLEDGED,
 )
+#: Answers the node's uploads of a bucket's `incarnation`.
 LIST_UPLOADS = Endpoint(
     "GET", "/_cluster/uploads", request=query_of(UploadQuery), answer=json_of(UploadPage)
 )

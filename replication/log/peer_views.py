@@ -220,6 +220,11 @@ def _is_in_trash(sha256: str) -> bool:
     return blobs.has_file(sha256) and not blobs.is_installed(sha256)
 
 
+#: Takes a body that the sender is still receiving, in chunks, and stores it under the hash of the
+#: bytes that arrived; discards one that is cut off. 429 while a quarter of `RS3GW_PEER_THREADS`
+#: receive such bodies. Sent only to members with the feature `forwarded-bodies`.
+#: Request: PUT blobs/forwarded
+#: By: members
 @signed(body="stream")
 def forwarded_blob(request: SignedRequest) -> HttpResponse:
     """Store a body that a member is still receiving, under the hash of the bytes that arrive.
@@ -241,6 +246,16 @@ def forwarded_blob(request: SignedRequest) -> HttpResponse:
     return JsonResponse({"size_bytes": staged.size_bytes})
 
 
+#: Takes a body; refused when the bytes have another hash. With `?from=n` it takes what follows the
+#: first *n* bytes, and keeps the bytes received if the connection breaks, for `RS3GW_BLOB_GRACE`;
+#: `&size=` names the size of the whole body, so that a disk with room is chosen; 429 while someone
+#: else sends the same body.
+#: Request: PUT blob/<sha256>
+#: By: members, paired regions
+#:
+#: Answers a body, whole or by `Range`; with `?size=`, only if it has that size.
+#: Request: GET blob/<sha256>
+#: By: members
 @signed(body="stream", scopes=MEMBERS_AND_REGIONS)
 def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     """Store a body (PUT) or return it (GET)."""
@@ -285,6 +300,14 @@ def _storing_response(store: Callable[[], object]) -> HttpResponse:
         return _error_response(422, error.code, error.message)
 
 
+#: Takes [spans](#spans), and answers which bodies are `stored` now, and why others have `failed`;
+#: 429 while one of them is being checked.
+#: Request: PUT bodies?spans=
+#: By: members, paired regions
+#:
+#: Answers spans.
+#: Request: GET bodies?spans=
+#: By: members
 @signed(body="stream", scopes=MEMBERS_AND_REGIONS)
 def spans(request: SignedRequest) -> HttpResponseBase:
     """Store several bodies or pieces of them (PUT), or return them (GET)."""

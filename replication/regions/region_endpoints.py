@@ -48,6 +48,8 @@ class PairAnswer(Addresses, SealedKey):
     shares: NotRequired[Any]
 
 
+#: Answers this region's addresses; the token can still be used.
+#: By: regions with a pairing token
 CHECK_INVITATION = Endpoint(
     "GET",
     "/_cluster/pair",
@@ -56,6 +58,8 @@ CHECK_INVITATION = Endpoint(
     timeout_seconds=10.0,
     scopes=(INVITE_SCOPE,),
 )
+#: Pairs the sender's region: answers addresses and the key, sealed with the token.
+#: By: regions with a pairing token
 PAIR = Endpoint(
     "POST",
     "/_cluster/pair",
@@ -64,6 +68,7 @@ PAIR = Endpoint(
     timeout_seconds=10.0,
     scopes=(INVITE_SCOPE,),
 )
+#: Accepts the next key, sealed with one that both have.
 NEXT_KEY = Endpoint(
     "POST",
     "/_cluster/pair/key",
@@ -72,6 +77,8 @@ NEXT_KEY = Endpoint(
     timeout_seconds=10.0,
     scopes=_PAIRED,
 )
+#: Accepts what the sender's region [shares](#registers-between-regions), and answers what this one
+#: shares.
 SHARES = Endpoint(
     "POST",
     "/_cluster/pair/shares",
@@ -117,6 +124,15 @@ class StrategyQuery(TypedDict):
 _FREE_BYTES: Format[int | None] = text_of().converted(
     lambda text: int(text) if text else None, lambda count: "" if count is None else str(count)
 )
+#: Answers whether a range of a bucket's keys (`after`, `until`, `through`) matches the sender's
+#: `sum` and `count` of its own writes; with `items`, which of them are `lacking` here and which
+#: `others` of the sender's writes are present, unless the keys have other names here
+#: (`has_same_keys`). What is older than `since`, when the sender's bucket was made, is left out,
+#: and the answer repeats that moment. Only the `bucket` that accepts the changes of the source's
+#: `account` counts. `shown` are the items that are current there, `misplaced` those that wait for
+#: an upgrade of its members. What was deleted with the bucket is `lacking` only if the question has
+#: `refills`. With `bodies`, a second list of items, it also answers which of those are
+#: `unreadable`, and which lacking items it has `never_applied`, and whether it `knows_bucket`.
 COPIES = Endpoint(
     "POST",
     "/_cluster/copies",
@@ -125,6 +141,8 @@ COPIES = Endpoint(
     timeout_seconds=60.0,
     scopes=_PAIRED,
 )
+#: Answers for a [bucket record](#events) and its `incarnation` why its changes would be refused
+#: (`refusal`, else empty), and whether the bucket here `is_copy`.
 PERMISSION = Endpoint(
     "POST",
     "/_cluster/permission",
@@ -133,6 +151,7 @@ PERMISSION = Endpoint(
     timeout_seconds=3.0,
     scopes=_PAIRED,
 )
+#: Answers the free bytes where this node stores bodies.
 SPACE = Endpoint(
     "GET",
     "/_cluster/space",
@@ -141,11 +160,20 @@ SPACE = Endpoint(
     timeout_seconds=2.0,
     scopes=MEMBERS_AND_REGIONS,
 )
+#: Answers this region's rules for buckets that both regions have.
 RULES = Endpoint("GET", "/_cluster/rules", request=EMPTY, answer=json_of(RuleList), scopes=_PAIRED)
+#: Answers the state of this region's [links](#links) for common buckets, and `nodes`: how many of
+#: its nodes are up, and how many it has; `read_through`: the sender's buckets that may read from
+#: here.
 LINKS = Endpoint("GET", "/_cluster/links", request=EMPTY, answer=json_of(LinkList), scopes=_PAIRED)
+#: Answers whether this node reaches the sender's region (`reaches_caller`), `has_paused`
+#: replication to it and `has_worker`, whether its region `has_objects_at_risk` or
+#: `has_parked_changes` for the sender, and `nodes` as in `links`. After a 404, the sender uses
+#: `ping`.
 CONTACT = Endpoint(
     "GET", "/_cluster/contact", request=EMPTY, answer=json_of(ContactAnswer), scopes=_PAIRED
 )
+#: Answers the conflict strategy that this node applies to the incarnation `bucket`.
 STRATEGY = Endpoint(
     "GET",
     "/_cluster/strategy",
@@ -153,6 +181,9 @@ STRATEGY = Endpoint(
     answer=text_of("application/json"),
     timeout_seconds=2.0,
 )
+#: Answers the state of one key: to a member its versions, bodies and pending changes; to a region,
+#: which names `bucket`, `incarnation` and `account`, only the current version, or its own newest
+#: write if the bucket neither came from it nor goes there.
 TRACE = Endpoint(
     "POST",
     "/_cluster/trace",
@@ -172,6 +203,10 @@ class BucketReports(TypedDict):
     buckets: list[Any]
 
 
+#: Exchanges `decisions` about main regions, of which the highest (`at_ms`, `main`, `phase`) counts,
+#: and answers in `buckets` what is unsent, and in `summary` the buckets that it does not copy. A
+#: mirror has one decision and one report, named `*` and its ID. `compare` starts comparisons.
+#: By: regions that share `failover`
 FAILOVER = Endpoint(
     "POST",
     "/_cluster/failover",
@@ -180,6 +215,8 @@ FAILOVER = Endpoint(
     timeout_seconds=10.0,
     scopes=_PAIRED,
 )
+#: Does an `action` in the `bucket` of the sender's drill: `write`, `read`, `promote` or `remove`.
+#: By: regions that share `failover`
 DRILL = Endpoint(
     "POST",
     "/_cluster/failover/drill",
@@ -205,6 +242,9 @@ class EqualBuckets(TypedDict):
     equal: list[str]
 
 
+#: Answers in `equal` which of up to 200 small buckets have the same `digests` here; with `bodies`,
+#: only those that have all their bodies.
+#: By: regions with a mirror
 BUCKET_DIGESTS = Endpoint(
     "POST",
     "/_cluster/failover/digests",
@@ -214,6 +254,8 @@ BUCKET_DIGESTS = Endpoint(
     scopes=_PAIRED,
 )
 # The receiver exchanges reports with the sender twice before it answers.
+#: Starts a planned fail-over to the receiver, at the request of the sender's admin `author`.
+#: By: regions that share `failover`
 TAKE_OVER = Endpoint(
     "POST",
     "/_cluster/failover/take-over",
@@ -223,6 +265,7 @@ TAKE_OVER = Endpoint(
     scopes=_PAIRED,
 )
 # The request is the name of the other region.
+#: Answers this node's holds and unsent changes for the region that the body names.
 NODE_REPORTS = Endpoint(
     "POST", "/_cluster/failover/node", request=text_of(), answer=json_of(BucketReports)
 )
@@ -267,14 +310,17 @@ _ENTRY_OR_EMPTY: Format[EntryAnswer | None] = Format(
     lambda entry: b"" if entry is None else _ENTRY.encode(entry),
     lambda data: _ENTRY.decode(data) if data else None,
 )
+#: Passes a `read/offer` on, with its `region`.
 FORWARD_OFFER = Endpoint(
     "POST", "/_cluster/read/offered", request=json_of(ForwardedOffer), answer=EMPTY
 )
+#: Answers like `lag` for a `region`, but for this node only.
 NODE_LAG = Endpoint(
     "GET", "/_cluster/lag/node", request=query_of(LagQuery), answer=_LAGS, timeout_seconds=2.0
 )
 
 # These are encrypted: call and serve them through `read_through.region_requests`.
+#: Saves which `buckets` here may read from the sender's region.
 OFFER = Endpoint(
     "POST",
     "/_cluster/read/offer",
@@ -283,6 +329,8 @@ OFFER = Endpoint(
     timeout_seconds=3.0,
     scopes=_PAIRED,
 )
+#: For `bucket`, `key` and `version_id` there, answers the `event` that a `read_through` rule would
+#: send, and whether a job still copies (`is_being_copied`); else nothing.
 READ_ENTRY = Endpoint(
     "POST",
     "/_cluster/read/entry",
@@ -291,6 +339,8 @@ READ_ENTRY = Endpoint(
     timeout_seconds=3.0,
     scopes=_PAIRED,
 )
+#: Answers `length` bytes, up to 4 MiB, from `start` of that version, if it has this `dot`;
+#: `data_key` is for SSE-C.
 READ_PIECE = Endpoint(
     "POST",
     "/_cluster/read/piece",
@@ -299,6 +349,8 @@ READ_PIECE = Endpoint(
     timeout_seconds=15.0,
     scopes=_PAIRED,
 )
+#: Answers `[bucket there, lag in seconds or null, target]` for each rule to the sender, of each
+#: node.
 REGION_LAG = Endpoint(
     "POST", "/_cluster/lag", request=JSON_OBJECT, answer=_LAGS, timeout_seconds=3.0, scopes=_PAIRED
 )
@@ -315,6 +367,7 @@ class SettingNames(TypedDict):
     nonce: NotRequired[str]
 
 
+#: Answers digests of the registers that are shared with the sender, by scope.
 SETTING_SUMMARIES = Endpoint(
     "POST",
     "/_cluster/pair/summaries",
@@ -323,6 +376,7 @@ SETTING_SUMMARIES = Endpoint(
     timeout_seconds=10.0,
     scopes=_PAIRED,
 )
+#: Sends the shared registers with these `names` again.
 RESEND_SETTINGS = Endpoint(
     "POST",
     "/_cluster/pair/resend",

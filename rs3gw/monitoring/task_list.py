@@ -35,6 +35,7 @@ def _parse_task_status(row: dict[str, Any]) -> TaskStatus:
     return TaskStatus(**values)
 
 
+#: Answers the list of this node's background tasks, as `GET /api/tasks` does.
 TASKS = Endpoint(
     "GET",
     "/_cluster/tasks",

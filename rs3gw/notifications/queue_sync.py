@@ -39,6 +39,8 @@ class QueueResponse(TypedDict):
     done: Mapping[str, queue.Ranges]
 
 
+#: Takes a `target`, the numbers that are `done` by stream, and `items` to queue; answers its own
+#: `done`, the `head` of its queue, and whether it is `sending`.
 QUEUE = Endpoint(
     "POST",
     "/_cluster/notifications",

@@ -46,6 +46,8 @@ class UsagePage(TypedDict):
     rows: list[dict[str, Any]]
 
 
+#: Answers up to 1000 `rows` of the usage history `after` an id of `source`, and the writer id
+#: (`source`) that their ids belong to.
 USAGE = Endpoint(
     "GET",
     "/_cluster/usage",

@@ -43,6 +43,8 @@ class NodeFigures(TypedDict):
     errors_per_second: float
 
 
+#: Answers the node's `disk` (`id`, `free_bytes`, `total_bytes`) and its S3 requests and errors per
+#: second, for the overview.
 FIGURES = Endpoint(
     "GET", "/_cluster/figures", request=EMPTY, answer=json_of(NodeFigures), timeout_seconds=5.0
 )

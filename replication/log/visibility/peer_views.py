@@ -50,6 +50,11 @@ def note_changes(caller: Caller, request: ChangeNotes) -> None:
     database.answer_without_sync()
 
 
+#: After its answer, the connection carries notes for 20 s: a 16-bit count, then for each note 64,
+#: 16 and 64 bits, big-endian. Each message is confirmed with `+`. Like responses, they are
+#: protected only by TLS.
+#: Request: POST notes/stream
+#: By: members
 @signed(body="stream")
 def note_stream(request: SignedRequest) -> HttpResponse:
     """Receive notes on this request's connection from now on."""

@@ -51,6 +51,8 @@ class MemberList(TypedDict):
     calls_with_tls: NotRequired[bool]
 
 
+#: Takes and answers the addresses of a region's `members`, and of nodes that have `left`. 409 from
+#: a node that is joining or has left.
 EXCHANGE = Endpoint(
     "POST",
     "/_cluster/pair/members",
@@ -60,6 +62,7 @@ EXCHANGE = Endpoint(
     scopes=("pair",),
 )
 # The request is the name of the other region.
+#: Answers like `pair/members` about the named region, if this node reaches it.
 KNOWN_MEMBERS = Endpoint(
     "POST",
     "/_cluster/pair/members/known",

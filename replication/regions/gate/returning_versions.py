@@ -55,6 +55,8 @@ class Prepared(TypedDict):
     problem: str
 
 
+#: Finds or creates the bucket for an undo. The versions follow as events with `restores`, which the
+#: receiver writes as its own.
 PREPARE = Endpoint(
     "POST",
     "/_cluster/mirror/undo",

@@ -42,6 +42,8 @@ class PresentBodies(TypedDict):
     bytes_per_second: int
 
 
+#: Answers which of up to 500 `bodies` are shared with the sender and `present` in this region, and
+#: their lowest limit in `bytes_per_second`.
 FIND_BODIES = Endpoint(
     "POST",
     "/_cluster/shared/present",
@@ -78,6 +80,10 @@ def _is_readable_here(sha256: str) -> bool:
     return folder.is_readable and not folder.is_working
 
 
+#: Answers encrypted [spans](#spans) from any node of this region; one that is not shared or not
+#: readable ends early. With `paced`, 429 while a bandwidth limit is used up.
+#: Request: GET shared/bodies?spans=
+#: By: paired regions
 @signed(body="stream", scopes=FIND_BODIES.scopes)
 def send_spans(request: SignedRequest) -> HttpResponseBase:
     """Return spans of bodies. One that is not shared is as empty as one that is not here."""

@@ -41,6 +41,7 @@ class Copies(TypedDict):
     copies: dict[str, Copy]
 
 
+#: Takes note of the buckets that the sender has deleted, and answers the `copies` that remain here.
 DELETIONS = Endpoint(
     "POST",
     "/_cluster/mirror/deletions",

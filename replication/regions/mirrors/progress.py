@@ -80,6 +80,8 @@ class Report(TypedDict):
     returned: NotRequired[returning_regions.MadeThere]
 
 
+#: Answers which of the mirror's buckets are `copied`, `waiting`, `name_taken` or `blocked`; with
+#: `for_offer`, under the offered terms.
 MIRROR_REPORT = Endpoint(
     "POST",
     "/_cluster/mirror/report",

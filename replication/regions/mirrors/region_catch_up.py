@@ -59,6 +59,7 @@ class CatchUp(TypedDict):
     lost_buckets: NotRequired[list[str]]
 
 
+#: Starts to send a restored or rebuilt region what it lacks, or answers how far that is.
 CATCH_UP = Endpoint(
     "POST",
     "/_cluster/mirror/catch-up",

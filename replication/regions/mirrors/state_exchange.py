@@ -62,6 +62,8 @@ def _read_message(region: str, message: dict[str, Any]) -> State:
     return State.from_json(region, message)
 
 
+#: Exchanges what both know of their mirror: the accepted `mirror`, an `offer`, and the IDs that
+#: have `ended`. `refusal` says why the offer is not stored.
 MIRROR_STATE = Endpoint(
     "POST",
     "/_cluster/mirror",

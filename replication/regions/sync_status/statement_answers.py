@@ -50,6 +50,9 @@ class StatementAnswer(TypedDict):
     unreadable: list[tuple[int, list[str]]]
 
 
+#: Answers the region's `identity`, the mirror's buckets that are `unsent` to the caller, and which
+#: of up to 500 `buckets` are `unknown`, `deleted` or `unreadable` here. Those need no new question
+#: while `version` stays.
 STATEMENT = Endpoint(
     "POST",
     "/_cluster/copies/statement",

@@ -21,6 +21,7 @@ class Fingerprint(TypedDict):
     settings: str
 
 
+#: Answers a hash of the index in `entries`, and to members one of the settings in `settings`.
 FINGERPRINT = Endpoint(
     "GET",
     "/_cluster/fingerprint",

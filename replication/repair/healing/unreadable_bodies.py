@@ -20,6 +20,7 @@ from rs3gw.storage.selectors import SERVED_STATES
 KNOWN_MAX = 200
 # The hashes of bodies by the ID of their bucket; None if they are too many to list.
 ByBucket = dict[int, list[str]] | None
+#: Answers the first bodies that this node waits to fetch, or had on a failed disk.
 MISSING_BODIES = Endpoint(
     "GET",
     "/_cluster/blobs/missing",

@@ -36,6 +36,8 @@ class SessionRows(TypedDict):
     rows: list[dict[str, Any]]
 
 
+#: Answers up to 201 `rows`: the newest sessions that this node issued and that match `find`,
+#: without secrets.
 SESSIONS = Endpoint(
     "GET",
     "/_cluster/sessions",

@@ -20,6 +20,8 @@ from rs3gw.storage import blobs, rows
 
 TIMEOUT_SECONDS = 15.0
 COUNTERS = ("moved_bytes", "read_bytes", "freed_bytes")
+#: Answers the counters of the storage class `uid`, and whether this node needs the named `copies`
+#: at its endpoint.
 STORAGE_CLASS = Endpoint("POST", "/_cluster/storage-class", request=JSON_OBJECT, answer=JSON_OBJECT)
 
 
