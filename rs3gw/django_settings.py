@@ -53,6 +53,7 @@ TASK_MODULES = [
     "replication.tasks",
     "rs3gw.alerts.tasks",
     "rs3gw.audit.tasks",
+    "rs3gw.backup.tasks",
     "rs3gw.shared_people.tasks",
     "rs3gw.notifications.delivery",
     "rs3gw.notifications.tasks",

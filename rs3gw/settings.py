@@ -394,12 +394,15 @@ if not SECRET_KEY and not is_set("RS3GW_DATABASE_URL"):
     if not SECRET_KEY and _command in {"serve", "init_node", "join"}:
         SECRET_KEY = generated_key.make(RS3GW_DATA_DIR)
     RS3GW_HAS_OWN_KEY = bool(SECRET_KEY)
+# A restore brings back the secrets that were in the data directory.
+_is_restore = sys.argv[1:3] == ["backup", "restore"]
+RS3GW_AWAITS_KEY = _is_restore and not SECRET_KEY and not is_set("RS3GW_DATABASE_URL")
 RS3GW_SECRET_KEY_FALLBACKS = envsecret("RS3GW_SECRET_KEY_FALLBACKS", bytes_min=32)
 SECRET_KEY_FALLBACKS = list(filter(None, RS3GW_SECRET_KEY_FALLBACKS.splitlines()))
 SECRET_KEY_FALLBACKS += secrets_with_bom("RS3GW_SECRET_KEY", "RS3GW_CLUSTER_SECRET")
 if not SECRET_KEY:
-    is_checked = {"pytest", "mypy"} & sys.modules.keys()
-    if _command not in _SECRETLESS and not _command.startswith("-") and not is_checked:
+    is_exempt = RS3GW_AWAITS_KEY or {"pytest", "mypy"} & sys.modules.keys()
+    if _command not in _SECRETLESS and not _command.startswith("-") and not is_exempt:
         raise SettingError(
             "RS3GW_SECRET_KEY",
             "",
@@ -419,7 +422,7 @@ elif _grant is not None and not RS3GW_CLUSTER_SECRET:
             "RS3GW_DATA_DIR to a new node",
         )
 _is_needed = not (_SECRETLESS | {"join"}) & set(sys.argv[1:2]) and not RS3GW_JOIN_TOKEN
-if RS3GW_CLUSTER_ENABLED and not RS3GW_CLUSTER_SECRET and _is_needed:
+if RS3GW_CLUSTER_ENABLED and not RS3GW_CLUSTER_SECRET and _is_needed and not _is_restore:
     raise SettingError(
         "RS3GW_CLUSTER_SECRET",
         "",

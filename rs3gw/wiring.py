@@ -86,6 +86,7 @@ from replication.repair import eviction, index_repair, returned_members, writer_
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import body_checks, disk_moves, disk_reports, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
+from rs3gw.backup_status import backup_registers
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.monitoring import prometheus_metrics, task_list
 from rs3gw.notifications import (
@@ -277,6 +278,9 @@ def _define_registers() -> None:
         alert_registers.RULES,
         alert_registers.CHANNELS,
         alert_registers.STATES,
+        backup_registers.SCHEDULES,
+        backup_registers.ORDERS,
+        backup_registers.REPORTS,
         applied_registers.REGIONS,
         applied_registers.RULES,
         applied_registers.SHARED,

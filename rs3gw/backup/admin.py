@@ -5,7 +5,11 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
 
-from rs3gw.backup import confirming, unknown_report
+from rs3gw.backup import (
+    confirming,
+    schedule_pages,  # noqa: F401  (it registers its pages)
+    unknown_report,
+)
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people.core.roles import CONFIRM_NODE

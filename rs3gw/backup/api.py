@@ -4,7 +4,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from rs3gw.backup import confirming, unknown_report
+from rs3gw.backup import confirming, schedule_api, unknown_report
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
@@ -94,6 +94,7 @@ class DeleteUnknownFilesView(APIView):
 
 
 urlpatterns = [
+    *schedule_api.urlpatterns,
     api_path("unknown-files", UnknownFilesView.as_view(), "unknown-files"),
     api_path("unknown-files/delete", DeleteUnknownFilesView.as_view(), "unknown-files-delete"),
     api_path("confirmation", ConfirmationView.as_view(), "confirmation"),

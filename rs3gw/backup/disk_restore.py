@@ -1,9 +1,12 @@
 """Puts the bodies of a backup on this node's disks, while the database is being replaced."""
 
-from collections.abc import Iterable, Iterator
+import os
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
+
+from django.conf import settings
 
 from rs3gw.storage import blobs, body_upkeep
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse
@@ -39,6 +42,29 @@ def prepared_disks(node_id: str) -> Iterator[None]:
         if refused:
             disk_list.update(lambda disks: [refused.get(disk.id, disk) for disk in disks])
         raise
+
+
+def require_surviving_disks(node_id: str, paths: Sequence[str]) -> None:
+    """Refuse to restore an index without the disks that still have its files.
+
+    They are not taken unasked: this may be a trial beside the running original.
+    """
+    if settings.RS3GW_STAY_UNCONFIRMED:
+        return
+    own = [*map(str, settings.RS3GW_BODY_DIRS), *(d.path for d in disk_list.all_disks() if d.path)]
+    known = set(map(os.path.realpath, own))
+    left_out = [
+        path
+        for path in paths
+        if os.path.realpath(path) not in known
+        and (marker := disk_probes.probe_path(path).marker)
+        and marker.node_id == node_id
+    ]
+    if left_out:
+        raise DiskError(
+            "This backup has the index, and its large objects are on the node's disks. Set "
+            f"RS3GW_BODY_DIRS={','.join(dict.fromkeys([*own, *left_out]))} and restore again."
+        )
 
 
 def rewrite_markers(node_id: str) -> None:

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 from rs3gw.backup import services
 from rs3gw.backup.backup_encryption import BackupKey
@@ -39,6 +39,7 @@ class OpenBackup:
     region: str
     created_at: str
     has_bodies: bool
+    has_index: bool
     directory: Path
     s3_url: str
     admin_url: str
@@ -50,12 +51,11 @@ class OpenBackup:
 
 @contextmanager
 def serve_backup(
-    file: str, key: BackupKey, *, port: int = 0, parent: str = ""
+    file: Path | IO[bytes], key: BackupKey, *, port: int = 0, parent: str = ""
 ) -> Iterator[tuple[OpenBackup, "subprocess.Popen[bytes]"]]:
     """Restore and serve a backup; afterwards stop its process and remove its folder.
 
     Args:
-        file: The backup; "-" for the standard input.
         port: 0 for a free one.
         parent: Where the temporary folder is made; "" for the system's choice.
     """
@@ -67,7 +67,9 @@ def serve_backup(
             with path.open("rb") as stream:
                 manifest = services.read_manifest(stream, key)
         except OSError as error:
-            raise BackupError(f"{error.filename or file}: {error.strerror}.") from None
+            raise BackupError(
+                f"{error.filename or 'The temporary folder'}: {error.strerror}."
+            ) from None
         # The port stays reserved during the restore, which may take long.
         with _reserve_port(port) as reserved:
             port = reserved.getsockname()[1]
@@ -79,14 +81,11 @@ def serve_backup(
         yield backup, server
 
 
-def _as_regular_file(name: str, folder: Path) -> Path:
-    """Return the path of a backup. It is read twice, so a pipe is saved first."""
-    if name != "-" and Path(name).resolve().is_file():
-        return Path(name).resolve()
-    with (
-        sys.stdin.buffer if name == "-" else Path(name).open("rb") as source,
-        (folder / "backup").open("wb") as target,
-    ):
+def _as_regular_file(source: Path | IO[bytes], folder: Path) -> Path:
+    """Return the path of a backup. It is read twice, so a stream is saved first."""
+    if isinstance(source, Path):
+        return source.resolve()
+    with source, (folder / "backup").open("wb") as target:
         shutil.copyfileobj(source, target)
     return folder / "backup"
 
@@ -108,6 +107,7 @@ def _build_open_backup(manifest: Mapping[str, Any], folder: Path, port: int) -> 
         region=str(manifest["region"]),
         created_at=str(manifest["created_at"]),
         has_bodies=bool(manifest["has_bodies"]),
+        has_index=services.has_index(manifest),
         directory=folder,
         s3_url=f"http://{HOST}:{port}",
         admin_url=f"http://{HOST}:{port}/admin/",

@@ -3,8 +3,8 @@
 import os
 import socket
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -15,9 +15,17 @@ from django.core.management import call_command
 from django.db import DatabaseError, transaction
 
 from replication.repair import writer_ids
-from rs3gw.backup import backup_encryption, disk_restore, tables, unknown_report
+from rs3gw.backup import (
+    backup_encryption,
+    body_inventory,
+    disk_restore,
+    stored_secrets,
+    tables,
+    unknown_report,
+)
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import (
+    FORMAT,
     BackupDamaged,
     BackupError,
     Consumer,
@@ -25,19 +33,20 @@ from rs3gw.backup.core.backup_format import (
     Writer,
     read,
 )
+from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.common import clock, data_location, identity, ids, node_confirmation
 from rs3gw.common.identity import Identity
 from rs3gw.common.private_file import sync_directory, write_durably
 from rs3gw.s3.tiers import reading
 from rs3gw.s3.tiers.errors import EndpointFailed
 from rs3gw.storage import blobs, clock_shards, rows, s3_bodies, unused_bodies
-from rs3gw.storage.disks import body_locations
+from rs3gw.storage.core import body_name_set
+from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.body_folders import PREFIXES, Wait, data_folder
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import ClockShard
 
 READ_BYTES = 1024 * 1024
-SUFFIX = ".rs3gw-backup"
 # A restored node needs these to decrypt its data.
 _SECRETS = {
     "RS3GW_SECRET_KEY": "SECRET_KEY",
@@ -55,39 +64,75 @@ class Summary:
     totals: Totals
 
 
-def create(file: IO[bytes], key: BackupKey, *, has_bodies: bool, has_moved: bool = True) -> Summary:
-    """Write a backup of this node, which may go on working."""
-    node, writer = identity.load(), Writer()
-    manifest = {
-        "node_id": node.node_id,
-        "region": settings.RS3GW_REGION,
-        "release": settings.RS3GW_VERSION,
-        "created_at": clock.utcnow().isoformat(timespec="seconds"),
-        "has_bodies": has_bodies,
-        "tables": tables.last_migrations(),
-    }
-    secrets = {name: getattr(settings, setting) for name, setting in _SECRETS.items()}
+class BackupStream:
+    """A backup of this node, which may go on working.
 
-    def records() -> Iterator[bytes]:
-        yield writer.manifest({**manifest, "secrets": secrets})
+    Attributes:
+        summary: Complete once `chunks` has ended.
+        needed_files: The `body_name_set` of its index, from then on.
+    """
+
+    def __init__(
+        self, key: BackupKey, *, has_bodies: bool, has_index: bool = False, has_moved: bool = True
+    ) -> None:
+        manifest = {
+            "format": FORMAT,
+            "node_id": identity.load().node_id,
+            "region": settings.RS3GW_REGION,
+            "release": settings.RS3GW_VERSION,
+            "created_at": clock.utcnow().isoformat(timespec="seconds"),
+            "has_bodies": has_bodies,
+            "has_index": has_index or has_bodies,
+            "disks": [disk.path for disk in disk_list.all_disks() if disk.path],
+            "tables": tables.last_migrations(),
+        }
+        self._writer, self._has_moved = Writer(), has_moved
+        self.key, self.summary, self.needed_files = key, Summary(manifest, self._writer.totals), b""
+
+    def chunks(self) -> Generator[bytes, None, None]:
+        """Yield the encrypted file. Close the generator: it holds a snapshot and a lock."""
+        with closing(self._records()) as records:
+            yield from backup_encryption.seal(records, self.key)
+
+    def _records(self) -> Generator[bytes, None, None]:
+        writer, manifest = self._writer, self.summary.manifest
+        secrets = {name: getattr(settings, setting) for name, setting in _SECRETS.items()}
+        yield writer.manifest(
+            {**manifest, "secrets": secrets, "grant": stored_secrets.stored_grant()}
+        )
         # Bodies that are deleted meanwhile stay until they are written.
         with unused_bodies.pause_collection():
+            began = clock.now()
             with tables.snapshot():
-                yield from tables.dump(writer, has_bodies=has_bodies)
-            if has_bodies:
-                yield from _body_records(writer)
-            if has_bodies and has_moved:
+                yield from tables.dump(writer, has_index=manifest["has_index"])
+                if manifest["has_index"]:
+                    self.needed_files = body_inventory.needed_files()
+            if manifest["has_index"]:
+                yield from body_inventory.garbage_records(writer, self.needed_files, before=began)
+            if manifest["has_bodies"]:
+                yield from _body_records(writer, self.needed_files)
+            if manifest["has_bodies"] and self._has_moved:
                 yield from _tiered_body_records(writer)
         yield writer.end()
 
-    for chunk in backup_encryption.seal(records(), key):
-        file.write(chunk)
+
+def create(file: IO[bytes], key: BackupKey, **contents: bool) -> Summary:
+    """Write a `BackupStream` to a file."""
+    stream = BackupStream(key, **contents)
+    with closing(stream.chunks()) as chunks:
+        file.writelines(chunks)
     file.flush()
-    return Summary(manifest, writer.totals)
+    return stream.summary
 
 
-def _body_records(writer: Writer) -> Iterator[bytes]:
-    for sha256 in _body_names():
+def has_index(manifest: Mapping[str, Any]) -> bool:
+    """In backups of earlier releases, the index comes only with the bodies."""
+    return bool(manifest.get("has_index", manifest["has_bodies"]))
+
+
+def _body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
+    is_needed = partial(body_name_set.contains, needed_files)
+    for sha256 in filter(is_needed, _body_names()):
         try:
             file, problem = blobs.open_checked(sha256, None, wait=Wait.FULLY)
         except DiskUnavailable:
@@ -101,9 +146,8 @@ def _body_records(writer: Writer) -> Iterator[bytes]:
             with file:
                 read = partial(file.run, partial(file.read, READ_BYTES))
                 yield from writer.body(sha256, iter(read, b""))
-    for sha256 in s3_bodies.iter_body_names():
-        is_written = blobs.file_status(sha256) or not unused_bodies.is_referenced(sha256)
-        chunks = None if is_written else s3_bodies.read_whole(sha256)
+    for sha256 in filter(is_needed, s3_bodies.iter_body_names()):
+        chunks = None if blobs.file_status(sha256) else s3_bodies.read_whole(sha256)
         if chunks is not None:
             yield from writer.body(sha256, chunks)
 
@@ -133,7 +177,7 @@ def _body_names() -> Iterator[str]:
         ]
         yield from sorted({*here, *on_disks})
     # A body in the trash may have been referenced again.
-    yield from filter(unused_bodies.is_referenced, folder.list_names("trash"))
+    yield from folder.list_names("trash")
 
 
 def _chunks(file: IO[bytes]) -> Iterator[bytes]:
@@ -141,9 +185,7 @@ def _chunks(file: IO[bytes]) -> Iterator[bytes]:
         yield chunk
 
 
-def create_file(
-    target: Path, key: BackupKey, *, has_bodies: bool, has_moved: bool = True
-) -> tuple[Path, Summary]:
+def create_file(target: Path, key: BackupKey, **contents: bool) -> tuple[Path, Summary]:
     """Write a backup to a new file; in a directory, one named by node and time."""
     if target.is_dir():
         name = f"{identity.load().node_id}-{clock.utcnow():%Y%m%dT%H%M%SZ}{SUFFIX}"
@@ -153,7 +195,7 @@ def create_file(
     partial = target.with_name(f"{target.name}.partial")
     try:
         with open(partial, "wb", opener=_open_private) as file:
-            summary = create(file, key, has_bodies=has_bodies, has_moved=has_moved)
+            summary = create(file, key, **contents)
             os.fsync(file.fileno())
         partial.replace(target)
         sync_directory(target.absolute().parent)
@@ -212,7 +254,7 @@ def _read_backup(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary
         totals = read(backup_encryption.unseal(head, _chunks(file), key), consumer)
     except BackupDamaged as error:
         raise BackupError(f"The backup is damaged: {error}. Use another one.") from None
-    manifest = {name: value for name, value in consumer.manifest.items() if name != "secrets"}
+    manifest = {k: value for k, value in consumer.manifest.items() if k not in ("secrets", "grant")}
     return Summary(manifest, totals)
 
 
@@ -223,21 +265,29 @@ class _Restorer(Consumer):
 
     def __init__(self, stack: ExitStack) -> None:
         self._stack = stack
+        self.garbage: dict[str, float] = {}
 
     def on_manifest(self, manifest: Mapping[str, Any]) -> None:
         self.manifest = manifest
+        self._stack.enter_context(stored_secrets.adopted(manifest))
         _require_compatible(manifest)
+        if has_index(manifest) and not manifest["has_bodies"]:
+            disk_restore.require_surviving_disks(str(manifest["node_id"]), manifest["disks"])
         self._stack.enter_context(disk_restore.prepared_disks(str(manifest["node_id"])))
         models = tables.migrate_to_backup_schema(manifest["tables"])
         self._stack.enter_context(transaction.atomic())
-        self.loader = tables.Loader(has_bodies=bool(manifest["has_bodies"]), models_of=models)
+        self.loader = tables.Loader(has_index=has_index(manifest), models_of=models)
         self.loader.clear()
 
     def on_rows(self, table: str, columns: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
-        self.loader.insert_rows(table, columns, rows)
+        if table == body_inventory.GARBAGE:
+            self.garbage.update((str(row[0]), float(row[1])) for row in rows)
+        else:
+            self.loader.insert_rows(table, columns, rows)
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
-        if disk_restore.has_intact_file(sha256):
+        # Backups of earlier releases have the files of deleted objects too.
+        if not unused_bodies.is_referenced(sha256) or disk_restore.has_intact_file(sha256):
             deque(chunks, maxlen=0)
             return
         body = disk_restore.stage(sha256, chunks)
@@ -289,10 +339,12 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
     identity.adopt_proposed()
     data_location.record()
     disk_restore.rewrite_markers(node_id)
+    body_inventory.recover_from_trash()
     unknown_report.record_start()
     body_locations.index_new_disks()
     clock_shards.shard_count.cache_clear()
     unused_bodies.search_unknown_files()
+    body_inventory.forget_garbage(consumer.garbage)
     return summary
 
 

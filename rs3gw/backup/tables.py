@@ -32,7 +32,7 @@ _NOT_BACKED_UP = frozenset(
 )
 # Objects and replication state. A node restored without them is like a new one that has its people,
 # buckets, regions, rules and keys.
-_WITH_BODIES = frozenset(
+_WITH_INDEX = frozenset(
     {
         *(
             f"storage.{name}"
@@ -92,8 +92,8 @@ _WITH_BODIES = frozenset(
 )
 
 
-def backed_up_models(*, has_bodies: bool, models_of: Apps = apps) -> dict[str, Model]:
-    left_out = _NOT_BACKED_UP if has_bodies else _NOT_BACKED_UP | _WITH_BODIES
+def backed_up_models(*, has_index: bool, models_of: Apps = apps) -> dict[str, Model]:
+    left_out = _NOT_BACKED_UP if has_index else _NOT_BACKED_UP | _WITH_INDEX
     all_models = models_of.get_models(include_auto_created=True)
     return {
         model._meta.label_lower: model
@@ -157,9 +157,9 @@ def snapshot() -> Iterator[None]:
         yield
 
 
-def dump(writer: Writer, *, has_bodies: bool) -> Iterator[bytes]:
+def dump(writer: Writer, *, has_index: bool) -> Iterator[bytes]:
     """Yield all rows as records; call it inside a `snapshot`."""
-    for name, model in backed_up_models(has_bodies=has_bodies).items():
+    for name, model in backed_up_models(has_index=has_index).items():
         columns = [field.attname for field in model._meta.concrete_fields]
         rows, size_bytes = [], 0
         query = model._base_manager.order_by("pk").values_list(*columns)
@@ -187,9 +187,9 @@ def _to_json_text(value: object) -> str:
 class Loader:
     """Fills tables from rows, inside the caller's transaction."""
 
-    def __init__(self, *, has_bodies: bool, models_of: Apps = apps) -> None:
+    def __init__(self, *, has_index: bool, models_of: Apps = apps) -> None:
         self._apps = models_of
-        self._tables = backed_up_models(has_bodies=has_bodies, models_of=models_of)
+        self._tables = backed_up_models(has_index=has_index, models_of=models_of)
 
     def clear(self) -> None:
         """Empty all tables of this node, also those that are not in the backup."""

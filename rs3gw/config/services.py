@@ -25,11 +25,12 @@ from rs3gw.config.core.document import (
 from rs3gw.config.core.mirrored_objects import keep_mirrored_fields, without_omitted_mirrored
 from rs3gw.config.core.plan import Action, Change, Plan, make_plan, with_changes
 from rs3gw.config.sections import SECTIONS
-from rs3gw.config.sections.section import SECRET, TOKEN
+from rs3gw.config.sections.section import KEY, SECRET, TOKEN
 from rs3gw.config.yaml_text import add_line_numbers, read_yaml
 
 KINDS = tuple(section.kind for section in SECTIONS)
 REGION = "region"
+_SECRET_FIELDS = (SECRET, TOKEN, KEY)
 _SECTIONS = {section.kind.section: section for section in SECTIONS}
 
 
@@ -78,10 +79,10 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
     if is_pruning:
         current = without_omitted_mirrored(current, wanted, mirrored)
     result = make_plan(current, wanted, KINDS, is_pruning=is_pruning, homes=homes)
-    if incomplete := [change for change in result.changes if _lacks_secret_name(change)]:
+    if incomplete := [(one, field) for one in result.changes for field in _unnamed_secrets(one)]:
         raise BadConfiguration(
-            change.problem(f"it is new and needs {SECRET}, the name of a variable with its secret.")
-            for change in incomplete
+            change.problem(f"it is new and needs {field}, the name of a variable with its secret.")
+            for change, field in incomplete
         )
     of_policies = policy_review.check_changes(result.changes)
     without_effect = _no_effect_warnings(current, wanted, result)
@@ -132,7 +133,7 @@ def apply(
         BadConfiguration: A secret is missing; nothing was changed.
         ApplyStopped: A change failed; the message says which, why, and how many were made.
     """
-    names = {_secret_name(one, field) for one in wanted.changes for field in (SECRET, TOKEN)} - {""}
+    names = {_secret_name(one, field) for one in wanted.changes for field in _SECRET_FIELDS} - {""}
     secrets = {name: secret_of(name) or "" for name in sorted(names)}
     missing = [name for name, secret in secrets.items() if not secret]
     if missing:
@@ -140,9 +141,9 @@ def apply(
             f"The secret {name} is missing; nothing was changed." for name in missing
         )
     for done, change in enumerate(wanted.changes):
-        secret, token = (secrets.get(_secret_name(change, field), "") for field in (SECRET, TOKEN))
+        secret, token, key = (secrets.get(_secret_name(change, one), "") for one in _SECRET_FIELDS)
         try:
-            _apply_change(replace(change, secret=secret, token=token), author)
+            _apply_change(replace(change, secret=secret, token=token, key=key), author)
         except Rs3gwError as error:
             raise ApplyStopped(change, error, done=done, total=len(wanted.changes)) from error
         report(change)
@@ -168,7 +169,9 @@ def _secret_name(change: Change, field: str = SECRET) -> str:
     return str(change.after.get(field, "")) if change.action == Action.CREATE else ""
 
 
-def _lacks_secret_name(change: Change) -> bool:
-    has_one = SECRET in change.kind.defaults and change.action == Action.CREATE
-    section = _SECTIONS[change.kind.section]
-    return has_one and section.needs_secret(change.after) and not _secret_name(change)
+def _unnamed_secrets(change: Change) -> list[str]:
+    """Return the fields in which a new object must still name a secret."""
+    if change.action != Action.CREATE:
+        return []
+    fields = (SECRET, KEY) if _SECTIONS[change.kind.section].needs_secret(change.after) else (KEY,)
+    return [one for one in fields if one in change.kind.defaults and not _secret_name(change, one)]

@@ -95,6 +95,7 @@ SECTIONS = {
             "node",
             (
                 "admin:disks",
+                "admin:backups",
                 "admin:outage",
                 "admin:cluster_node_changelist",
                 "admin:cluster_nodetransition_changelist",

@@ -236,6 +236,12 @@ CHAPTERS = {
             keywords="drives volumes mount jbod raid",
         ),
         Page(
+            "Backups",
+            "admin:backups",
+            "Schedules, and the last backup of each node.",
+            keywords="back up snapshot",
+        ),
+        Page(
             "Objects that were on failed disks",
             "admin:lost-objects",
             "What a failed disk of this node had, and has not been restored.",

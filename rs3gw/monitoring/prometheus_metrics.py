@@ -25,6 +25,7 @@ from replication.regions.failover import drills
 from replication.regions.kept_deletes import wave_registers
 from replication.repair.healing import body_health
 from rs3gw.alerts.measuring import failing_channels
+from rs3gw.backup_status import backup_metrics
 from rs3gw.common import node_confirmation
 from rs3gw.common.slots import Slot
 from rs3gw.common.sqlite import lock_holds
@@ -55,6 +56,7 @@ class NodeCollector(Collector):
         yield from _conflict_metrics()
         yield from _maintenance_metrics(statuses)
         yield from _healing_metrics()
+        yield from backup_metrics.collect()
         yield from disk_metrics.collect()
         yield from _storage_class_metrics()
         yield from _flow_control_metrics()

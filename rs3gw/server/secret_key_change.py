@@ -49,6 +49,7 @@ SHARED_SECRETS: Purposes = {
     "target_secret": "notification-target",
     "token_secret": "notification-target",
     "login": "person",
+    "backup_secrets": "backup-schedule",
 }
 INDEX = "storage.objectversion.headers"
 # Columns with those fields, or with the wrapped keys of encrypted objects.

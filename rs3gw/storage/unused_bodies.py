@@ -17,7 +17,7 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import clock, database
-from rs3gw.storage import blobs, disk_reserve, rows, s3_bodies, unknown_files
+from rs3gw.storage import backup_holds, blobs, disk_reserve, rows, s3_bodies, unknown_files
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.blind_periods import BODY_STORE
@@ -88,9 +88,11 @@ def search_unknown_files() -> None:
             unknown_files.search_folder(folder, is_referenced)
 
 
-def must_stay(sha256: str) -> bool:
-    """Return whether the file of a body is needed, or waits for a person."""
-    return is_referenced(sha256) or unknown_files.is_kept(FOLDERS, sha256)
+def must_stay(sha256: str, *, heeds_backups: bool = True) -> bool:
+    """Return whether the file of a body is needed, also by a backup, or waits for a person."""
+    if is_referenced(sha256) or unknown_files.is_kept(FOLDERS, sha256):
+        return True
+    return heeds_backups and backup_holds.is_held(sha256)
 
 
 def collect_if_disk_full(*, now: float) -> int:
@@ -142,7 +144,8 @@ def try_collector_lock() -> AbstractContextManager[bool]:
 def _collector_flock(flags: int) -> Iterator[bool]:
     """Take the lock that keeps sweeps and users of `pause_collection` apart."""
     path = Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
-    with path.open("a") as file:
+    # NFS gives a shared lock only to a reader, and an exclusive one only to a writer.
+    with path.open("a+") as file:
         try:
             fcntl.flock(file, flags)
         except BlockingIOError:
@@ -154,12 +157,12 @@ def _collector_flock(flags: int) -> Iterator[bool]:
 def _collect_files(folder: Folder, cutoff: float) -> int:
     deleted = _empty_trash(folder, cutoff)
     unknown_files.search_folder(folder, is_referenced)
-    has_disks = bool(disk_list.all_disks())
+    has_disks, has_room = bool(disk_list.all_disks()), not _is_nearly_full(folder)
     for prefix in PREFIXES:
         recorded = set() if folder.disk is None else names_with_prefix(folder.id, prefix)
         names = folder.list_names(f"blobs/{prefix}")
         for name in names:
-            if not must_stay(name):
+            if not must_stay(name, heeds_backups=has_room):
                 _trash_if_old(folder, name, cutoff)
             elif has_disks and name not in recorded:
                 _keep_one_copy(folder, name)
@@ -202,7 +205,8 @@ def _delete_abandoned_uploads(folder: Folder, cutoff: float) -> None:
 def _is_needed_at_endpoint(sha256: str) -> bool:
     """Return whether a body must stay at the endpoint: not when it has moved back to this node."""
     has_moved = settings.RS3GW_BODY_STORE == "file" and is_stored_locally(sha256)
-    return (not has_moved and is_referenced(sha256)) or unknown_files.is_kept(BODY_STORE, sha256)
+    is_needed = not has_moved and (is_referenced(sha256) or backup_holds.is_held(sha256))
+    return is_needed or unknown_files.is_kept(BODY_STORE, sha256)
 
 
 def is_stored_locally(sha256: str) -> bool:

@@ -4,7 +4,7 @@ import os
 from collections.abc import Sequence
 from itertools import takewhile
 
-_READ_A_BACKUP = (["backup", "secrets"], ["backup", "verify"], ["backup", "open"])
+_READ_A_BACKUP = tuple(["backup", step] for step in ("list", "secrets", "verify", "open"))
 
 
 def is_offline(args: Sequence[str]) -> bool:

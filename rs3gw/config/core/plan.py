@@ -27,7 +27,7 @@ class Change:
     Attributes:
         before: All of its fields now; none when it is created.
         after: All of its fields afterwards; none when it is deleted.
-        secret, token: The secrets of a new object. They are set only while the change is applied.
+        secret, token, key: The secrets of a new object, set only while the change is applied.
     """
 
     action: Action
@@ -37,6 +37,7 @@ class Change:
     after: Fields
     secret: str = field(default="", repr=False)
     token: str = field(default="", repr=False)
+    key: str = field(default="", repr=False)
 
     def new_values(self) -> Fields:
         """Return the fields to set; for a new object, those that differ from the defaults."""

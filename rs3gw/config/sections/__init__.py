@@ -1,6 +1,7 @@
 """The sections of a configuration, in the order in which their objects are made."""
 
 from rs3gw.config.sections.alerts import ALERT_RULES
+from rs3gw.config.sections.backups import BACKUPS
 from rs3gw.config.sections.bandwidth import BANDWIDTH
 from rs3gw.config.sections.buckets import BUCKETS
 from rs3gw.config.sections.drills import DRILLS
@@ -30,5 +31,6 @@ SECTIONS = (
     BANDWIDTH,
     DRILLS,
     STORAGE_CLASSES,
+    BACKUPS,
     ALERT_RULES,
 )

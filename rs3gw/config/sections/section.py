@@ -18,6 +18,8 @@ from rs3gw.s3.core.policies.policy_parser import PolicyError, parse_bucket_polic
 SECRET = "secret_from_env"  # noqa: S105  (the name of a field)
 # Names the variable that holds the token of a new webhook.
 TOKEN = "token_from_env"  # noqa: S105  (the name of a field)
+# Names the variable that holds the key of a new backup schedule.
+KEY = "key_from_env"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

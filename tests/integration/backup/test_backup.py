@@ -107,7 +107,7 @@ def test_backup_without_bodies_restores_everything_except_objects(node):
     assert read("k") is None
     put("k", b"new")
     assert read("k") == b"new"
-    known = tables.backed_up_models(has_bodies=False)
+    known = tables.backed_up_models(has_index=False)
     for model in known.values():
         for field in model._meta.concrete_fields:
             target = field.related_model
@@ -201,4 +201,4 @@ def test_backup_file_is_created_atomically(node, tmp_path, monkeypatch):
 
 def test_invalid_column_value_raises_backup_damaged(db):
     with pytest.raises(BackupDamaged, match="is invalid"):
-        tables.Loader(has_bodies=False).insert_rows("auth.group", ["id", "name"], [["x", "ops"]])
+        tables.Loader(has_index=False).insert_rows("auth.group", ["id", "name"], [["x", "ops"]])

@@ -1,28 +1,38 @@
 """`rs3gw backup`: creates, checks, opens and restores backups of this node."""
 
 import argparse
+import os
 import signal
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import asdict
+from itertools import islice
 from pathlib import Path
 from typing import IO, Any
 
+from django.conf import settings
 from django.core.management.base import CommandError
 
-from rs3gw.backup import serve_backup, services
+from rs3gw.backup import body_inventory, chunk_reader, scheduling, serve_backup, services
 from rs3gw.backup.backup_encryption import BackupKey, read_key
+from rs3gw.backup.core.backup_names import SUFFIX
+from rs3gw.backup.destinations import Destination, FolderDestination
 from rs3gw.backup.services import Summary
+from rs3gw.backup_status.core.backup_plans import Plan, with_valid_destination
 from rs3gw.common import node_confirmation
-from rs3gw.common.management_command import ReportCommand, add_json_option
+from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
+from rs3gw.common.connection_errors import printable
+from rs3gw.common.management_command import ReportCommand, add_json_option, read_secret
 from rs3gw.common.units import format_bytes
+from rs3gw.storage.models import ObjectVersion
 
 UNCONFIRMED = (
     f"The node is unconfirmed. {node_confirmation.EFFECT} Running nodes of its region confirm it "
     "once the original is gone. If there are none, and it replaces the original, run "
     "`rs3gw confirm`."
 )
+KEYS_SHOWN = 20
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -41,6 +51,12 @@ class Command(ReportCommand):
         create.add_argument(
             "--without-moved", action="store_true", help="leave out objects in storage classes"
         )
+        create.add_argument(
+            "--with-index", action="store_true", help="include the index, without large objects"
+        )
+        listing = actions.add_parser("list", help="list the backups in a folder or a bucket")
+        listing.add_argument("file", metavar="place", help="a folder, or s3://bucket/prefix")
+        add_json_option(listing)
         verify = actions.add_parser("verify", help="check a whole backup")
         open_action = actions.add_parser("open", help="serve a backup from a temporary folder")
         open_action.add_argument(
@@ -52,15 +68,23 @@ class Command(ReportCommand):
         secrets = actions.add_parser("secrets", help="write the secrets of the node to files")
         secrets.add_argument("--output", required=True, metavar="DIR")
         for action in (verify, open_action, restore, secrets):
-            action.add_argument("file", help="the backup; - for the standard input")
+            action.add_argument("file", help="a file, s3://bucket/key, or - for the standard input")
+        for action in (listing, verify, open_action, restore, secrets):
+            action.add_argument("--endpoint", default="", metavar="URL", help="for s3://")
+            action.add_argument("--signing-region", default=Plan.signing_region)
+            action.add_argument("--access-key", default="", help="or AWS_ACCESS_KEY_ID")
+            action.add_argument("--secret-key-file", default="", help="or AWS_SECRET_ACCESS_KEY")
         for action in (create, verify, open_action, restore, secrets):
             action.add_argument("--key-file", default="")
             action.add_argument("--passphrase-file", default="")
             add_json_option(action)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        key = read_key(options["key_file"], options["passphrase_file"])
         action = options["action"]
+        if action == "list":
+            self._list(options)
+            return
+        key = read_key(options["key_file"], options["passphrase_file"])
         if action == "create":
             self._create(key, options)
             return
@@ -68,20 +92,37 @@ class Command(ReportCommand):
             with suppress(KeyboardInterrupt):
                 self._serve(key, options)
             return
-        with _open_input(options["file"]) as file:
+        with _open_input(options) as file:
             if action == "verify":
                 self._show_summary("The backup is intact", services.verify(file, key))
             elif action == "restore":
                 summary = services.restore(file, key, is_replacing=options["replace"])
                 self._show_summary("The node is restored. Start it", summary)
+                if settings.RS3GW_AWAITS_KEY:
+                    self.progress(f"Its data and its secret key are in {settings.RS3GW_DATA_DIR}.")
+                if not summary.manifest["has_bodies"]:
+                    self.progress(*_unreadable_objects())
                 self.progress(UNCONFIRMED)
             else:
                 secrets = services.read_secrets(file, key)
                 paths = services.write_secrets(secrets, Path(options["output"]))
                 self.show({"files": paths}, [f"RS3GW_{p.name.upper()}_FILE={p}" for p in paths])
 
+    def _list(self, options: dict[str, Any]) -> None:
+        place = options["file"].rstrip("/") or "/"
+        sizes = sorted(_destination(place, options).sizes().items())
+        found = [(f"{place}/{name}", size) for name, size in sizes if name.endswith(SUFFIX)]
+        self.show(
+            {"backups": [{"file": file, "size_bytes": size} for file, size in found]},
+            [f"{printable(file)}  {format_bytes(size)}" for file, size in found]
+            or [f"There are no backups in {place}."],
+        )
+
     def _create(self, key: BackupKey, options: dict[str, Any]) -> None:
         wanted = {"has_bodies": options["with_bodies"], "has_moved": not options["without_moved"]}
+        wanted["has_index"] = options["with_index"]
+        if options["file"].startswith("s3://"):
+            raise CommandError("`rs3gw backup schedule` sends backups to an S3 endpoint.")
         if options["file"] == "-":
             services.create(sys.stdout.buffer, key, **wanted)
             return
@@ -95,7 +136,9 @@ class Command(ReportCommand):
                 signal.signal(number, _handle_stop_signal)
         self.progress("Restoring the backup into a temporary folder.")
         where = {"port": options["port"], "parent": options["dir"]}
-        with serve_backup.serve_backup(options["file"], key, **where) as (backup, server):
+        path = Path(options["file"])
+        source = path if options["file"] != "-" and os.path.isfile(path) else _open_input(options)  # noqa: PTH113
+        with serve_backup.serve_backup(source, key, **where) as (backup, server):
             self.show(asdict(backup), _usage_lines(backup))
             self.stdout.flush()
             if server.wait():
@@ -130,7 +173,9 @@ def _usage_lines(backup: serve_backup.OpenBackup) -> Iterator[str]:
         f"The backup of {backup.node_id} from {backup.created_at} is open. "
         f"{node_confirmation.EFFECT}"
     )
-    if not backup.has_bodies:
+    if backup.has_index and not backup.has_bodies:
+        yield "It lists all objects, but has the contents of small ones only."
+    elif not backup.has_bodies:
         yield "It has no objects, because it was made without --with-bodies."
     yield ""
     yield f"admin       {backup.admin_url}"
@@ -144,7 +189,40 @@ def _usage_lines(backup: serve_backup.OpenBackup) -> Iterator[str]:
     yield f"Ctrl-C closes it and removes {backup.directory}."
 
 
-def _open_input(name: str) -> IO[bytes]:
+def _unreadable_objects() -> Iterator[str]:
+    entries = body_inventory.entries_without_files()
+    if first := [entry.row_id for entry in islice(entries, KEYS_SHOWN)]:
+        yield (
+            f"Objects whose files are on no disk of this node: "
+            f"{len(first) + sum(1 for _ in entries):,}. They are listed, but cannot be read. Add "
+            "the disks that have them, or write or delete them again."
+        )
+        names = ObjectVersion.objects.filter(pk__in=first).values_list("bucket__name", "key")
+        yield from sorted(f"  {bucket}/{printable(key)}" for bucket, key in names)
+
+
+def _destination(place: str, options: dict[str, Any]) -> Destination:
+    if not place.startswith("s3:/"):
+        return FolderDestination(place)
+    access_key = options["access_key"] or os.environ.get("AWS_ACCESS_KEY_ID", "")
+    file = options["secret_key_file"]
+    secret_key = read_secret(file) if file else os.environ.get("AWS_SECRET_ACCESS_KEY", "")
+    if not (options["endpoint"] and access_key and secret_key):
+        raise CommandError("With s3://, give --endpoint, --access-key and --secret-key-file.")
+    named = {name: options[name] for name in ("endpoint", "signing_region")}
+    plan = with_valid_destination(Plan(destination=place, access_key=access_key, **named))
+    # Who runs a command on the machine may also set RS3GW_LOCAL_TARGETS.
+    allowed = (LOOPBACK, LINK_LOCAL_EXCEPT_METADATA)
+    return scheduling.destination_of(plan, secret_key, also_allowed=allowed)
+
+
+def _open_input(options: dict[str, Any]) -> IO[bytes]:
+    name = options["file"]
+    if name.startswith("s3://"):
+        place, _, file = name.rpartition("/")
+        if not file or place == "s3:/":
+            raise CommandError("Name one backup. `rs3gw backup list` shows them.")
+        return chunk_reader.as_file(_destination(place, options).read(file))
     try:
         return sys.stdin.buffer if name == "-" else Path(name).open("rb")
     except OSError as error:

@@ -1,0 +1,103 @@
+"""Which files the index of a backup needs, and which it knows to be garbage."""
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from itertools import chain, islice
+
+from django.conf import settings
+from django.db.models import Exists, OuterRef
+
+from cluster import selectors as cluster
+from cluster.core.node import Lifecycle
+from replication.log import bodies
+from replication.models import HealingJob
+from replication.repair.healing import body_checks
+from rs3gw.backup.core.backup_format import Writer
+from rs3gw.storage import commit, unknown_files, unused_bodies
+from rs3gw.storage.core import body_name_set
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.disks import blind_periods
+from rs3gw.storage.disks.body_folders import data_folder, working_folders
+from rs3gw.storage.models import InlineBody, KeptBody, ObjectVersion, PartReference, UploadPart
+from rs3gw.storage.unknown_files import FOLDERS
+
+# Rows of a backup that belong to no table.
+GARBAGE = "backup.garbage"
+GARBAGE_FILES_MAX = 1_000_000
+BATCH_ROWS = 500
+TIME_ERROR_SECONDS = 0.002
+
+
+def needed_files() -> bytes:
+    """Return the bodies outside the database as a `body_name_set`; call it inside a snapshot."""
+    is_inline = Exists(InlineBody.objects.filter(sha256=OuterRef("sha256")))
+    queries = (
+        model._base_manager.filter(~is_inline).order_by().values_list("sha256", flat=True)
+        for model in (ObjectVersion, PartReference, UploadPart, KeptBody)
+    )
+    return body_name_set.pack(chain.from_iterable(query.iterator() for query in queries))
+
+
+def count_in_data_directory(needed: bytes) -> int:
+    return sum(body_name_set.contains(needed, name) for name in data_folder().body_names())
+
+
+def garbage_records(writer: Writer, needed: bytes, *, before: float) -> Iterator[bytes]:
+    """Yield the files that wait for the collector, so that a restore does not call them unknown."""
+    rows = map(json.dumps, islice(_garbage(needed, before), GARBAGE_FILES_MAX))
+    while batch := list(islice(rows, BATCH_ROWS)):
+        yield writer.rows(GARBAGE, ("name", "written_at"), batch)
+
+
+def _garbage(needed: bytes, before: float) -> Iterator[tuple[str, float]]:
+    unsearched = blind_periods.open_periods()
+    for folder in working_folders():
+        period = unsearched.get(folder.id)
+        with suppress(OSError):
+            for name in folder.body_names():
+                if body_name_set.contains(needed, name) or unused_bodies.must_stay(
+                    name, heeds_backups=False
+                ):
+                    continue
+                status = folder.stat(folder.file_path(name))
+                if status is None or status.st_mtime >= before:
+                    continue
+                if period is None or not period.covers(status.st_mtime, before, 0.0):
+                    yield name, status.st_mtime
+
+
+def forget_garbage(written_at: Mapping[str, float]) -> None:
+    """Take a backup's garbage off the unknown files, unless it was written again since."""
+    names, unknown = iter(written_at), unknown_files.waiting().filter(store=FOLDERS)
+    while batch := list(islice(names, BATCH_ROWS)):
+        same = [
+            row.pk
+            for row in unknown.filter(name__in=batch)
+            if abs(row.written_at.timestamp() - written_at[row.name]) < TIME_ERROR_SECONDS
+        ]
+        if same:
+            commit.run(unknown.filter(pk__in=same).delete)
+
+
+def recover_from_trash() -> None:
+    """Bring back the files of objects that were deleted after the backup."""
+    for folder in working_folders():
+        with suppress(OSError):
+            for name in filter(unused_bodies.is_referenced, folder.list_names("trash")):
+                unused_bodies.restore_from_trash(folder, name)
+
+
+def entries_without_files() -> Iterator[Entry]:
+    """Yield the versions that a node alone cannot read; a member has only its share anyway."""
+    rows = cluster.read_fresh_snapshot().rows.values()
+    has_others = any(not row.is_self and row.state != Lifecycle.LEFT for row in rows)
+    if has_others or settings.RS3GW_BODY_ENDPOINT is not None:
+        return
+    walk = HealingJob()
+    while page := body_checks.next_page(walk):
+        for entry in page:
+            large = (name for name, size in entry.bodies() if not bodies.is_inline(size))
+            if not entry.headers.tier and not all(map(bodies.has_body, large)):
+                yield entry
+        walk.cursor = str(page[-1].row_id)

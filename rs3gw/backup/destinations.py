@@ -1,0 +1,158 @@
+"""Where backups are kept: what a destination can do, and the one for a folder."""
+
+import errno
+import os
+import shutil
+import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Protocol
+
+from django.conf import settings
+
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.common.private_file import sync_directory
+from rs3gw.storage import disk_reserve, unused_bodies
+from rs3gw.storage.disks import disk_list
+
+READ_BYTES = 1024 * 1024
+SPACE_CHECK_BYTES = 8 * 1024 * 1024
+
+
+class Destination(Protocol):
+    """A folder or a prefix in a bucket. Each method raises `BackupError`."""
+
+    def prepare(self) -> None:
+        """Check that this node can keep backups there."""
+
+    def sizes(self) -> dict[str, int]:
+        """Return the size of each file, by its name."""
+
+    def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
+        """Write a file, which appears whole or not at all."""
+
+    def read(self, name: str) -> Iterator[bytes]: ...
+
+    def delete(self, name: str) -> None: ...
+
+    def discard_unfinished(self, name: str) -> None:
+        """Remove what a crash has left of `write`."""
+
+    def shares_disk_with_index(self) -> bool: ...
+
+
+class FolderDestination:
+    """A folder of this machine."""
+
+    def __init__(self, path: str) -> None:
+        self._path = Path(path)
+
+    def prepare(self) -> None:
+        with self._explained():
+            self._require_lasting()
+            # Not its parents: they are missing if a file system is not mounted.
+            self._path.mkdir(mode=0o700, exist_ok=True)
+            tempfile.TemporaryFile(dir=self._path).close()
+
+    def sizes(self) -> dict[str, int]:
+        found = {}
+        with self._explained(), os.scandir(self._path) as entries:
+            for entry in entries:
+                # Other nodes delete their files in a shared folder.
+                with suppress(FileNotFoundError):
+                    if entry.is_file(follow_symlinks=False):
+                        found[entry.name] = entry.stat().st_size
+        return found
+
+    def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
+        partial, next_check = self._path / f"{name}.partial", 0
+        with self._explained():
+            file = os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
+            try:
+                with file:
+                    for chunk in chunks:
+                        if file.tell() >= next_check:
+                            self._require_space()
+                            next_check += SPACE_CHECK_BYTES
+                        file.write(chunk)
+                    file.flush()
+                    os.fsync(file.fileno())
+                    # The check must read the disk, not the cache.
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                partial.replace(self._path / name)
+                sync_directory(self._path)
+            finally:
+                partial.unlink(missing_ok=True)
+
+    def read(self, name: str) -> Iterator[bytes]:
+        with self._explained(), (self._path / name).open("rb") as file:
+            while chunk := file.read(READ_BYTES):
+                yield chunk
+
+    def delete(self, name: str) -> None:
+        with self._explained():
+            (self._path / name).unlink(missing_ok=True)
+
+    def discard_unfinished(self, name: str) -> None:
+        self.delete(f"{name}.partial")
+
+    def shares_disk_with_index(self) -> bool:
+        with self._explained():
+            return self._path.stat().st_dev == Path(settings.RS3GW_DATA_DIR).stat().st_dev
+
+    def _require_space(self) -> None:
+        """Leave more free than the node needs, in case it writes to the same disk."""
+        disk = shutil.disk_usage(self._path)
+        if disk.free < unused_bodies.FULL_DISK_RESERVES * disk_reserve.reserve_bytes(disk.total):
+            raise OSError(errno.ENOSPC, "Its disk is nearly full")
+
+    def _require_lasting(self) -> None:
+        path = Path(os.path.realpath(self._path))
+        for own in (settings.RS3GW_DATA_DIR, *(d.path for d in disk_list.all_disks() if d.path)):
+            if path.is_relative_to(os.path.realpath(own)):
+                raise BackupError(
+                    f"{self._path} is inside {own}, which holds the node's data. Choose a folder "
+                    "outside it, best on another disk."
+                )
+        if _is_private_to_service(path):
+            raise BackupError(
+                f"systemd deletes {self._path} when the service stops. Choose another folder, "
+                "such as /var/backups/rs3gw."
+            )
+
+    @contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            raise BackupError(
+                f"{self._path} cannot be used: {error.strerror}. {self._advice(error)}"
+            ) from None
+
+    def _advice(self, error: OSError) -> str:
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):
+            return "Make room there, keep fewer backups, or choose another destination."
+        if error.errno == errno.EROFS:
+            return (
+                "Under systemd, use /var/backups/rs3gw, or allow this folder: create it, run "
+                "`systemctl edit rs3gw-web rs3gw-worker`, add "
+                f"`ReadWritePaths={self._path}` below `[Service]`, and restart both. In a "
+                "container, mount a volume there."
+            )
+        if error.errno in (errno.EACCES, errno.EPERM, errno.ENOENT):
+            return (
+                f"Mount it, or create it for the node: `install -d -o {os.getuid()} -m 700 "
+                f"{self._path}`. Under systemd it cannot be in a home directory."
+            )
+        return "Check that it is a folder, and that its disk works."
+
+
+def _is_private_to_service(path: Path) -> bool:
+    """Return whether a folder is in a temporary directory of systemd's `PrivateTmp`."""
+    with suppress(OSError):
+        lines = Path("/proc/self/mountinfo").read_text("utf-8", "replace").splitlines()
+        mounts = {words[4]: words[3] for words in map(str.split, lines)}
+        nearest = max(filter(path.is_relative_to, mounts), key=len, default="")
+        return "/systemd-private-" in mounts.get(nearest, "")
+    return False

@@ -1,0 +1,153 @@
+"""Keeps backups in a bucket of an S3 endpoint. It loads boto3."""
+
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import closing, contextmanager
+
+from botocore.exceptions import BotoCoreError, ClientError
+from botocore.parsers import ResponseParserError
+from urllib3.exceptions import HTTPError
+
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.destinations import READ_BYTES
+from rs3gw.backup_status.core.backup_plans import Plan, bucket_and_prefix
+from rs3gw.common.connection_errors import failure_reason, printable
+from rs3gw.common.s3_client.client_factory import ClientOptions, make_client
+from rs3gw.common.s3_client.error_responses import code_of
+from rs3gw.common.s3_client.multipart_upload import MultipartUpload, upload_in_parts
+
+PART_BYTES_MIN = 8 * 1024 * 1024
+# S3 takes 10,000 parts. Those after the planned ones grow, in case the backup is larger.
+PLANNED_PARTS, PARTS_PER_DOUBLING = 8000, 250
+ATTEMPTS = 3
+LISTED_PAGES_MAX = 200
+_ADVICE = {
+    "NoSuchBucket": "Create the bucket first.",
+    "NoSuchKey": "`rs3gw backup list` shows the backups that are there.",
+    "InvalidAccessKeyId": "Check the access key.",
+    "SignatureDoesNotMatch": "Check the secret key.",
+    "AccessDenied": "Let the access key list, write, read and delete there, and abort uploads.",
+}
+
+
+class S3Destination:
+    """`s3://bucket/prefix` at an endpoint."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        secret_key: str,
+        *,
+        timeout_seconds: float = 120.0,
+        also_allowed: Collection[str] = (),
+    ) -> None:
+        self._description = f"{plan.destination} at {plan.endpoint}"
+        self._bucket, self._prefix = bucket_and_prefix(plan.destination)
+        options = ClientOptions(
+            url=plan.endpoint,
+            signing_region=plan.signing_region,
+            addressing="path",
+            access_key=plan.access_key,
+            secret_key=secret_key,
+            connect_timeout_seconds=5.0,
+            send_timeout_seconds=timeout_seconds,
+            read_timeout_seconds=timeout_seconds,
+            attempts=ATTEMPTS,
+            connections=1,
+            make_error=lambda _, message: BackupError(message),
+            also_allowed=also_allowed,
+            corrects_region=True,
+        )
+        try:
+            self._client = make_client(options)
+        except (ValueError, BotoCoreError) as error:
+            raise BackupError(f"{self._description} cannot be used: {error}") from None
+
+    def prepare(self) -> None:
+        with self._explained():
+            self._client.list_objects_v2(Bucket=self._bucket, Prefix=self._prefix, MaxKeys=1)
+            # An object would stay in a bucket that locks them.
+            MultipartUpload.begin(self._client, self._location("rs3gw-write-test")).abort()
+
+    def sizes(self) -> dict[str, int]:
+        pages = self._client.get_paginator("list_objects_v2").paginate(
+            Bucket=self._bucket, Prefix=self._prefix, Delimiter="/"
+        )
+        with self._explained():
+            return {
+                one["Key"].removeprefix(self._prefix): one["Size"]
+                for _, page in zip(range(LISTED_PAGES_MAX), pages, strict=False)
+                for one in page.get("Contents", [])
+            }
+
+    def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
+        with self._explained():
+            upload_in_parts(self._client, self._location(name), _parts(chunks, expected_bytes))
+
+    def read(self, name: str) -> Iterator[bytes]:
+        """Yield a file; after a broken connection, go on where it broke."""
+        offset, failures = 0, 0
+        with self._explained():
+            while True:
+                rest = {"Range": f"bytes={offset}-"} if offset else {}
+                body = self._client.get_object(**self._location(name), **rest)["Body"]
+                try:
+                    with closing(body):
+                        while chunk := body.read(READ_BYTES):
+                            offset, failures = offset + len(chunk), 0
+                            yield chunk
+                except (BotoCoreError, HTTPError):
+                    failures += 1
+                    if failures == ATTEMPTS:
+                        raise
+                else:
+                    return
+
+    def delete(self, name: str) -> None:
+        with self._explained():
+            self._client.delete_object(**self._location(name))
+
+    def discard_unfinished(self, name: str) -> None:
+        location = self._location(name)
+        with self._explained():
+            found = self._client.list_multipart_uploads(Bucket=self._bucket, Prefix=location["Key"])
+            for upload in found.get("Uploads", []):
+                if upload["Key"] == location["Key"]:
+                    MultipartUpload(self._client, location, upload["UploadId"]).abort()
+
+    def shares_disk_with_index(self) -> bool:
+        return False
+
+    def _location(self, name: str) -> dict[str, str]:
+        return {"Bucket": self._bucket, "Key": f"{self._prefix}{name}"}
+
+    @contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except ClientError as error:
+            code = printable(code_of(error))[:80]
+            advice = _ADVICE.get(code, "Check the address, the signing region and the endpoint.")
+            raise BackupError(
+                f"{self._description} answers {error.operation_name} with {code}. {advice}"
+            ) from None
+        except (BotoCoreError, HTTPError) as error:
+            raise BackupError(
+                f"{self._description} cannot be reached: {failure_reason(error)}."
+            ) from None
+        except (KeyError, ResponseParserError):
+            raise BackupError(
+                f"{self._description} does not answer as S3 does. Check its address and port."
+            ) from None
+
+
+def _parts(chunks: Iterable[bytes], expected_bytes: int) -> Iterator[bytes]:
+    part, count = bytearray(), 0
+    planned_bytes = max(PART_BYTES_MIN, expected_bytes // PLANNED_PARTS)
+    for chunk in chunks:
+        part += chunk
+        # Some providers want all parts but the last to have exactly the same size.
+        size_bytes = planned_bytes << (max(0, count - PLANNED_PARTS) // PARTS_PER_DOUBLING)
+        if len(part) > size_bytes:
+            yield bytes(memoryview(part)[:size_bytes])
+            part, count = part[size_bytes:], count + 1
+    yield bytes(part)

@@ -1,0 +1,171 @@
+"""`/api/backups`: schedules, and the backups of every node."""
+
+from dataclasses import asdict, dataclass
+
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.views import APIView
+
+from rs3gw.backup import scheduling
+from rs3gw.backup.scheduling import MAY_CHANGE, MAY_SEE
+from rs3gw.backup_status import node_backups
+from rs3gw.backup_status.backup_registers import SCHEDULES
+from rs3gw.backup_status.core.backup_plans import DEFAULT_NAME, Contents, Plan
+from rs3gw.backup_status.node_backups import NodeBackup
+from rs3gw.common.rest.api_access import Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.rest.api_paths import api_path
+
+WAIT_SECONDS_MAX = 45
+
+
+@dataclass(frozen=True, kw_only=True)
+class BackupSchedule(Plan):
+    """A schedule without its secrets."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Backups:
+    """The schedules of this region, and what each node has made of them."""
+
+    schedules: list[BackupSchedule]
+    nodes: list[NodeBackup]
+    generated_key: str
+
+
+serializer_of(
+    NodeBackup,
+    state="Of the latest attempt.",
+    total_bytes="An estimate while it is written; 0 if there is none.",
+    problem="Why the last backup failed or is incomplete. It stays until one succeeds.",
+    last_backup_at="When the last backup that passed its check began.",
+    notes="Limits of that backup.",
+)
+BackupsSerializer = serializer_of(
+    Backups, generated_key="Only in the answer that creates a schedule. A restore needs it."
+)
+
+
+def _text(help_text: str) -> serializers.CharField:
+    return serializers.CharField(required=False, allow_blank=True, help_text=help_text)
+
+
+def _wait_field() -> serializers.FloatField:
+    return serializers.FloatField(
+        default=0,
+        min_value=0,
+        max_value=WAIT_SECONDS_MAX,
+        help_text="Answer when the nodes have finished, or after this time.",
+    )
+
+
+class BackupScheduleNameSerializer(Serializer):
+    """The name of a backup schedule."""
+
+    name = serializers.CharField(default=DEFAULT_NAME, help_text="The schedule's name.")
+
+
+class SaveBackupScheduleSerializer(BackupScheduleNameSerializer):
+    """A schedule. Omitted fields stay as they are, or get their defaults in a new one."""
+
+    destination = _text("A folder on each node, or `s3://bucket/prefix`.")
+    contents = serializers.ChoiceField([one.value for one in Contents], required=False)
+    interval_seconds = serializers.IntegerField(required=False, help_text="By default a day.")
+    start_time = _text("The time of day in UTC from which intervals count; by default `02:00`.")
+    keep = serializers.IntegerField(required=False, help_text="Backups of each node; by default 7.")
+    endpoint = _text("The address of the S3 endpoint.")
+    signing_region = _text("By default `us-east-1`.")
+    access_key = _text("For the S3 endpoint.")
+    secret_key = _text("For the S3 endpoint.")
+    key = _text("Encrypts the backups; at least 32 characters. By default it is generated.")
+    wait_seconds = _wait_field()
+
+
+class BackupOrderSerializer(Serializer):
+    """Which backups to start or stop."""
+
+    name = serializers.CharField(default="", help_text="A schedule; by default all.")
+    node = serializers.CharField(default="", help_text="A node; by default all.")
+    wait_seconds = _wait_field()
+
+
+def _backups(*, name: str = "", node: str = "", generated_key: str = "") -> Backups:
+    return Backups(
+        schedules=[
+            BackupSchedule(name=one, **asdict(schedule.plan))
+            for one, schedule in sorted(SCHEDULES.read_all().items())
+            if name in ("", one)
+        ],
+        nodes=[
+            one
+            for one in node_backups.statuses()
+            if name in ("", one.schedule) and node in ("", one.node_id)
+        ],
+        generated_key=generated_key,
+    )
+
+
+def _order(data: Data, *, is_stop: bool) -> Backups:
+    chosen = {"name": data["name"], "node": data["node"]}
+    scheduling.order(is_stop=is_stop, **chosen)
+    scheduling.wait_for_backups(data["wait_seconds"], **chosen)
+    return _backups(**chosen)
+
+
+class BackupsView(APIView):
+    access = Access(read=MAY_SEE)
+
+    @operation("backups", answer=BackupsSerializer)
+    def get(self, request: Request) -> Backups:
+        """Show the backup schedules, and the last backup of every node."""
+        return _backups()
+
+
+class ScheduleView(APIView):
+    access = Access(change=MAY_CHANGE)
+
+    @operation("backups_schedule", body=SaveBackupScheduleSerializer, answer=BackupsSerializer)
+    def post(self, request: Request, data: Data) -> Backups:
+        """Create or change a schedule for all nodes. A new destination gets a backup at once."""
+        key = scheduling.save(data["name"], data, author=request.user.get_username())
+        scheduling.wait_for_backups(data["wait_seconds"], name=data["name"])
+        return _backups(name=data["name"], generated_key=key)
+
+
+class UnscheduleView(APIView):
+    access = Access(change=MAY_CHANGE)
+
+    @operation("backups_unschedule", body=BackupScheduleNameSerializer, answer=BackupsSerializer)
+    def post(self, request: Request, data: Data) -> Backups:
+        """Remove a schedule. Its backups stay."""
+        scheduling.remove(data["name"], author=request.user.get_username())
+        return _backups()
+
+
+class NowView(APIView):
+    access = Access(change=MAY_CHANGE)
+
+    @operation("backups_now", body=BackupOrderSerializer, answer=BackupsSerializer)
+    def post(self, request: Request, data: Data) -> Backups:
+        """Back up now."""
+        return _order(data, is_stop=False)
+
+
+class StopView(APIView):
+    access = Access(change=MAY_CHANGE)
+
+    @operation("backups_stop", body=BackupOrderSerializer, answer=BackupsSerializer)
+    def post(self, request: Request, data: Data) -> Backups:
+        """Stop the running backups. The schedules go on."""
+        return _order(data, is_stop=True)
+
+
+urlpatterns = [
+    api_path("backups", BackupsView.as_view(), "backups"),
+    api_path("backups/schedule", ScheduleView.as_view(), "backups-schedule"),
+    api_path("backups/unschedule", UnscheduleView.as_view(), "backups-unschedule"),
+    api_path("backups/now", NowView.as_view(), "backups-now"),
+    api_path("backups/stop", StopView.as_view(), "backups-stop"),
+]

@@ -1,0 +1,185 @@
+"""One scheduled backup: writes it, reads it back, and deletes those that have expired."""
+
+import logging
+import threading
+from collections.abc import Iterable, Iterator
+from contextlib import closing, nullcontext, suppress
+from dataclasses import replace
+
+from django.conf import settings
+from django.db import connections
+
+from replication.models import JobKind
+from replication.repair.healing import body_checks
+from rs3gw.backup import body_inventory, chunk_reader, scheduling, services
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.backup_names import Series
+from rs3gw.backup.destinations import Destination
+from rs3gw.backup_status import node_backups
+from rs3gw.backup_status.core.backup_plans import Contents, Schedule
+from rs3gw.backup_status.core.backup_states import BackupState, Checked, Report
+from rs3gw.common import clock, identity
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.storage import backup_holds, unused_bodies
+
+logger = logging.getLogger(__name__)
+PROBLEM_CHARS_MAX = 1000
+
+
+class _Stopped(Exception):
+    pass
+
+
+class Run(threading.Thread):
+    """It has a thread of its own, as it can neither write nor see orders during its snapshot.
+
+    Attributes:
+        report: How far it is; other threads read it.
+        must_stop: Ends it at the next chunk.
+    """
+
+    def __init__(self, schedule: Schedule, before: Report, order_id: str) -> None:
+        super().__init__(name="backup", daemon=True)
+        self.schedule, self.must_stop = schedule, threading.Event()
+        self._series = Series(identity.load().node_id, schedule.contents, schedule.id)
+        self._interrupted_file = "" if before.state is BackupState.DONE else before.file
+        self.report = replace(
+            before,
+            state=BackupState.WRITING,
+            order_id=order_id,
+            file=self._series.name_at(clock.utcnow()),
+            started_at=clock.now(),
+            attempts=before.attempts + 1,
+            done_bytes=0,
+            total_bytes=0,
+        )
+
+    def run(self) -> None:
+        try:
+            self._back_up()
+        except _Stopped:
+            self._end(BackupState.STOPPED, self.report.problem)
+        except Rs3gwError as error:
+            logger.warning("the backup has failed: %s", error.message)
+            self._end(BackupState.FAILED, error.message)
+        except Exception as error:
+            logger.exception("the backup has failed")
+            problem = f"It ended with {type(error).__name__}. The worker's log has the details."
+            self._end(BackupState.FAILED, problem)
+        finally:
+            connections.close_all()
+
+    def _end(self, state: BackupState, problem: str) -> None:
+        self.report = replace(
+            self.report,
+            state=state,
+            problem=problem[:PROBLEM_CHARS_MAX],
+            ended_at=clock.now(),
+            attempts=self.report.attempts if state is BackupState.FAILED else 0,
+        )
+
+    def _back_up(self) -> None:
+        own, contents = scheduling.secrets_of(self.schedule), self.schedule.contents
+        destination = scheduling.destination_of(self.schedule, own.secret_key)
+        destination.prepare()
+        if self._series.includes(self._interrupted_file):
+            with suppress(BackupError):
+                destination.discard_unfinished(self._interrupted_file)
+        if self.report.file in destination.sizes():
+            raise BackupError(f"{self.report.file} exists already. Check the node's clock.")
+        stream = services.BackupStream(
+            BackupKey(own.key, is_passphrase=False),
+            has_bodies=contents is Contents.EVERYTHING,
+            has_index=contents is Contents.INDEX,
+        )
+        with unused_bodies.pause_collection() if contents is Contents.INDEX else nullcontext():
+            self._write_and_check(destination, stream)
+            if contents is Contents.INDEX:
+                backup_holds.hold(self.schedule.id, stream.needed_files)
+        self._finish(destination, stream)
+
+    def _write_and_check(self, destination: Destination, stream: services.BackupStream) -> None:
+        name = self.report.file
+        self.report = replace(self.report, total_bytes=self._expected_bytes())
+        with closing(stream.chunks()) as chunks:
+            destination.write(name, self._counted(chunks), self.report.total_bytes)
+        size_bytes = self.report.done_bytes
+        self.report = replace(
+            self.report, state=BackupState.CHECKING, done_bytes=0, total_bytes=size_bytes
+        )
+        try:
+            _check(self._counted(destination.read(name)), stream)
+        except Exception:
+            # It must not count as one of those to keep.
+            with suppress(BackupError):
+                destination.delete(name)
+            raise
+
+    def _expected_bytes(self) -> int:
+        last = self.report.last
+        last_bytes = last.size_bytes if last and self._series.includes(last.file) else 0
+        if self.schedule.contents is not Contents.EVERYTHING:
+            return last_bytes
+        nodes = len(node_backups.node_ids())
+        copies: int = min(settings.RS3GW_REPLICATION_FACTOR or nodes, nodes)
+        region_bytes = body_checks.estimate_totals(JobKind.AUDIT)["total_bytes"]
+        return max(last_bytes, region_bytes * copies // nodes)
+
+    def _counted(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        for chunk in chunks:
+            if self.must_stop.is_set():
+                raise _Stopped
+            self.report = replace(self.report, done_bytes=self.report.done_bytes + len(chunk))
+            yield chunk
+
+    def _finish(self, destination: Destination, stream: services.BackupStream) -> None:
+        report, damaged = self.report, stream.summary.totals.damaged
+        if self.schedule.contents is Contents.EVERYTHING:
+            damaged += sum(1 for _ in body_inventory.entries_without_files())
+        whole_file = report.whole_file if damaged else report.file
+        notes = [*self._limits(destination, stream), *self._delete_expired(destination, whole_file)]
+        last = Checked(
+            destination=self.schedule.destination,
+            file=report.file,
+            started_at=report.started_at,
+            ended_at=clock.now(),
+            size_bytes=report.total_bytes,
+            notes=notes,
+        )
+        self.report = replace(report, last=last, whole_file=whole_file)
+        logger.info("the backup %s is written and checked", report.file)
+        problem = (
+            f"Files that are damaged or missing on the node were left out: {damaged:,}. The last "
+            "complete backup is kept. Repair or delete those objects, and back up again."
+        )
+        self._end(BackupState.DONE, problem if damaged else "")
+
+    def _limits(self, destination: Destination, stream: services.BackupStream) -> Iterator[str]:
+        if destination.shares_disk_with_index():
+            yield "It is on the same disk as the data directory. Copy it to another machine."
+        if self.schedule.contents is Contents.INDEX and (
+            count := body_inventory.count_in_data_directory(stream.needed_files)
+        ):
+            yield f"Large objects that would be lost with the data directory: {count:,}."
+
+    def _delete_expired(self, destination: Destination, whole_file: str) -> list[str]:
+        """Return a note if that fails: a destination may forbid deletes on purpose."""
+        newest, keep = self.report.file, self.schedule.keep
+        try:
+            names = destination.sizes()
+            for name in self._series.expired(names, newest=newest, keep=keep, spared=[whole_file]):
+                destination.delete(name)
+        except BackupError as error:
+            return [f"Older backups were not deleted. {error.message}"]
+        return []
+
+
+def _check(chunks: Iterator[bytes], written: services.BackupStream) -> None:
+    try:
+        found = services.verify(chunk_reader.as_file(chunks), written.key)
+    except BackupError as error:
+        reason = error.message.replace("Use another one.", "Check the destination's disk.")
+        raise BackupError(f"It was written, but could not be read back. {reason}") from None
+    if found != written.summary:
+        raise BackupError("The destination returns another backup than the one that was written.")

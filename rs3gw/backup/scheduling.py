@@ -1,0 +1,195 @@
+"""Saves the region's backup schedules, and tells nodes to back up or to stop."""
+
+import json
+import secrets
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from cluster import selectors as cluster
+from replication.log.writes.register_writes import write_register
+from rs3gw.backup.backup_encryption import KEY_BYTES_MIN
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.destinations import Destination, FolderDestination
+from rs3gw.backup_status import node_backups
+from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
+from rs3gw.backup_status.core import backup_plans
+from rs3gw.backup_status.core.backup_plans import Plan, Schedule
+from rs3gw.backup_status.core.backup_states import BackupState, Order
+from rs3gw.common import clock, database, node_confirmation
+from rs3gw.common.crypto import secretbox
+from rs3gw.common.logs import audit_trail
+from rs3gw.common.text_files import BOM
+from rs3gw.people import current_login
+from rs3gw.people.core.roles import ADMIN_ONLY
+from rs3gw.s3.models import AccessKey
+from rs3gw.storage import selectors
+
+# Whoever chooses the destination and the key gets every secret and object of the region. Whoever
+# starts many backups in a row pushes all earlier ones out of their retention.
+MAY_CHANGE = ADMIN_ONLY
+MAY_SEE = "cluster.view_node"
+PURPOSE = "backup-schedule"
+SCHEDULES_MAX = 8
+KEY_CHARS_MAX = 4096
+TEST_TIMEOUT_SECONDS = 8.0
+POLL_SECONDS = 0.5
+
+
+class NoSuchSchedule(BackupError):
+    code = "NoSuchBackupSchedule"
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Secrets:
+    """The key that encrypts a schedule's backups, and the secret key for its S3 endpoint."""
+
+    key: str = ""
+    secret_key: str = ""
+
+
+def secrets_of(schedule: Schedule) -> Secrets:
+    found = json.loads(secretbox.unseal_from_cluster(schedule.backup_secrets, purpose=PURPOSE))
+    return Secrets(found["key"], found["secret_key"])
+
+
+def destination_of(plan: Plan, secret_key: str, **options: Any) -> Destination:
+    if not plan.is_s3:
+        return FolderDestination(plan.destination)
+    from rs3gw.backup.s3_destination import S3Destination
+
+    return S3Destination(plan, secret_key, **options)
+
+
+def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
+    """Create or change a schedule; return its key if one was generated, which is never shown again.
+
+    Args:
+        fields: Those of `Plan` and `Secrets`. Omitted ones and empty secrets stay as they are.
+    """
+    _require_allowed(name)
+    old = SCHEDULES.read(name)
+    plan = backup_plans.changed(old.plan if old else Plan(), fields)
+    given = Secrets(
+        fields.get("key", "").removeprefix(BOM).strip(), fields.get("secret_key", "").strip()
+    )
+    former = secrets_of(old) if old else Secrets()
+    generated = "" if given.key or former.key else secrets.token_hex(32)
+    own = Secrets(
+        given.key or former.key or generated,
+        (given.secret_key or former.secret_key) if plan.is_s3 else "",
+    )
+    has_new_target = old is None or own != former or old.plan.target != plan.target
+    if has_new_target:
+        _test_target(plan, own)
+    sealed = secretbox.seal_for_cluster(json.dumps(asdict(own)).encode(), purpose=PURPOSE)
+    schedule = Schedule(
+        **asdict(plan),
+        id=old.id if old else secrets.token_hex(4),
+        backup_secrets=old.backup_secrets if old and own == former else sealed,
+    )
+    if schedule != old:
+        write_register(SCHEDULES, name, schedule, author=author)
+    if has_new_target:
+        _give_orders(schedule, _node_ids(""), is_stop=False, is_first=old is None)
+    return generated
+
+
+def _require_allowed(name: str) -> None:
+    current_login.require_own_person("change backups")
+    backup_plans.check_name(name)
+    _require_confirmed()
+    if older := cluster.nodes_without("promises"):
+        raise BackupError(f"Upgrade {', '.join(older)} first: every node makes its own backups.")
+    if len(SCHEDULES.read_all().keys() - {name}) >= SCHEDULES_MAX:
+        raise BackupError(f"A region has at most {SCHEDULES_MAX} schedules. Remove one first.")
+
+
+def _require_confirmed() -> None:
+    if not node_confirmation.is_confirmed():
+        raise BackupError("This node makes no backups while it is unconfirmed. Confirm it first.")
+
+
+def _test_target(plan: Plan, own: Secrets) -> None:
+    if not KEY_BYTES_MIN <= len(own.key) <= KEY_CHARS_MAX:
+        raise BackupError(
+            f"The backup key needs {KEY_BYTES_MIN} to {KEY_CHARS_MAX} characters. "
+            "`openssl rand -hex 32` generates one."
+        )
+    if plan.is_s3:
+        if not own.secret_key:
+            raise BackupError("Give the secret key that belongs to the access key.")
+        bucket, _ = backup_plans.bucket_and_prefix(plan.destination)
+        is_own_key = AccessKey.objects.filter(access_key_id=plan.access_key).exists()
+        if is_own_key and selectors.find_bucket(bucket):
+            raise BackupError(
+                f"The bucket {bucket} and its access key belong to this region, so each backup "
+                "would hold the earlier ones and be lost with them. Choose a bucket elsewhere."
+            )
+    destination_of(plan, own.secret_key, timeout_seconds=TEST_TIMEOUT_SECONDS).prepare()
+
+
+def remove(name: str, *, author: str) -> None:
+    """Remove a schedule and its key. Its backups stay."""
+    current_login.require_own_person("change backups")
+    schedule = _chosen(name)[name]
+    write_register(SCHEDULES, name, None, author=author)
+    with audit_trail.collect_changes():
+        for kind in (ORDERS, REPORTS):
+            for key in kind.read_all():
+                if key.startswith(key_of(schedule, "")):
+                    write_register(kind, key, None)
+
+
+def order(*, is_stop: bool, name: str = "", node: str = "") -> None:
+    """Start or stop backups: of all schedules and nodes, unless one is named."""
+    _require_confirmed()
+    current_login.require_own_person("start or stop backups")
+    node_ids = _node_ids(node)
+    for one, schedule in _chosen(name).items():
+        _give_orders(schedule, node_ids, is_stop=is_stop)
+        what = "order to stop the backup" if is_stop else "order to back up"
+        audit_trail.record_change(what, one, None, {"nodes": node_ids})
+
+
+def _give_orders(
+    schedule: Schedule, node_ids: list[str], *, is_stop: bool, is_first: bool = False
+) -> None:
+    # A node may begin its first backup before the order arrives, and must not make two.
+    given = Order(id="" if is_first else secrets.token_hex(8), at=clock.now(), is_stop=is_stop)
+    # The audit log gets one line from the caller, not one for each node.
+    with audit_trail.collect_changes():
+        for node_id in node_ids:
+            write_register(ORDERS, key_of(schedule, node_id), given)
+
+
+def wait_for_backups(seconds: float, *, name: str = "", node: str = "") -> None:
+    """Wait until the nodes that are up have finished, or for so long."""
+    deadline = clock.monotonic() + seconds
+    while clock.monotonic() < deadline:
+        awaited = {one.node_id for one in cluster.routable() if node in ("", one.node_id)}
+        if not any(
+            one.state in (BackupState.WAITING, BackupState.WRITING, BackupState.CHECKING)
+            for one in node_backups.statuses()
+            if one.node_id in awaited and name in ("", one.schedule)
+        ):
+            return
+        database.release_while_waiting()
+        clock.sleep(POLL_SECONDS)
+
+
+def _chosen(name: str) -> dict[str, Schedule]:
+    chosen = {one: value for one, value in SCHEDULES.read_all().items() if name in ("", one)}
+    if not chosen:
+        raise NoSuchSchedule(
+            f"There is no backup schedule{' of that name' if name else ''}. "
+            "`rs3gw backup schedule FOLDER` makes one."
+        )
+    return chosen
+
+
+def _node_ids(node: str) -> list[str]:
+    known = node_backups.node_ids()
+    if node and node not in known:
+        raise BackupError(f"This region has no node of that name, only {', '.join(known)}.")
+    return [node] if node else known

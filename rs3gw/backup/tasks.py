@@ -1,0 +1,31 @@
+"""The background task that makes scheduled backups."""
+
+import math
+
+from cluster import selectors as cluster
+from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
+from rs3gw.backup_status.core.backup_plans import Contents
+from rs3gw.backup_status.core.backup_states import due_at
+from rs3gw.common import clock, identity
+from rs3gw.common.background_tasks.declarations import Every, background_task
+from rs3gw.common.background_tasks.next_run import NextRun
+from rs3gw.storage import backup_holds
+
+
+# A backup that hangs becomes overdue long before the task counts as hanging.
+@background_task(
+    "rs3gw.backup.tasks.back_up", Every(3.0, "back-up"), hangs_after_seconds=7 * 86_400
+)
+def back_up(**_: object) -> NextRun:
+    """Make and check the scheduled backups of this node, and delete expired ones."""
+    schedules, now, first = SCHEDULES.read_all().values(), clock.now(), math.inf
+    backup_holds.release_except([one.id for one in schedules if one.contents is Contents.INDEX])
+    for schedule in schedules:
+        key = key_of(schedule, identity.load().node_id)
+        first = min(first, due_at(schedule, REPORTS.read(key), ORDERS.read(key), now))
+    # A node that is still joining would replace good backups with half-empty ones.
+    if first <= now and not cluster.write_refusal_reason() and not cluster.is_copying():
+        from rs3gw.backup import due_backups
+
+        due_backups.run_all()
+    return NextRun(max(0.0, first - now))

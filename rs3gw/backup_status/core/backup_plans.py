@@ -1,0 +1,138 @@
+"""What a backup schedule says, and its limits."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, replace
+from enum import StrEnum
+from pathlib import PurePosixPath
+from typing import Any
+
+from rs3gw.common import typed_values
+from rs3gw.common.errors import Rs3gwError
+
+DEFAULT_NAME = "default"
+DAY_SECONDS = 86_400
+INTERVAL_SECONDS_MIN, INTERVAL_SECONDS_MAX = 60, 366 * DAY_SECONDS
+KEEP_MAX = 10_000
+DESTINATION_CHARS_MAX = 500
+_NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,39}")
+_S3_PLACE = re.compile(r"s3://([A-Za-z0-9][A-Za-z0-9._-]{1,254})((?:/(?!\.\.?(?:/|$))[^/]+)*)/?")
+_ENDPOINT = re.compile(r"https?://([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]+\])(?::([0-9]{1,5}))?")
+
+
+class BadPlan(Rs3gwError):
+    """A field of a schedule is invalid."""
+
+    code = "InvalidBackupSchedule"
+
+    def __init__(self, field: str, message: str) -> None:
+        super().__init__(message)
+        self.field = field
+
+
+class Contents(StrEnum):
+    EVERYTHING = "everything"
+    INDEX = "index"
+    SETTINGS = "settings"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Plan:
+    """What people choose.
+
+    Attributes:
+        destination: A folder on each node, or `s3://bucket/prefix` at `endpoint`.
+        start_time: The time of day, in UTC, from which the intervals count.
+        keep: How many backups of each node stay.
+    """
+
+    destination: str = ""
+    contents: Contents = Contents.EVERYTHING
+    interval_seconds: int = DAY_SECONDS
+    start_time: str = "02:00"
+    keep: int = 7
+    endpoint: str = ""
+    signing_region: str = "us-east-1"
+    access_key: str = ""
+
+    @property
+    def is_s3(self) -> bool:
+        return self.destination.startswith("s3://")
+
+    @property
+    def target(self) -> tuple[str, ...]:
+        """What goes where; a change of it needs a new backup."""
+        return self.destination, self.contents, self.endpoint, self.signing_region, self.access_key
+
+    def next_start(self, after: float) -> float:
+        hours, minutes = map(int, self.start_time.split(":"))
+        # Counted from a Sunday, so that weekly backups fall on one.
+        first = 3 * DAY_SECONDS + 3600 * hours + 60 * minutes
+        return first + ((after - first) // self.interval_seconds + 1) * self.interval_seconds
+
+
+@dataclass(frozen=True, kw_only=True)
+class Schedule(Plan):
+    """A stored plan. A schedule that is made again under its name has another `id`."""
+
+    id: str
+    backup_secrets: str
+
+    @property
+    def plan(self) -> Plan:
+        return Plan(**{name: getattr(self, name) for name in asdict(Plan())})
+
+
+def check_name(name: str) -> None:
+    if not _NAME.fullmatch(name):
+        raise BadPlan("name", "A schedule's name has up to 40 lower-case letters, digits and -.")
+
+
+def changed(plan: Plan, fields: Mapping[str, Any]) -> Plan:
+    """Return a plan with other values, normalized; raises `BadPlan`."""
+    plan = replace(plan, **{name: fields[name] for name in asdict(plan) if name in fields})
+    if plan.contents not in set(Contents):
+        raise BadPlan("contents", f"The contents are one of: {', '.join(Contents)}.")
+    if not INTERVAL_SECONDS_MIN <= plan.interval_seconds <= INTERVAL_SECONDS_MAX:
+        raise BadPlan("interval_seconds", "Give an interval from a minute to a year, such as 6h.")
+    if not 1 <= plan.keep <= KEEP_MAX:
+        raise BadPlan("keep", f"Keep 1 to {KEEP_MAX:,} backups.")
+    try:
+        start = typed_values.time_of_day(plan.start_time)
+    except typed_values.Unreadable as error:
+        raise BadPlan("start_time", str(error)) from None
+    if fields.get("endpoint") and not plan.is_s3:
+        raise BadPlan("destination", "With an endpoint, write s3://bucket or s3://bucket/prefix.")
+    return replace(
+        with_valid_destination(plan),
+        contents=Contents(plan.contents),
+        interval_seconds=int(plan.interval_seconds),
+        start_time=f"{start:%H:%M}",
+    )
+
+
+def with_valid_destination(plan: Plan) -> Plan:
+    place = plan.destination
+    is_place = _S3_PLACE.fullmatch(place) if plan.is_s3 else place.startswith("/")
+    if not is_place or not place.isprintable() or len(place) > DESTINATION_CHARS_MAX:
+        raise BadPlan(
+            "destination",
+            "Give the full path of a folder, such as /var/backups/rs3gw, or s3://bucket/prefix.",
+        )
+    if not plan.is_s3:
+        folder, usual = str(PurePosixPath(place)), Plan.signing_region
+        return replace(plan, destination=folder, endpoint="", access_key="", signing_region=usual)
+    endpoint = _ENDPOINT.fullmatch(plan.endpoint.rstrip("/"))
+    if endpoint is None or int(endpoint[2] or 0) >= 2**16:
+        raise BadPlan("endpoint", "Give the endpoint's address, such as https://s3.example.com.")
+    if not re.fullmatch(r"[!-~]{1,256}", plan.access_key):
+        raise BadPlan("access_key", "Give an access key of the endpoint.")
+    if not re.fullmatch(r"[A-Za-z0-9-]{1,63}", plan.signing_region):
+        raise BadPlan("signing_region", "Give the endpoint's signing region, such as us-east-1.")
+    return replace(plan, destination=place.rstrip("/"), endpoint=endpoint[0])
+
+
+def bucket_and_prefix(place: str) -> tuple[str, str]:
+    """Split a valid `s3://` destination; a prefix ends in a slash."""
+    bucket, _, prefix = place.removeprefix("s3://").partition("/")
+    return bucket, f"{prefix}/" if prefix else ""

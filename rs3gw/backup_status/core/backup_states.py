@@ -1,0 +1,100 @@
+"""What a node reports of its backups, and when the next is due. Times are Unix seconds."""
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from rs3gw.backup_status.core.backup_plans import Plan
+
+FIRST_RETRY_SECONDS = 60
+DOUBLINGS_MAX = 8
+INTERRUPTIONS_MAX = 3
+GRACE_SECONDS_MIN, GRACE_SECONDS_MAX = 300, 86_400
+# The names of two backups differ by their second.
+GAP_SECONDS = 1.0
+
+
+class BackupState(StrEnum):
+    WAITING = "waiting"
+    WRITING = "writing"
+    CHECKING = "checking"
+    DONE = "done"
+    FAILED = "failed"
+    STOPPED = "stopped"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Order:
+    """A person's latest wish that a node backs up, or stops. Its `id` needs no common clock."""
+
+    id: str
+    at: float
+    is_stop: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Checked:
+    """A backup that was read back."""
+
+    destination: str
+    file: str
+    started_at: float
+    ended_at: float
+    size_bytes: int
+    notes: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Report:
+    """A node's latest attempt for one schedule.
+
+    Attributes:
+        since: When it made its first attempt.
+        attempts: How many have begun since the last success.
+        problem: Why the last one failed or is incomplete. It stays until one succeeds.
+        whole_file: The last backup that left nothing out.
+    """
+
+    since: float
+    state: BackupState = BackupState.WAITING
+    order_id: str = ""
+    file: str = ""
+    started_at: float = 0.0
+    ended_at: float = 0.0
+    attempts: int = 0
+    done_bytes: int = 0
+    total_bytes: int = 0
+    problem: str = ""
+    last: Checked | None = None
+    whole_file: str = ""
+
+    @property
+    def is_running(self) -> bool:
+        return self.state in (BackupState.WRITING, BackupState.CHECKING)
+
+
+def is_ordered(report: Report, order: Order | None) -> bool:
+    return order is not None and not order.is_stop and order.id != report.order_id
+
+
+def due_at(plan: Plan, report: Report | None, order: Order | None, now: float) -> float:
+    """Return when a node that makes no backup now should begin one."""
+    # After a clock that was ahead, the report's times say nothing.
+    if report is None or max(report.started_at, report.ended_at) > now + GRACE_SECONDS_MIN:
+        return now
+    if report.is_running or is_ordered(report, order):
+        return min(report.started_at, now) + GAP_SECONDS
+    regular = max(plan.next_start(report.ended_at), report.started_at + GAP_SECONDS)
+    if report.state is BackupState.FAILED:
+        doublings = min(max(0, report.attempts - 1), DOUBLINGS_MAX)
+        return min(regular, report.ended_at + (FIRST_RETRY_SECONDS << doublings))
+    return regular
+
+
+def is_overdue(plan: Plan, report: Report | None, order: Order | None, now: float) -> bool:
+    """Return whether no backup was finished for an interval and a half."""
+    if report is not None:
+        since = report.last.ended_at if report.last else report.since
+    else:
+        since = order.at if order else now
+    grace_seconds = min(max(plan.interval_seconds / 2, GRACE_SECONDS_MIN), GRACE_SECONDS_MAX)
+    return now - since > plan.interval_seconds + grace_seconds

@@ -1,0 +1,88 @@
+"""The last and the next backup of every node, as any node of the region sees them."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from cluster import selectors as cluster
+from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
+from rs3gw.backup_status.core import backup_states
+from rs3gw.backup_status.core.backup_plans import Schedule
+from rs3gw.backup_status.core.backup_states import BackupState, Order, Report
+from rs3gw.common import clock, identity
+from rs3gw.common.commit_detection import cached_while_quiet
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeBackup:
+    """The backups of one node by one schedule."""
+
+    schedule: str
+    node_id: str
+    state: BackupState
+    done_bytes: int
+    total_bytes: int
+    problem: str
+    is_overdue: bool
+    next_backup_at: datetime | None
+    last_backup_at: datetime | None
+    last_file: str
+    last_size_bytes: int
+    last_duration_seconds: float
+    notes: list[str]
+
+    @property
+    def is_running(self) -> bool:
+        return self.state in (BackupState.WRITING, BackupState.CHECKING)
+
+
+def node_ids() -> list[str]:
+    return sorted({identity.load().node_id, *(n.node_id for n in cluster.registered_members())})
+
+
+@cached_while_quiet
+def _registers() -> tuple[dict[str, Schedule], dict[str, Report], dict[str, Order]]:
+    schedules = SCHEDULES.read_all()
+    return (schedules, REPORTS.read_all(), ORDERS.read_all()) if schedules else ({}, {}, {})
+
+
+def statuses() -> list[NodeBackup]:
+    schedules, reports, orders = _registers()
+    return [
+        _status(name, one, node, reports.get(key_of(one, node)), orders.get(key_of(one, node)))
+        for name, one in sorted(schedules.items())
+        for node in node_ids()
+    ]
+
+
+def is_region_backed_up() -> bool:
+    """Return whether every node has a scheduled backup that was checked and is not overdue."""
+    covered = {one.node_id for one in statuses() if one.last_backup_at and not one.is_overdue}
+    return bool(covered) and covered == set(node_ids())
+
+
+def _status(
+    name: str, schedule: Schedule, node_id: str, known: Report | None, order: Order | None
+) -> NodeBackup:
+    now = clock.now()
+    report = known or Report(since=now)
+    last, due_at = report.last, backup_states.due_at(schedule, known, order, now)
+    is_waiting = not report.is_running and backup_states.is_ordered(report, order)
+    return NodeBackup(
+        schedule=name,
+        node_id=node_id,
+        state=BackupState.WAITING if is_waiting else report.state,
+        done_bytes=report.done_bytes,
+        total_bytes=report.total_bytes and max(report.total_bytes, report.done_bytes),
+        problem=report.problem,
+        is_overdue=backup_states.is_overdue(schedule, known, order, now),
+        next_backup_at=None if report.is_running or due_at <= now else _moment(due_at),
+        last_backup_at=_moment(last.started_at) if last else None,
+        last_file=f"{last.destination}/{last.file}" if last else "",
+        last_size_bytes=last.size_bytes if last else 0,
+        last_duration_seconds=round(last.ended_at - last.started_at, 1) if last else 0.0,
+        notes=last.notes if last else [],
+    )
+
+
+def _moment(seconds: float) -> datetime:
+    return clock.from_ms(1000 * int(seconds))

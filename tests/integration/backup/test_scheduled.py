@@ -1,0 +1,340 @@
+"""Scheduled backups are written, checked, expired and restored."""
+
+import fcntl
+import io
+import json
+import os
+import shutil
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from django.contrib.auth import get_user_model
+from django.core.management import CommandError, call_command
+from django.urls import reverse
+
+from cluster import selectors as cluster
+from cluster.services import joining
+from replication.log.writes import bucket_writes, object_writes
+from replication.log.writes.register_writes import write_register
+from rs3gw.audit.models import AuditEntry
+from rs3gw.backup import scheduling, tasks, unknown_report
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.destinations import FolderDestination
+from rs3gw.backup_status import backup_metrics, node_backups
+from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES
+from rs3gw.backup_status.core.backup_states import BackupState
+from rs3gw.common import clock, identity
+from rs3gw.common.environment import generated_key, join_grant
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.config import services as config
+from rs3gw.server import secret_key_change
+from rs3gw.storage import blobs, clock_shards, disk_reserve, selectors, unused_bodies
+from rs3gw.storage.disks import disk_list, disk_probes
+from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.integration.replication.regions.s3_endpoints.servers import client_of
+from tests.integration.storage.disks.disk_helpers import entry, put, put_many, read_all
+from tests.servers import free_port, wait_until
+
+KEY = "k" * 64
+
+
+@pytest.fixture
+def folder(transactional_db, settings, tmp_path):
+    """A node with two disks, and the folder for its backups."""
+    settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_port()}"
+    settings.RS3GW_BODY_DIRS = [str(tmp_path / name) for name in "ab"]
+    clock_shards.init_clock()
+    joining.start()
+    disk_probes.check_all()
+    bucket_writes.create_bucket(name="photos")
+    (tmp_path / "key").write_text(KEY)
+    yield tmp_path / "backups"
+    identity.path().unlink(missing_ok=True)
+    identity.load.cache_clear()
+    shutil.rmtree(settings.RS3GW_DATA_DIR / "backup-holds", ignore_errors=True)
+
+
+def schedule(destination, **fields):
+    # No regular backup becomes due during a test.
+    later = f"{(clock.utcnow().hour + 12) % 24}:00"
+    usual = {"destination": str(destination), "key": KEY, "start_time": later}
+    scheduling.save("default", usual | fields, author="")
+
+
+def status():
+    return node_backups.statuses()[0]
+
+
+def work():
+    def has_ended():
+        tasks.back_up()
+        return status().state in ("done", "failed", "stopped")
+
+    wait_until(has_ended, seconds=60, what="the backup")
+    return status()
+
+
+def back_up():
+    scheduling.order(is_stop=False)
+    return work()
+
+
+def command(folder, *words):
+    key = [] if words[0] == "list" else ["--key-file", folder.parent / "key"]
+    call_command("backup", *words, *key, stdout=(said := io.StringIO()))
+    return said.getvalue()
+
+
+def delete(key):
+    object_writes.delete_object(bucket=selectors.find_bucket("photos"), key=key)
+
+
+def collect(sweeps=2):
+    for _ in range(sweeps):
+        unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+
+
+@pytest.mark.long
+def test_retention_deletes_only_own_older_backups(folder):
+    schedule(folder, keep=1)
+    assert not node_backups.is_region_backed_up()
+    first = Path(work().last_file)
+    assert node_backups.is_region_backed_up() and first.stat().st_mode & 0o77 == 0
+    assert tasks.back_up().idle_seconds > 3600
+    of_other_schedule = first.name.replace(SCHEDULES.read("default").id, "0" * 8)
+    foreign = {folder / n for n in (f"x{first.name}", f"{first.name}.old", of_other_schedule)}
+    for path in foreign:
+        path.touch()
+
+    second = Path(back_up().last_file)
+
+    assert second != first and set(folder.iterdir()) == {second, *foreign}
+    assert "is intact" in command(folder, "verify", second)
+    metrics = {one.name: one.samples[0].value for one in backup_metrics.collect()}
+    assert metrics["rs3gw_backup_size_bytes"] == second.stat().st_size
+
+
+@pytest.mark.long
+def test_backup_that_reads_back_wrong_fails_and_replaces_nothing(folder, monkeypatch):
+    schedule(folder, keep=1)
+    good, write = work().last_file, FolderDestination.write
+
+    def lose_the_end(self, name, *more):
+        write(self, name, *more)
+        os.truncate(folder / name, (folder / name).stat().st_size - 1)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(FolderDestination, "write", lose_the_end)
+        failed = back_up()
+    assert (failed.state, failed.last_file) == ("failed", good) and "read back" in failed.problem
+    assert list(folder.iterdir()) == [Path(good)]
+    assert back_up().problem == ""
+
+
+@pytest.mark.long
+def test_last_complete_backup_stays_when_the_node_has_lost_a_file(folder):
+    put("cat")
+    schedule(folder, keep=1)
+    whole = work().last_file
+    blobs.file_path(entry("cat").sha256).unlink()
+    assert "left out: 1" in back_up().problem and Path(whole).exists()
+
+
+@pytest.mark.long
+def test_stop_leaves_no_file_and_no_lock(folder, monkeypatch):
+    put("cat")
+
+    def endless_file(writer, sha256, chunks):
+        scheduling.order(is_stop=True)
+        for _ in range(1200):
+            clock.sleep(0.1)
+            yield bytes(2**17)
+
+    monkeypatch.setattr("rs3gw.backup.services.Writer.body", endless_file)
+    schedule(folder)
+    assert work().state == "stopped" and not list(folder.iterdir())
+    with unused_bodies.try_collector_lock() as has_lock:
+        assert has_lock
+
+
+@pytest.mark.long
+def test_interrupted_backup_is_cleaned_up_and_made_again(folder):
+    schedule(folder)
+    first = Path(work().last_file)
+    first.rename(f"{first}.partial")
+    [(name, report)] = REPORTS.read_all().items()
+    write_register(REPORTS, name, replace(report, state=BackupState.WRITING, attempts=1))
+    assert [Path(work().last_file)] == list(folder.iterdir())
+
+
+def test_index_backup_restores_objects_that_were_changed_after_it(folder):
+    before = put_many(3) | {"small": put("small", b"x"), "big": put("big", os.urandom(2**20))}
+    schedule(folder, contents="index")
+    made = work()
+    assert made.last_size_bytes < 2**19
+    put("k0"), delete("k1"), put("later")
+    collect()
+
+    assert "cannot be read" not in command(folder, "restore", made.last_file, "--replace")
+    assert read_all(before) == before and entry("later") is None
+    assert unknown_report.report().files == 2
+
+
+@pytest.mark.parametrize("cause", ["full disk", "no schedule"])
+def test_held_files_are_released(folder, monkeypatch, cause):
+    put("cat")
+    path = blobs.file_path(entry("cat").sha256)
+    schedule(folder, contents="index")
+    work()
+    delete("cat")
+    if cause == "full disk":
+        monkeypatch.setattr(disk_reserve, "reserve_bytes", lambda total_bytes: total_bytes)
+    else:
+        scheduling.remove("default", author="")
+        tasks.back_up()
+    collect()
+    assert not path.exists()
+
+
+def test_index_restore_needs_the_disks_and_names_what_they_lack(folder, settings):
+    before = put_many(2)
+    command(folder, "create", folder, "--with-index")
+    delete("k0"), collect(), delete("k1"), collect(sweeps=1)
+    disks, settings.RS3GW_BODY_DIRS = settings.RS3GW_BODY_DIRS, []
+    disk_list.update(lambda _: [])
+    with pytest.raises(CommandError, match=f"RS3GW_BODY_DIRS={disks[0]}"):
+        command(folder, "restore", folder, "--replace")
+    settings.RS3GW_BODY_DIRS = disks
+    said = command(folder, "restore", folder, "--replace")
+    assert "photos/k0" in said and "photos/k1" not in said
+    assert read_all(["k1"])["k1"] == before["k1"]
+
+
+@pytest.mark.parametrize("has_disks", [True, False])
+def test_garbage_from_before_the_backup_is_not_unknown(folder, has_disks):
+    put_many(2)
+    path = blobs.file_path(entry("k0").sha256)
+    delete("k0")
+    assert "1 bodies" in command(folder, "create", folder, "--with-bodies")
+    if not has_disks:
+        path.unlink()
+    command(folder, "restore", folder, "--replace")
+    assert unknown_report.report().files == 0
+
+
+def test_restore_brings_back_the_generated_key_and_the_grant(folder, settings):
+    data_dir, key = settings.RS3GW_DATA_DIR, settings.SECRET_KEY
+    settings.RS3GW_CLUSTER_SECRET = secret = "c" * 64
+    sealed, region = join_grant.seal(secret, key), settings.RS3GW_REGION
+    grant = join_grant.Grant(region=region, cluster_id="c", sealed_secret=sealed, seed_nodes=())
+    join_grant.save(data_dir, grant)
+    try:
+        command(folder, "create", folder)
+        (data_dir / join_grant.FILE_NAME).unlink(), identity.path().unlink()
+        settings.SECRET_KEY, settings.RS3GW_CLUSTER_SECRET = "t" * 64, ""
+        settings.RS3GW_AWAITS_KEY = True
+        command(folder, "restore", folder)
+        assert join_grant.load(data_dir).secret(generated_key.read(data_dir)) == secret
+        assert generated_key.read(data_dir) == key
+    finally:
+        for name in (join_grant.FILE_NAME, generated_key.FILE_NAME):
+            (data_dir / name).unlink(missing_ok=True)
+
+
+@pytest.mark.long
+def test_backup_goes_to_s3_and_is_restored_from_there(folder, server, settings, monkeypatch):
+    client, bucket = client_of(server.url), f"vault-{os.urandom(4).hex()}"
+    place = f"s3://{bucket}/site a"
+    far = {"endpoint": server.url, "access_key": ACCESS_KEY, "secret_key": SECRET_KEY}
+    settings.RS3GW_LOCAL_TARGETS = []
+    with pytest.raises(BackupError, match="RS3GW_LOCAL_TARGETS"):
+        schedule(place, **far)
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    with pytest.raises(BackupError, match="Create the bucket"):
+        schedule(place, **far)
+    client.create_bucket(Bucket=bucket)
+    schedule(place, keep=1, **far)
+    work()
+    before = {"cat": put("cat", os.urandom(9 * 2**20))}
+    file = back_up().last_file
+    delete("cat"), collect()
+
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
+    there = "--endpoint", server.url, "--access-key", ACCESS_KEY
+    listed = json.loads(command(folder, "list", place, "--json", *there))
+    assert [one["file"] for one in listed["backups"]] == [file]
+    command(folder, "restore", file, "--replace", *there)
+    assert read_all(before) == before
+    assert not client.list_multipart_uploads(Bucket=bucket).get("Uploads")
+
+
+def test_unusable_schedule_is_refused_with_advice(folder, settings, monkeypatch):
+    for destination, fields, advice in (
+        ("backups", {}, "full path"),
+        (folder / "not" / "mounted", {}, "install -d"),
+        (settings.RS3GW_DATA_DIR / "backups", {}, "outside it"),
+        (folder, {"keep": 0}, "Keep 1"),
+        (folder, {"key": "short"}, "openssl"),
+        ("s3://vault", {}, "endpoint's address"),
+    ):
+        with pytest.raises(Rs3gwError, match=advice):
+            schedule(destination, **fields)
+    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["old"])
+    with pytest.raises(BackupError, match="Upgrade old"):
+        schedule(folder)
+    assert not SCHEDULES.read_all()
+
+
+def test_generated_key_is_shown_once_and_opens_the_backup(folder, client):
+    client.force_login(get_user_model().objects.create_superuser("ann"))
+
+    def save(**fields):
+        return client.post("/api/backups/schedule", fields, "application/json").json()
+
+    key = save(destination=str(folder), interval_seconds="6h")["generated_key"]
+    changed = save(keep=3)
+    assert not changed["generated_key"] and changed["schedules"][0]["interval_seconds"] == 21_600
+    (folder.parent / "key").write_text(key)
+    assert "is intact" in command(folder, "verify", work().last_file)
+    pages = "/api/backups", "/api/config/", reverse("admin:backups")
+    for text in (*(client.get(one).text for one in pages), str(list(AuditEntry.objects.values()))):
+        assert str(folder) in text and key not in text
+
+
+def test_admin_creates_starts_and_removes_a_schedule(folder, client):
+    client.force_login(get_user_model().objects.create_superuser("ann"))
+    url = reverse("admin:backup-schedule")
+    fields = client.get(url).context["form"].initial | {"destination": str(folder)}
+    assert "Keep the backup key" in client.post(url, fields).text
+    assert "has this name already" in client.post(url, fields).text
+    work()
+    client.post(reverse("admin:backup-now"), {"backup": "default/"})
+    assert status().state == "waiting"
+    client.post(reverse("admin:backup-remove", args=["default"]))
+    assert not node_backups.statuses() and list(folder.iterdir())
+
+
+def test_configuration_file_needs_a_key_and_exports_none(folder):
+    fields = {"destination": str(folder), "contents": "index", "interval_seconds": "1h"}
+    with pytest.raises(Rs3gwError, match="key_from_env"):
+        config.plan({"backups": {"hourly": fields}})
+    wanted = {"backups": {"hourly": fields | {"key_from_env": "K"}}}
+    config.apply(config.plan(wanted), secret_of={"K": KEY}.get, author="")
+    assert not config.plan(wanted).changes and not config.plan(config.export()).changes
+    assert "is intact" in command(folder, "verify", work().last_file)
+
+
+def test_schedule_outlasts_a_new_secret_key(folder, settings):
+    settings.RS3GW_CLUSTER_SECRET = ""
+    schedule(folder)
+    settings.SECRET_KEY, settings.SECRET_KEY_FALLBACKS = "n" * 64, [settings.SECRET_KEY]
+    secret_key_change.reseal(lambda *_: None)
+    settings.SECRET_KEY_FALLBACKS = []
+    assert work().state == "done"
+
+
+def test_backup_works_with_the_locks_of_nfs(folder, monkeypatch):
+    # NFS turns `flock` into a lock on all bytes, which needs the matching access to the file.
+    monkeypatch.setattr(fcntl, "flock", fcntl.lockf)
+    assert "Created" in command(folder, "create", folder, "--with-bodies")
