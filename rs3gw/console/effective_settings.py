@@ -128,7 +128,7 @@ def parse_manual(document: str) -> Iterator[tuple[str, tuple[str, str]]]:
     for line in document.splitlines():
         if heading := _HEADING.fullmatch(line):
             section = heading[1]
-        cells = line.strip("|").split(" | ")
+        cells = line.strip("|").split("| ")
         if line.startswith("| `") and len(cells) > 1:
             text = _LINK.sub(r"\1", cells[-1].strip())
             yield from ((name, (section, text)) for name in _NAME.findall(cells[0]))

@@ -32,7 +32,7 @@ def test_settings_page_hides_secrets(console, bucket):
 def test_passwords_in_urls_are_masked():
     assert redact_url("postgres://u:p@db:5432/x?password=q") == "postgres://db:5432/x"
     assert "p/w" not in redact_url("redis://u:p/w@db:6379/0")
-    found = dict(parse_manual("## A\n| `RS3GW_X` | `1` | See [b](c.md), `d`. |"))
+    found = dict(parse_manual("## A\n| `RS3GW_X` | `1` | | See [b](c.md), `d`. |"))
     assert found == {"RS3GW_X": ("A", "See b, `d`.")}
     os.environ["RS3GW_TEST_URL"] = "x"
     try:
