@@ -24,6 +24,7 @@ from rs3gw.s3.models import AccessKey
 from rs3gw.server import (
     database_checks,
     migrating,
+    minio_root_key,
     secret_key_change,
     token_startup,
     unconfirmed_start,
@@ -46,6 +47,7 @@ class FirstStart:
         admin_user: "" if no admin was created.
         admin_password: "" unless it was generated.
         access_key: "" if no key was created.
+        is_from_minio: Whether the key is MINIO_ROOT_USER with MINIO_ROOT_PASSWORD.
         keys_of_region: For a node that joins others: a message that names their access keys.
     """
 
@@ -54,6 +56,7 @@ class FirstStart:
     admin_password: str = ""
     access_key: str = ""
     secret_key: str = ""
+    is_from_minio: bool = False
     keys_of_region: str = ""
 
 
@@ -69,6 +72,7 @@ def prepare() -> FirstStart:
     if token_startup.must_join():
         raise token_startup.NotJoined
     _refuse_accidental_standalone()
+    minio_user, minio_password = _key_from_minio()
     settings.RS3GW_DATA_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
     database_checks.check()
     migrating.ensure_tables()
@@ -79,15 +83,27 @@ def prepare() -> FirstStart:
     created = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
     if _has_access_key():
         _warn_of_changed_secret()
+        _note_ignored_minio_key()
         return created
     if keys_of_region := _region_keys_message():
         return replace(created, keys_of_region=keys_of_region)
     key, secret = access_keys.create_access_key(
         name="first",
-        access_key_id=settings.RS3GW_INIT_ACCESS_KEY or None,
-        secret_key=settings.RS3GW_INIT_SECRET_KEY or None,
+        access_key_id=settings.RS3GW_INIT_ACCESS_KEY or minio_user or None,
+        secret_key=settings.RS3GW_INIT_SECRET_KEY or minio_password or None,
     )
-    return replace(created, access_key=key.access_key_id, secret_key=secret)
+    if minio_password == "minioadmin":  # noqa: S105
+        logger.warning("everybody knows the secret minioadmin: replace this key before production")
+    return replace(
+        created, access_key=key.access_key_id, secret_key=secret, is_from_minio=bool(minio_user)
+    )
+
+
+def _key_from_minio() -> tuple[str, str]:
+    """Return MinIO's root user and password, but only for a new node that is given no other key."""
+    is_new = not identity.path().exists() and not join_grant.exists(settings.RS3GW_DATA_DIR)
+    has_own = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
+    return minio_root_key.read() if is_new and not has_own else ("", "")
 
 
 def _refuse_accidental_standalone() -> None:
@@ -160,6 +176,17 @@ def _warn_of_changed_secret() -> None:
                 "the access key %s keeps its original secret: RS3GW_INIT_SECRET_KEY only applies "
                 "to a new key. Replace the key under Access keys in the admin",
                 name,
+            )
+
+
+def _note_ignored_minio_key() -> None:
+    with contextlib.suppress(SettingError, SealError):
+        name, secret = minio_root_key.read()
+        key = AccessKey.objects.filter(access_key_id=name).first()
+        if name and (key is None or access_keys.decrypt_secret(key) != secret):
+            logger.info(
+                "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD only apply to a new node. Change keys "
+                "under Access keys in the admin"
             )
 
 

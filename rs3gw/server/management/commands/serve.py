@@ -87,7 +87,12 @@ class Command(BaseCommand):
             scheme = "https" if settings.RS3GW_TLS_CERT else "http"
             self.stdout.write(f"admin {scheme}://{settings.RS3GW_BIND_ADDR}/admin/")
             self.stdout.write(f"user {made.admin_user} password {made.admin_password}")
-        if made.access_key and not settings.RS3GW_INIT_SECRET_KEY:
+        if made.is_from_minio:
+            self.stdout.write(f"access key {made.access_key} with MINIO_ROOT_PASSWORD as secret")
+            self.stdout.write(
+                f"data in {settings.RS3GW_DATA_DIR}: a container needs its volume there"
+            )
+        elif made.access_key and not settings.RS3GW_INIT_SECRET_KEY:
             self.stdout.write(f"access key {made.access_key} secret {made.secret_key}")
         elif made.access_key and not settings.RS3GW_INIT_ACCESS_KEY:
             self.stdout.write(f"access key {made.access_key} with RS3GW_INIT_SECRET_KEY as secret")

@@ -1,0 +1,86 @@
+"""A node starts with the command and the variables of a compose file for MinIO."""
+
+import os
+from unittest import mock
+
+import pytest
+
+from rs3gw.common import identity
+from rs3gw.common.errors import SettingError
+from rs3gw.s3.models import AccessKey
+from rs3gw.server import first_start, minio_command, minio_root_key
+
+
+@pytest.fixture(autouse=True)
+def variables(tmp_path):
+    made = {"MINIO_ROOT_USER": "a-b", "MINIO_ROOT_PASSWORD": "minio123", "HOME": str(tmp_path)}
+    with mock.patch.dict(os.environ, made):
+        os.environ.pop("RS3GW_REGION", None)
+        yield os.environ
+
+
+@pytest.fixture
+def new_node(db, settings):
+    settings.RS3GW_INIT_ACCESS_KEY = settings.RS3GW_INIT_SECRET_KEY = ""
+    AccessKey.objects.all().delete()
+    identity.path().unlink(missing_ok=True)
+    identity.load.cache_clear()
+
+
+def test_only_a_new_node_takes_the_root_user(new_node, variables):
+    made = first_start.prepare()
+    assert (made.access_key, made.secret_key) == ("a-b", "minio123")
+    for name in ("x", "another"):
+        variables["MINIO_ROOT_USER"] = name
+        assert not first_start.prepare().access_key
+    AccessKey.objects.all().delete()
+    assert first_start.prepare().access_key != "another"
+
+
+def test_own_setting_wins_and_is_not_mixed(new_node, settings):
+    settings.RS3GW_INIT_ACCESS_KEY = "OURS"
+    made = first_start.prepare()
+    assert made.access_key == "OURS" and made.secret_key != "minio123"
+
+
+def test_unusable_password_leaves_the_node_new(new_node, variables, tmp_path, monkeypatch):
+    variables["MINIO_ROOT_PASSWORD"] = "short"
+    with pytest.raises(SettingError, match=r"MINIO_ROOT_PASSWORD.*8 to"):
+        first_start.prepare()
+    monkeypatch.setattr(minio_root_key, "SECRETS", tmp_path)
+    (tmp_path / "password").write_text("from a file\n")
+    variables["MINIO_ROOT_PASSWORD_FILE"] = "password"
+    assert first_start.prepare().secret_key == "from a file"
+
+
+def test_command_and_variables_become_settings(variables, tmp_path, capsys):
+    data = tmp_path / "volume"
+    for name in ("photos", "lost+found"):
+        (data / name).mkdir(parents=True)
+    variables.update(MINIO_DEFAULT_BUCKETS="web:public", MINIO_REGION="eu-1", MINIO_BROWSER="on")
+    words = ["minio", "server", "--address", ":9100", str(data), "--console-address=:9001"]
+
+    assert minio_command.translate(words) == ["serve", "--init", "--worker"]
+
+    found = [variables[f"RS3GW_{n}"] for n in ("DATA_DIR", "BIND_ADDR", "REGION", "INIT_BUCKETS")]
+    assert found == [str(data), "0.0.0.0:9100", "eu-1", "web,photos"]
+    notes = capsys.readouterr().err
+    assert all(text in notes for text in ("/admin/", "start private", "MINIO_BROWSER"))
+
+
+@pytest.mark.parametrize(
+    ("words", "advice"),
+    [
+        ("", "Name a folder"),
+        ("old", "holds MinIO's data"),
+        ("disk{1...4}", "list the disks"),
+        ("http://minio{1...4}/data", "nodes join"),
+        ("new --certs-dir certs", "RS3GW_TLS_CERT=certs/public.crt"),
+        ("/dev/null", "cannot write"),
+    ],
+)
+def test_what_cannot_work_is_refused_with_advice(tmp_path, monkeypatch, words, advice):
+    (tmp_path / "old" / ".minio.sys").mkdir(parents=True)
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(SystemExit, match=advice):
+        minio_command.translate(["server", *words.split()])
