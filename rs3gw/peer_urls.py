@@ -3,6 +3,7 @@
 from django.urls import include, path
 
 from cluster.peer.serving import routes
+from rs3gw.alerts import mirror_channels
 from rs3gw.monitoring import task_list
 from rs3gw.notifications import queue_sync
 from rs3gw.s3.sts import issued_sessions
@@ -19,6 +20,7 @@ urlpatterns = [
                 queue_sync.handle_queue_request,
                 members.serve_report,
                 issued_sessions.serve_sessions,
+                mirror_channels.handle_offer,
             )
         ),
     ),

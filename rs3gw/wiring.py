@@ -278,6 +278,7 @@ def _define_registers() -> None:
         alert_registers.RULES,
         alert_registers.CHANNELS,
         alert_registers.STATES,
+        alert_registers.PARTNERS,
         backup_registers.SCHEDULES,
         backup_registers.ORDERS,
         backup_registers.REPORTS,

@@ -8,16 +8,18 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.alerts import alert_registers, mail, selectors, webhook
+from rs3gw.alerts import channel_list, mail, webhook
 from rs3gw.alerts.core import alert_message
 from rs3gw.alerts.core.alert_message import RETRY_PERIOD_SECONDS
 from rs3gw.alerts.core.alert_rules import Rule
+from rs3gw.alerts.core.channel_choice import Channel
 from rs3gw.alerts.core.decisions import Transition
-from rs3gw.alerts.errors import PartlyDelivered
-from rs3gw.alerts.models import AlertChannel, AlertMessage, ChannelKind, MessageState
+from rs3gw.alerts.errors import ChannelError, PartlyDelivered
+from rs3gw.alerts.models import AlertMessage, ChannelKind, MessageState
 from rs3gw.alerts.selectors import SHOWN_SECONDS
 from rs3gw.common import clock, identity
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
 
@@ -38,7 +40,7 @@ def _origin_fields(now: float) -> dict[str, str]:
     }
 
 
-def enqueue(rule: Rule, step: Transition, listeners: Sequence[AlertChannel], now: float) -> None:
+def enqueue(rule: Rule, step: Transition, listeners: Sequence[Channel], now: float) -> None:
     """Store a message for each channel; one that is stored already is not repeated."""
     old = AlertMessage.objects.filter(created_at__lt=now - SHOWN_SECONDS)
     old.exclude(state=MessageState.WAITING).delete()
@@ -50,21 +52,21 @@ def enqueue(rule: Rule, step: Transition, listeners: Sequence[AlertChannel], now
         )
 
 
-def send_pending(now: float) -> None:
-    """Send waiting messages. When a channel fails, its later messages wait with it."""
+def send_pending(now: float, *, is_borrowed: bool = False) -> None:
+    """Send what waits for own or for borrowed channels. After a failure, later messages wait."""
     if not _any_pending():
         return
     waiting = AlertMessage.objects.filter(state=MessageState.WAITING)
-    channels = [channel for channel in selectors.channels() if channel.is_enabled]
+    channels = [channel for channel in channel_list.all_channels() if channel.is_enabled]
     waiting.exclude(channel__in=[channel.name for channel in channels]).delete()
-    for channel in channels:
+    for channel in (one for one in channels if bool(one.region) == is_borrowed):
         _expire_messages(channel, now)
         for message in waiting.filter(channel=channel.name).order_by("pk")[:BATCH_SIZE_MAX]:
             if message.next_attempt_at > now or not _send(channel, message):
                 break
 
 
-def _expire_messages(channel: AlertChannel, now: float) -> None:
+def _expire_messages(channel: Channel, now: float) -> None:
     """Stop retrying messages older than a day, and the oldest when too many wait."""
     waiting = AlertMessage.objects.filter(state=MessageState.WAITING, channel=channel.name)
     too_many = waiting.order_by("-pk").values_list("pk", flat=True)[PENDING_MAX:][:1]
@@ -74,7 +76,7 @@ def _expire_messages(channel: AlertChannel, now: float) -> None:
         waiting.filter(pk__lte=last).update(**given_up)
 
 
-def _send(channel: AlertChannel, message: AlertMessage) -> bool:
+def _send(channel: Channel, message: AlertMessage) -> bool:
     message.attempts += 1
     try:
         deliver(channel, message.document, message.message_id)
@@ -94,18 +96,22 @@ def _send(channel: AlertChannel, message: AlertMessage) -> bool:
     return message.state == MessageState.SENT
 
 
-def deliver(channel: AlertChannel, document: Mapping[str, Any], message_id: str) -> None:
+def deliver(channel: Channel, document: Mapping[str, Any], message_id: str) -> None:
     """Send a document to a channel now; raises `ChannelError` when it was not accepted."""
+    stored = channel.secrets
+    # Another region's mail never goes through this region's server.
+    if channel.problem or (channel.region and not stored):
+        raise ChannelError(channel.problem or mail.NO_SERVER_MESSAGE)
     if channel.kind == ChannelKind.MAIL:
+        server = MailServer(**stored["server"]) if "server" in stored else None
         headers = {"X-Rs3gw-Alert": message_id}
-        mail.send(channel.place.split(", "), document["text"], _mail_text(document), headers)
+        mail.send(channel.recipients, document["text"], _mail_text(document), headers, server)
     else:
-        stored = alert_registers.webhook_secrets(channel)
         body = json.dumps({"id": message_id, **document}, ensure_ascii=False).encode()
         webhook.post(stored["url"], stored["secret"], body)
 
 
-def send_test(channel: AlertChannel) -> None:
+def send_test(channel: Channel) -> None:
     """Send a test to a channel now; raises `ChannelError` when it was not accepted."""
     now, message_id = clock.now(), secrets.token_hex(alert_message.ID_DIGITS // 2)
     text = f"Test: {identity.load().node_id} reaches this channel"

@@ -2,7 +2,10 @@
 
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, NotRequired, TypedDict
+
+from django.conf import settings
 
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
@@ -60,6 +63,28 @@ class StateValue(TypedDict):
     ended_at: float
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Partner:
+    """What the other region of a mirror has said about its alerts.
+
+    Attributes:
+        sealed: The channels that it lends to this region.
+        has_recipient: Whether its alerts reach anyone.
+        turned_off: Those of its channels that this region has chosen not to call.
+    """
+
+    mirror_id: str
+    sealed: str = ""
+    has_recipient: bool = False
+    turned_off: tuple[str, ...] = ()
+
+
+def unseal(sealed: str) -> str:
+    """Decrypt a register's secret, which may be from before this node had a cluster secret."""
+    keys = [key for key in (settings.RS3GW_CLUSTER_SECRET, *secretbox.node_secrets()) if key]
+    return secretbox.unseal_with_any(keys, sealed, purpose=PURPOSE).decode()
+
+
 def apply_rule(name: str, value: registers.Value) -> None:
     if value is None:
         AlertRule.objects.filter(name=name).delete()
@@ -95,7 +120,7 @@ def put_rule(rule: Rule, author: str) -> None:
 
 
 def put_channel(
-    name: str, fields: Mapping[str, object], secrets: Mapping[str, str], author: str
+    name: str, fields: Mapping[str, object], secrets: Mapping[str, object], author: str
 ) -> None:
     """Replicate `kind`, `place` and `is_enabled` of a channel; its secrets are encrypted."""
     sealed = secretbox.seal_for_cluster(json.dumps(secrets).encode(), purpose=PURPOSE)
@@ -111,7 +136,7 @@ def put_alert_state(state: AlertState) -> None:
 
 
 def webhook_secrets(channel: AlertChannel) -> Mapping[str, Any]:
-    """Return `url` and `secret` of a webhook; empty for other channels."""
+    """Return `url` and `secret` of a webhook, or the `server` of an adopted mail channel."""
     secrets: Mapping[str, Any] = json.loads(secretbox.unseal(channel.sealed, purpose=PURPOSE))
     return secrets
 
@@ -120,3 +145,4 @@ MAIL_SERVERS = registers.Kind(MAIL_SCOPE, MailValue)
 RULES = registers.Kind(RULE_SCOPE, AlertRuleValue, apply=apply_rule)
 CHANNELS = registers.Kind(CHANNEL_SCOPE, ChannelValue, apply=apply_channel)
 STATES = registers.Kind(ALERT_STATE_SCOPE, StateValue, apply=apply_alert_state)
+PARTNERS = registers.Kind("alert_partner", Partner)

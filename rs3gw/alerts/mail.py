@@ -21,7 +21,7 @@ from cluster import conf
 from cluster import selectors as cluster
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.regions import address_checks
-from rs3gw.alerts.alert_registers import MAIL_SCOPE, MAIL_SERVERS, PURPOSE
+from rs3gw.alerts.alert_registers import MAIL_SCOPE, MAIL_SERVERS, PURPOSE, unseal
 from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered
 from rs3gw.alerts.mail_backend import SomeRecipientsRefused
 from rs3gw.common import identity, node_confirmation
@@ -29,6 +29,7 @@ from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.people import current_login
 
 # No node can have this name.
 REGION_REGISTER = "of the region"
@@ -60,6 +61,7 @@ def admin_url() -> str:
 
 def save(fields: Mapping[str, Any], *, author: str) -> None:
     """Save the mail server for all nodes; with `test_to`, only if it accepts a mail."""
+    require_right_to_change()
     server = MailServer(
         **{name: fields[name] for name in ("sender", "host", "user", "password")},
         port=fields["port"] or PORTS[fields["security"]],
@@ -79,18 +81,22 @@ def save(fields: Mapping[str, Any], *, author: str) -> None:
     url = fields["admin_url"] and f"{fields['admin_url'].rstrip('/').removesuffix('/admin')}/admin/"
     if fields["test_to"]:
         text = f"Test: {identity.load().node_id} can send mail"
-        _send(
-            _require_allowed_address(server),
-            [fields["test_to"]],
-            text,
-            f"{text}.\n{url or admin_url()}\n",
-            {},
-        )
+        send([fields["test_to"]], text, f"{text}.\n{url or admin_url()}\n", {}, server)
+    store(server, url, author=author)
+
+
+def require_right_to_change() -> None:
+    if is_configured():
+        current_login.require_own_person("change the mail server")
+
+
+def store(server: MailServer, url: str, *, author: str) -> None:
     value = {**_to_register_value(server), "admin_url": url}
     put_register(scope=MAIL_SCOPE, name=REGION_REGISTER, value=value, author=author)
 
 
 def remove(*, author: str) -> None:
+    require_right_to_change()
     delete_register(scope=MAIL_SCOPE, name=REGION_REGISTER, author=author)
 
 
@@ -106,25 +112,35 @@ def share_local_smtp_server() -> None:
         delete_register(scope=MAIL_SCOPE, name=name)
 
 
-def send(to: Sequence[str], subject: str, body: str, headers: dict[str, str]) -> None:
-    """Send a mail now; raises `ChannelError` when it was not accepted."""
-    stored, server = MAIL_SERVERS.read_all(), settings.RS3GW_MAIL
+def current_server() -> MailServer:
+    """Return the server that this node uses; raises `ChannelError` if there is none."""
+    stored = MAIL_SERVERS.read_all()
+    configured: MailServer = settings.RS3GW_MAIL
     if REGION_REGISTER in stored:
-        server = _require_allowed_address(_from_register_value(stored[REGION_REGISTER]))
-    elif not server.host:
-        if not stored:
-            raise ChannelError(NO_SERVER_MESSAGE)
-        server = _from_register_value([*stored.values()][-1])
-    _send(server, to, subject, body, headers)
+        return _from_register_value(stored[REGION_REGISTER])
+    if configured.host:
+        return configured
+    if not stored:
+        raise ChannelError(NO_SERVER_MESSAGE)
+    return _from_register_value([*stored.values()][-1])
 
 
-def _send(
-    server: MailServer, to: Sequence[str], subject: str, body: str, headers: dict[str, str]
+def send(
+    to: Sequence[str],
+    subject: str,
+    body: str,
+    headers: dict[str, str],
+    server: MailServer | None = None,
 ) -> None:
+    """Send a mail now, by default through the region's server; raises `ChannelError`."""
+    # Only the settings of a node may name any address.
+    is_from_settings = server is None and not saved_settings()
+    server = server or current_server()
     if not node_confirmation.is_confirmed():
         raise ChannelError(node_confirmation.NOTHING_SENT)
     connection = get_connection(
         host=server.host,
+        addresses=[] if is_from_settings else _allowed_addresses(server),
         port=server.port,
         username=server.user,
         password=server.password,
@@ -134,10 +150,17 @@ def _send(
     )
     subject = " ".join(f"[{settings.RS3GW_REGION}] {subject}".split())[:SUBJECT_CHARS_MAX]
     headers = {**headers, "Auto-Submitted": "auto-generated"}
+    message = EmailMessage(subject, body, server.sender, to, headers=headers, connection=connection)
     try:
-        EmailMessage(
-            subject, body, server.sender, to, headers=headers, connection=connection
-        ).send()
+        _submit(message, server)
+    finally:
+        connection.fail_silently = True
+        connection.close()
+
+
+def _submit(message: EmailMessage, server: MailServer) -> None:
+    try:
+        message.send()
     except SMTPAuthenticationError:
         raise ChannelError(f"{server.host} refuses the user or the password.") from None
     except SomeRecipientsRefused as error:
@@ -158,15 +181,12 @@ def _send(
         ) from None
     except UnicodeError:
         raise ChannelError("The user and the password for mail must be ASCII text.") from None
-    except (SMTPException, OSError) as error:
+    except (SMTPException, OSError, ValueError) as error:
         reason = failure_reason(error)
         raise ChannelError(
             f"{server.host}:{server.port} did not accept the mail: {reason}. Check the server, "
             "its port and the encryption."
         ) from None
-    finally:
-        connection.fail_silently = True
-        connection.close()
 
 
 def _refused_recipients_text(server: MailServer, error: SMTPRecipientsRefused) -> str:
@@ -180,12 +200,11 @@ def _format_smtp_reply(code: int, text: str | bytes) -> str:
     return f"{code} {printable(text)}".strip() if code > 0 else "something that is not SMTP"
 
 
-def _require_allowed_address(server: MailServer) -> MailServer:
+def _allowed_addresses(server: MailServer) -> list[str]:
     try:
-        address_checks.resolve_and_check_host(server.host, server.port, called=server.host)
+        return address_checks.resolve_and_check_host(server.host, server.port, called=server.host)
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
-    return server
 
 
 def _to_register_value(server: MailServer) -> dict[str, Any]:
@@ -195,8 +214,5 @@ def _to_register_value(server: MailServer) -> dict[str, Any]:
 
 
 def _from_register_value(value: Mapping[str, Any]) -> MailServer:
-    # This node may have saved it before it had a cluster secret.
-    keys = [key for key in (settings.RS3GW_CLUSTER_SECRET, *secretbox.node_secrets()) if key]
-    password = secretbox.unseal_with_any(keys, value["sealed"], purpose=PURPOSE).decode()
     fields = {name: value[name] for name in MailServer.__dataclass_fields__.keys() & value.keys()}
-    return MailServer(**fields, password=password)
+    return MailServer(**fields, password=unseal(value["sealed"]))

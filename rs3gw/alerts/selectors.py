@@ -7,9 +7,10 @@ from datetime import datetime, timedelta
 from django.db.models import Max
 
 from replication.log.status import link_samples
-from rs3gw.alerts import mail, measuring
+from rs3gw.alerts import channel_list, measuring
 from rs3gw.alerts.core.alert_message import alert_text
 from rs3gw.alerts.core.alert_rules import DEFAULTS, TONES, Rule, make_rule
+from rs3gw.alerts.core.channel_choice import Channel
 from rs3gw.alerts.core.decisions import AlertState
 from rs3gw.alerts.core.firing_periods import firing_episodes
 from rs3gw.alerts.core.measures import MEASURES, format_value
@@ -110,7 +111,7 @@ class RuleState:
 class ChannelState:
     """A channel, and whether this node can use it."""
 
-    channel: AlertChannel
+    channel: Channel
     sent_at: datetime | None
     waiting: int
     given_up: int
@@ -121,6 +122,8 @@ class ChannelState:
         """Return the state's label and tone."""
         if not self.channel.is_enabled:
             return "Off", "off"
+        if self.channel.same_as:
+            return f"Same as {self.channel.same_as}", "off"
         if self.error:
             return "Fails", "bad"
         return ("Works", "ok") if self.sent_at else ("Not used yet", "off")
@@ -239,33 +242,29 @@ def simulate_firing_periods(rule: Rule) -> list[Period]:
     return sorted(periods, key=lambda period: period.since, reverse=True)
 
 
-def channels_for_rule(rule: Rule, known: Sequence[AlertChannel]) -> list[AlertChannel]:
-    return [
-        channel
-        for channel in known
-        if channel.is_enabled and (not rule.channels or channel.name in rule.channels)
-    ]
-
-
 def channel_states() -> list[ChannelState]:
     recent = AlertMessage.objects.filter(created_at__gt=clock.now() - SHOWN_SECONDS)
     rows = list(recent.defer("document").order_by("pk"))
-    return [_channel_state(c, [row for row in rows if row.channel == c.name]) for c in channels()]
+    return [
+        _channel_state(c, [row for row in rows if row.channel == c.name])
+        for c in channel_list.all_channels()
+    ]
 
 
-def _channel_state(channel: AlertChannel, messages: Sequence[AlertMessage]) -> ChannelState:
+def _channel_state(channel: Channel, messages: Sequence[AlertMessage]) -> ChannelState:
     waiting = [row for row in messages if row.state == MessageState.WAITING]
     delivered = [row for row in messages if row.state == MessageState.SENT]
     sent = [row.settled_at for row in delivered]
     # A sent mail has an error if some of its recipients were refused.
     refusals = delivered[-1].last_error if delivered else ""
-    missing = mail.NO_SERVER_MESSAGE if channel.kind == "mail" and not mail.is_configured() else ""
     return ChannelState(
         channel=channel,
         sent_at=_to_datetime(max(sent)) if sent else None,
         waiting=len(waiting),
         given_up=sum(row.state == MessageState.GIVEN_UP for row in messages),
-        error=next((row.last_error for row in waiting if row.last_error), missing or refusals),
+        error=next(
+            (row.last_error for row in waiting if row.last_error), channel.problem or refusals
+        ),
     )
 
 

@@ -4,23 +4,24 @@ import secrets
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
-from urllib.parse import urlsplit
-
-from django.core.exceptions import ValidationError
-from django.core.validators import validate_email
 
 from replication.log.writes.register_writes import delete_register
-from rs3gw.alerts import alert_delivery, alert_registers, selectors
+from rs3gw.alerts import (
+    alert_delivery,
+    alert_registers,
+    channel_list,
+    mail,
+    mirror_channels,
+    selectors,
+)
+from rs3gw.alerts.channel_checks import CHANNELS_MAX, check_recipients, check_webhook
 from rs3gw.alerts.core.alert_rules import NAME_ERROR, NAME_PATTERN, Rule, validate_rule
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
 from rs3gw.common import clock
+from rs3gw.people import current_login
 
 RULES_MAX = 200
-CHANNELS_MAX = 20
-RECIPIENTS_MAX = 20
-URL_CHARS_MAX = 2000
-SECRET_BYTES_MIN = 16
 MUTE_SECONDS_MAX = 90 * 86_400
 MUTE_SECONDS_DEFAULT = 3600
 
@@ -28,6 +29,9 @@ MUTE_SECONDS_DEFAULT = 3600
 def save_rule(rule: Rule, *, author: str) -> Rule:
     """Create or change a rule; raises `AlertError` when it is invalid."""
     validate_rule(rule)
+    former = next((one for one in selectors.rules() if one.name == rule.name), None)
+    if former is not None and rule not in (former, replace(former, muted_until=0.0)):
+        current_login.require_own_person("change or mute alert rules")
     unknown = set(rule.channels) - {channel.name for channel in selectors.channels()}
     if unknown:
         raise AlertError(f"There is no channel {', '.join(sorted(unknown))}.", "channels")
@@ -42,6 +46,7 @@ def delete_rule(name: str, *, author: str) -> None:
     """Delete a rule; a built-in one is reset to its default."""
     selectors.get_rule(name)
     if AlertRule.objects.filter(name=name).exists():
+        current_login.require_own_person("delete alert rules")
         delete_register(scope=alert_registers.RULE_SCOPE, name=name, author=author)
 
 
@@ -74,12 +79,13 @@ def save_webhook(
 
     Returns the secret that was generated for it, else "".
     """
-    channel = _stored_channel(name, ChannelKind.WEBHOOK)
+    channel = channel_to_change(name, ChannelKind.WEBHOOK)
     stored = alert_registers.webhook_secrets(channel) if channel is not None else {}
     generated = "" if secret or stored else secrets.token_urlsafe(32)
     url, secret = url or stored.get("url", ""), secret or generated or stored["secret"]
-    fields = {"kind": "webhook", "place": _check_webhook(url, secret), "is_enabled": is_enabled}
+    fields = {"kind": "webhook", "place": check_webhook(url, secret), "is_enabled": is_enabled}
     alert_registers.put_channel(name, fields, {"url": url, "secret": secret}, author)
+    mirror_channels.exchange_all()
     return generated
 
 
@@ -87,14 +93,18 @@ def save_mail(
     name: str, *, recipients: Sequence[str] = (), is_enabled: bool = True, author: str
 ) -> None:
     """Create or change a list of mail addresses. Without `recipients` the stored ones stay."""
-    channel = _stored_channel(name, ChannelKind.MAIL)
-    place = _check_recipients(recipients or (channel.place.split(", ") if channel else []))
+    channel = channel_to_change(name, ChannelKind.MAIL)
+    place = check_recipients(recipients or (channel.place.split(", ") if channel else []))
     fields = {"kind": "mail", "place": place, "is_enabled": is_enabled}
-    alert_registers.put_channel(name, fields, {}, author)
+    # An adopted channel keeps the server that it came with while this region has none.
+    keeps_server = channel is not None and not mail.is_configured()
+    stored = channel_list.find(name).secrets if keeps_server else {}
+    alert_registers.put_channel(name, fields, stored, author)
+    mirror_channels.exchange_all()
 
 
-def _stored_channel(name: str, kind: ChannelKind) -> AlertChannel | None:
-    """Return the stored channel of a name, None for a new one."""
+def channel_to_change(name: str, kind: ChannelKind) -> AlertChannel | None:
+    """Return the stored channel of a name, None for a new one; raise if it cannot be saved."""
     if not NAME_PATTERN.fullmatch(name):
         raise AlertError(NAME_ERROR, "name")
     channel = AlertChannel.objects.filter(name=name).first()
@@ -102,42 +112,31 @@ def _stored_channel(name: str, kind: ChannelKind) -> AlertChannel | None:
         raise AlertError(f"There are {CHANNELS_MAX} channels already. Delete one first.")
     if channel is not None and channel.kind != kind:
         raise AlertError(f"{name} is a channel of another type. Choose another name.", "name")
+    if channel is not None:
+        current_login.require_own_person("change alert channels")
     return channel
 
 
-def _check_recipients(recipients: Sequence[str]) -> str:
-    if not 1 <= len(recipients) <= RECIPIENTS_MAX:
-        raise AlertError(f"Enter 1 to {RECIPIENTS_MAX} mail addresses.", "recipients")
-    for address in recipients:
-        try:
-            validate_email(address)
-        except ValidationError:
-            raise AlertError(f"{address!r} is not an e-mail address.", "recipients") from None
-    return ", ".join(recipients)
-
-
-def _check_webhook(url: str, secret: str) -> str:
-    """Return the part of a webhook's address that may be shown."""
-    try:
-        parts = urlsplit(url)
-        has_port = parts.port != 0
-    except ValueError:
-        has_port = False
-    is_plain = url.isascii() and url.isprintable() and " " not in url and len(url) <= URL_CHARS_MAX
-    if not (is_plain and has_port and parts.scheme in ("http", "https") and parts.hostname):
-        raise AlertError("Enter an address such as https://host/path, without spaces.", "url")
-    if parts.username is not None or parts.password is not None:
-        raise AlertError(
-            "The address may not contain a password. Messages are signed instead.", "url"
-        )
-    if len(secret.encode()) < SECRET_BYTES_MIN:
-        raise AlertError(f"The secret needs at least {SECRET_BYTES_MIN} bytes.", "secret")
-    return f"{parts.scheme}://{parts.netloc}"
+def set_channel_enabled(name: str, *, is_enabled: bool, author: str) -> None:
+    """Turn a channel on or off in this region, also a borrowed one."""
+    channel = channel_list.find(name)
+    if channel.region:
+        mirror_channels.set_enabled(channel, is_enabled=is_enabled, author=author)
+    else:
+        current_login.require_own_person("change alert channels")
+        fields = {"kind": channel.kind, "place": channel.place, "is_enabled": is_enabled}
+        stored = alert_registers.webhook_secrets(selectors.get_channel(name))
+        alert_registers.put_channel(name, fields, stored, author)
+    mirror_channels.exchange_all()
 
 
 def delete_channel(name: str, *, author: str) -> None:
     """Delete a channel, unless a rule notifies no other: it would notify all of them then."""
+    if "@" in name:
+        region = channel_list.find(name).region
+        raise AlertError(f"{name} belongs to {region}. Remove it there, or disable it here.")
     channel = selectors.get_channel(name)
+    current_login.require_own_person("remove alert channels")
     notifying = [rule for rule in selectors.rules() if name in rule.channels]
     only = [rule.name for rule in notifying if rule.channels == (name,)]
     if only:
@@ -148,7 +147,8 @@ def delete_channel(name: str, *, author: str) -> None:
         others = tuple(other for other in rule.channels if other != name)
         save_rule(replace(rule, channels=others), author=author)
     delete_register(scope=alert_registers.CHANNEL_SCOPE, name=channel.name, author=author)
+    mirror_channels.exchange_all()
 
 
 def test_channel(name: str) -> None:
-    alert_delivery.send_test(selectors.get_channel(name))
+    alert_delivery.send_test(channel_list.find(name))

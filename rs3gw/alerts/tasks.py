@@ -4,15 +4,27 @@ import logging
 from collections.abc import Mapping
 
 from cluster import selectors as cluster
-from rs3gw.alerts import alert_delivery, alert_registers, mail, measuring, selectors
+from replication.log.status import member_progress
+from replication.regions.agreed import mirror_terms
+from replication.regions.copying import job_scheduler
+from replication.regions.sync_status import region_watch
+from rs3gw.alerts import (
+    alert_delivery,
+    alert_registers,
+    channel_list,
+    mail,
+    measuring,
+    mirror_channels,
+    selectors,
+)
 from rs3gw.alerts.core.alert_rules import Rule
+from rs3gw.alerts.core.channel_choice import Channel, channels_for_rule
 from rs3gw.alerts.core.decisions import AlertState, EvaluationInput, Key, evaluate_rules
 from rs3gw.alerts.core.firing_periods import CLEAR_DELAY_SECONDS, GAP_SECONDS
-from rs3gw.alerts.models import AlertChannel
 from rs3gw.common import clock, identity
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import Every, background_task
-from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
+from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import Rs3gwError
@@ -23,8 +35,8 @@ _share_mail_server = cached_while_quiet(mail.share_local_smtp_server)
 
 
 @cached_while_quiet
-def _rules_channels_and_alerts() -> tuple[list[Rule], list[AlertChannel], list[AlertState]]:
-    return selectors.rules(), selectors.channels(), selectors.firing_states()
+def _rules_channels_and_alerts() -> tuple[list[Rule], list[Channel], list[AlertState]]:
+    return selectors.rules(), channel_list.all_channels(), selectors.firing_states()
 
 
 @background_task(
@@ -58,14 +70,13 @@ def _evaluate_last_values() -> None:
 def _evaluate(values: Mapping[Key, float]) -> None:
     now = clock.now()
     measuring.store_readings(values, now, _rules_channels_and_alerts()[0])
-    facts = _evaluation_input(values, now)
+    listeners = _channels_by_rule()
+    facts = _evaluation_input(values, {name for name in listeners if listeners[name]}, now)
     rules = {rule.name: rule for rule in facts.rules}
     for step in evaluate_rules(facts, now):
         if step.notification is not None:
             rule = rules[step.state.rule]
-            alert_delivery.enqueue(
-                rule, step, selectors.channels_for_rule(rule, selectors.channels()), now
-            )
+            alert_delivery.enqueue(rule, step, listeners.get(rule.name, []), now)
         try:
             alert_registers.put_alert_state(step.state)
         except Rs3gwError as error:
@@ -86,9 +97,39 @@ def _evaluate_if_measuring_hangs() -> None:
         _evaluate_last_values()
 
 
-def _evaluation_input(values: Mapping[Key, float], now: float) -> EvaluationInput:
+@background_task("rs3gw.alerts.tasks.send_borrowed", Every(15.0, "send-borrowed-alerts"))
+def send_borrowed(**_: object) -> NextRun:
+    """Send waiting alerts to the channels of a mirror's other region.
+
+    It is a task of its own, so that slow channels of that region delay no others.
+    """
+    alert_delivery.send_pending(clock.now(), is_borrowed=True)
+    return AGAIN if mirror_terms.active_mirrors() else IDLE
+
+
+@background_task("rs3gw.alerts.tasks.exchange_channels", Every(5.0, "exchange-alert-channels"))
+def exchange_channels(**_: object) -> NextRun:
+    """Fetch the alert channels of a mirror's other region, to report when that region is lost."""
+    is_assigned = job_scheduler.is_assigned_to_this_node("mirrors")
+    accepted = [one for one in mirror_terms.active_mirrors() if one.origin == one.region]
+    if is_assigned and member_progress.is_active_member() and not cluster.write_refusal_reason():
+        mirror_channels.settle_ended_mirrors()
+        for mirror in accepted:
+            mirror_channels.exchange(mirror)
+    return AGAIN if accepted else IDLE
+
+
+def _channels_by_rule() -> dict[str, list[Channel]]:
+    rules, channels, _ = _rules_channels_and_alerts()
+    lost = {name for name, contact in region_watch.contacts().items() if contact.is_lost}
+    return {rule.name: channels_for_rule(rule, channels, lost) for rule in rules}
+
+
+def _evaluation_input(
+    values: Mapping[Key, float], with_channels: set[str], now: float
+) -> EvaluationInput:
     """Return the input of `evaluate_rules`. History is read only for rules that may fire or end."""
-    rules, channels, firing = _rules_channels_and_alerts()
+    rules, _, firing = _rules_channels_and_alerts()
     own_id = identity.load().node_id
     names = {state.rule for state in firing}
     for (measure, _), value in values.items():
@@ -103,7 +144,7 @@ def _evaluation_input(values: Mapping[Key, float], now: float) -> EvaluationInpu
             own_id, is_needed=any(rule.measure_spec.is_of_region for rule in relevant)
         ),
         rules=rules,
-        with_channels={rule.name for rule in rules if selectors.channels_for_rule(rule, channels)},
+        with_channels=with_channels,
         spans=measuring.load_reading_history({rule.measure for rule in relevant}, since=since),
         states=firing,
     )

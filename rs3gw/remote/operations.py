@@ -396,6 +396,26 @@ OPERATIONS: Sequence[Operation] = (
         "alerts unmute", "POST", "/api/alerts/{name}/mute/", "Notify of a rule again.",
         fixed={"seconds": 0},
     ),
+    Operation(
+        "alerts add", "POST", "/api/alert-channels/",
+        "Test and add a channel: a webhook's URL, or mail addresses.",
+        needs="target",
+        takes="name smtp sender",
+        files="secret_file password_file",
+    ),
+    Operation(
+        "alerts channels", "GET", "/api/alert-channels/", "List who is notified.",
+        columns="name place is_enabled same_as sent_at error",
+    ),
+    Operation("alerts remove", "DELETE", "/api/alert-channels/{name}/", "Remove a channel."),
+    Operation(
+        "alerts disable", "PATCH", "/api/alert-channels/{name}/", "Stop calling a channel.",
+        fixed={"is_enabled": False},
+    ),
+    Operation(
+        "alerts enable", "PATCH", "/api/alert-channels/{name}/", "Call a channel again.",
+        fixed={"is_enabled": True},
+    ),
     Operation("alerts test", "POST", "/api/alert-channels/{name}/test/", "Test a channel."),
     Operation(
         "users", "GET", "/api/s3-users/", "List S3 accounts and users.",

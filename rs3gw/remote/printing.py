@@ -160,8 +160,17 @@ def _field(row: Any, path: str) -> Any:
 
 
 # The commands whose responses are not printed field by field.
+def new_channel(channel: Mapping[str, Any]) -> Iterator[str]:
+    yield f"Added the channel {channel['name']}. {channel['place']} accepted a test."
+    if channel["secret"]:
+        yield f"Its messages are signed with this secret, shown once: {channel['secret']}"
+    for region in channel["regions_without_recipient"]:
+        yield f"Alerts of {region} may reach nobody yet. Run `rs3gw alerts channels` there."
+
+
 BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "overview": overview,
+    "alerts add": new_channel,
     "trace": trace,
     "explain": explanation,
     "mirror": mirrors,

@@ -98,6 +98,10 @@ def channel_action(request: HttpRequest, action: str) -> HttpResponse:
         if action == "test":
             services.test_channel(name)
             messages.success(request, f"{name} accepted the test.")
+        elif action in ("on", "off"):
+            author = request.user.get_username()
+            services.set_channel_enabled(name, is_enabled=action == "on", author=author)
+            messages.success(request, f"Turned {name} {action} in this region.")
         elif action == "remove":
             services.delete_channel(name, author=request.user.get_username())
             messages.success(request, f"Removed {name}. It no longer gets alerts.")

@@ -131,6 +131,38 @@ class AlertChannelSerializer(serializers.Serializer[Any]):
     is_enabled = serializers.BooleanField(default=True)
 
 
+class NewAlertChannelSerializer(serializers.Serializer[Any]):
+    """A channel that is tested before it is saved."""
+
+    target = serializers.CharField(
+        write_only=True, help_text="The URL of a webhook, or mail addresses with commas."
+    )
+    name = serializers.CharField(required=False, help_text="Default: webhook or mail.")
+    secret = serializers.CharField(
+        required=False,
+        write_only=True,
+        trim_whitespace=False,
+        help_text="Signs the messages of a webhook. Default: a generated one.",
+    )
+    smtp = serializers.CharField(
+        required=False,
+        max_length=500,
+        help_text="Becomes the region's mail server, such as smtp+tls://user@host:587.",
+    )
+    password = serializers.CharField(
+        required=False, max_length=500, write_only=True, trim_whitespace=False
+    )
+    sender = serializers.EmailField(
+        required=False, help_text="Default: the user if it is an address, else RS3GW_MAIL_FROM."
+    )
+
+
+class AlertChannelSwitchSerializer(serializers.Serializer[Any]):
+    """Whether this region calls a channel."""
+
+    is_enabled = serializers.BooleanField()
+
+
 class AlertChannelStateSerializer(serializers.Serializer[Any]):
     """A channel, and whether the node that answers can use it."""
 
@@ -140,6 +172,12 @@ class AlertChannelStateSerializer(serializers.Serializer[Any]):
         source="channel.place", help_text="The host of a webhook, or mail addresses."
     )
     is_enabled = serializers.BooleanField(source="channel.is_enabled")
+    region = serializers.CharField(
+        source="channel.region", help_text='The mirror\'s region that it belongs to; "" for this.'
+    )
+    same_as = serializers.CharField(
+        source="channel.same_as", help_text="The channel of this region that is called instead."
+    )
     sent_at = serializers.DateTimeField(allow_null=True)
     waiting = serializers.IntegerField(help_text="Messages that were not delivered yet.")
     given_up = serializers.IntegerField(
@@ -152,6 +190,10 @@ class SavedAlertChannelSerializer(AlertChannelStateSerializer):
     """A channel, with the secret that was generated for it."""
 
     secret = serializers.CharField(help_text='Cannot be read again; "" if none was generated.')
+    regions_without_recipient = serializers.ListField(
+        child=serializers.CharField(),
+        help_text="This region and those of its mirrors, if no channel is known to work there.",
+    )
 
 
 class MailServerSerializer(serializers.Serializer[Any]):

@@ -6,16 +6,18 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from rs3gw.alerts import mail, selectors, services
+from rs3gw.alerts import mail, mirror_channels, new_channels, selectors, services
 from rs3gw.alerts.api.serializers import (
     AlertChannelSerializer,
     AlertChannelStateSerializer,
+    AlertChannelSwitchSerializer,
     AlertMuteSerializer,
     AlertPreviewSerializer,
     AlertRuleSerializer,
     AlertRuleStateSerializer,
     AlertsSerializer,
     MailServerSerializer,
+    NewAlertChannelSerializer,
     SavedAlertChannelSerializer,
 )
 from rs3gw.alerts.core.alert_rules import make_rule, validate_rule
@@ -84,8 +86,15 @@ class MuteView(APIView):
         return _rule_state(name)
 
 
+def _saved_channel(name: str, secret: str) -> Response:
+    state = next(s for s in selectors.channel_states() if s.channel.name == name)
+    silent = mirror_channels.regions_without_recipient()
+    fields = AlertChannelStateSerializer(state).data
+    return Response({**fields, "secret": secret, "regions_without_recipient": silent})
+
+
 class ChannelsView(APIView):
-    access = Access(read=ANY_LOGIN)
+    access = Access(read=ANY_LOGIN, change="alerts.change_alertchannel")
 
     @extend_schema(
         operation_id="alert_channels_list", responses=AlertChannelStateSerializer(many=True)
@@ -93,6 +102,14 @@ class ChannelsView(APIView):
     def get(self, request: Request) -> Response:
         """Return all channels, and whether this node can use them."""
         return Response(AlertChannelStateSerializer(selectors.channel_states(), many=True).data)
+
+    @operation(
+        "alert_channels_add", body=NewAlertChannelSerializer, answer=SavedAlertChannelSerializer
+    )
+    def post(self, request: Request, data: Data) -> Response:
+        """Send a test to a webhook or mail addresses, and save them if it is accepted."""
+        new = new_channels.NewChannel(**data)
+        return _saved_channel(*new_channels.add(new, author=request.user.get_username()))
 
 
 class ChannelView(APIView):
@@ -104,8 +121,13 @@ class ChannelView(APIView):
     def put(self, request: Request, data: Data, name: str) -> Response:
         """Create or change a channel on every node of the region."""
         secret = services.save_channel(name, data["kind"], data, author=request.user.get_username())
-        state = next(s for s in selectors.channel_states() if s.channel.name == name)
-        return Response({**AlertChannelStateSerializer(state).data, "secret": secret})
+        return _saved_channel(name, secret)
+
+    @operation("alert_channels_switch", body=AlertChannelSwitchSerializer, status=204)
+    def patch(self, request: Request, data: Data, name: str) -> None:
+        """Turn a channel on or off in this region, also one of a mirror's other region."""
+        author = request.user.get_username()
+        services.set_channel_enabled(name, is_enabled=data["is_enabled"], author=author)
 
     @operation("alert_channels_delete", status=204)
     def delete(self, request: Request, name: str) -> None:

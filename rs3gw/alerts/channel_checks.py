@@ -1,0 +1,44 @@
+"""Checks the addresses of channels, whether a person or another region has given them."""
+
+from collections.abc import Sequence
+from urllib.parse import urlsplit
+
+from django.core.exceptions import ValidationError
+from django.core.validators import validate_email
+
+from rs3gw.alerts.errors import AlertError
+
+CHANNELS_MAX = 20
+RECIPIENTS_MAX = 20
+URL_CHARS_MAX = 2000
+SECRET_BYTES_MIN = 16
+
+
+def check_recipients(recipients: Sequence[str]) -> str:
+    if not 1 <= len(recipients) <= RECIPIENTS_MAX:
+        raise AlertError(f"Enter 1 to {RECIPIENTS_MAX} mail addresses.", "recipients")
+    for address in recipients:
+        try:
+            validate_email(address)
+        except ValidationError:
+            raise AlertError(f"{address!r} is not an e-mail address.", "recipients") from None
+    return ", ".join(recipients)
+
+
+def check_webhook(url: str, secret: str) -> str:
+    """Return the part of a webhook's address that may be shown."""
+    try:
+        parts = urlsplit(url)
+        has_port = parts.port != 0
+    except ValueError:
+        has_port = False
+    is_plain = url.isascii() and url.isprintable() and " " not in url and len(url) <= URL_CHARS_MAX
+    if not (is_plain and has_port and parts.scheme in ("http", "https") and parts.hostname):
+        raise AlertError("Enter an address such as https://host/path, without spaces.", "url")
+    if parts.username is not None or parts.password is not None:
+        raise AlertError(
+            "The address may not contain a password. Messages are signed instead.", "url"
+        )
+    if len(secret.encode()) < SECRET_BYTES_MIN:
+        raise AlertError(f"The secret needs at least {SECRET_BYTES_MIN} bytes.", "secret")
+    return f"{parts.scheme}://{parts.netloc}"

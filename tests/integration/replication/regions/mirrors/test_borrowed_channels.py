@@ -1,0 +1,224 @@
+"""A standby calls the alert channels of the main region, which has no say in the standby's own."""
+
+import json
+
+import pytest
+from django.db import connection
+
+from replication.models import Register
+from replication.regions.agreed import own_people, region_identity
+from replication.regions.agreed.mirror_terms import active_mirror_with
+from replication.regions.read_through.region_requests import call_region
+from replication.regions.sync_status import region_watch
+from rs3gw.alerts import mirror_channels, tasks
+from rs3gw.alerts.core.alert_message import signature
+from tests.integration.alerts.test_alerts import SECRET, receiver  # noqa: F401
+from tests.integration.common.test_outgoing_tls import MailServer, serving
+from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, Region, mirror
+
+pytestmark = pytest.mark.long
+BORROWED = f"webhook@{US}"
+
+
+@pytest.fixture
+def hook(request):
+    return request.getfixturevalue("receiver")
+
+
+@pytest.fixture
+def smtp(hook, settings):
+    settings.EMAIL_BACKEND = "rs3gw.alerts.mail_backend.EmailBackend"
+    with serving(MailServer, mails=[], refused=[]) as server:
+        server.url = f"smtp://127.0.0.1:{server.port}"
+        yield server
+
+
+@pytest.fixture
+def sites(regions, hook, settings):
+    """A mirror whose main region has had a webhook before."""
+    settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS = 0.0
+    us, eu = regions
+    add(us, hook.url, secret=SECRET)
+    mirror(us, eu)
+    exchange(eu, eu)
+    return us, eu
+
+
+def add(region, target, **fields):
+    return region.api("POST", "alert-channels/", {"target": target, **fields})
+
+
+def channels(region):
+    return {one["name"]: one for one in region.api("GET", "alert-channels/")}
+
+
+def exchange(*regions):
+    for region in regions:
+        with region.entered():
+            tasks.exchange_channels()
+
+
+def without_recipient(region):
+    with region.entered():
+        return mirror_channels.regions_without_recipient()
+
+
+def lose_main(network, standby):
+    del network.sites[US]
+    with standby.entered():
+        for _ in range(3):
+            region_watch.probe_regions()
+            for task in (tasks.exchange_channels, tasks.watch, tasks.send, tasks.send_borrowed):
+                task()
+
+
+def losses(hook):
+    return [(headers, body) for headers, body in hook.taken if b"Rs3gwRegionLost" in body]
+
+
+def take_over(region):
+    region.api("POST", "failover/promote", {"region": region.region, "force": True})
+
+
+def test_standby_reports_loss_of_main_region_by_webhook_and_mail(sites, network, hook, smtp):
+    us, eu = sites
+    assert add(us, "ops@example.com", smtp=smtp.url)["regions_without_recipient"] == []
+    assert without_recipient(eu) == []
+    with eu.entered():
+        stored = str(list(Register.objects.values_list("value")))
+    assert "T0KEN" not in stored + str(channels(eu))
+
+    lose_main(network, eu)
+
+    [(headers, body)] = losses(hook)
+    assert json.loads(body)["region"] == EU
+    proof = signature(SECRET, headers["X-Rs3gw-Webhook-Time"], body)
+    assert headers["X-Rs3gw-Webhook-Signature"] == proof
+    assert sum(b"A region does not answer" in mail for mail in smtp.mails) == 1
+
+
+def test_recipients_of_both_regions_are_told_once(sites, network, hook, smtp):
+    us, eu = sites
+    add(eu, hook.url, name="ours")
+    add(eu, "Ops@example.com", smtp=smtp.url)
+    add(us, "ops@example.com, boss@example.com", smtp=smtp.url)
+    assert channels(eu)[BORROWED]["same_as"] == "ours"
+    assert channels(eu)[f"mail@{US}"]["place"] == "boss@example.com"
+
+    lose_main(network, eu)
+
+    assert len(losses(hook)) == 1
+
+
+def test_main_region_cannot_silence_or_read_channels_of_standby(sites, network, hook, smtp):
+    us, eu = sites
+    add(eu, f"{hook.url}/own")
+    add(eu, "ops@example.com", smtp=smtp.url)
+    for request in (
+        ("POST", "alerts/Rs3gwRegionLost/mute/", {}),
+        ("PATCH", "alert-channels/webhook/", {"is_enabled": False}),
+        ("PUT", "alert-channels/webhook/", {"kind": "webhook", "url": hook.url}),
+        ("DELETE", "alert-channels/webhook/"),
+        ("DELETE", "mail-server/"),
+    ):
+        us.api(*request)
+        refused = eu.rest(*request, token=us.token)
+        assert (refused.status_code, "own people" in refused.text) == (403, True)
+    assert (list(channels(us)), list(channels(eu))) == ([], ["mail", "webhook"])
+
+    lose_main(network, eu)
+
+    assert len(losses(hook)) == 1
+
+
+def test_borrowed_channels_use_neither_server_nor_refused_addresses_of_standby(
+    sites, hook, smtp, settings
+):
+    us, eu = sites
+    add(eu, "own@example.com", smtp=smtp.url)
+    us.api("PUT", "alert-channels/mail/", {"kind": "mail", "recipients": ["ops@example.com"]})
+    assert "no mail server" in eu.rest("POST", f"alert-channels/mail@{US}/test/").text
+    # This spelling of the address is found only when it is resolved.
+    add(us, "ops@example.com", smtp=smtp.url.replace("127.0.0.1", "127.1"))
+    before = len(hook.taken), len(smtp.mails)
+    settings.RS3GW_LOCAL_TARGETS = []
+
+    for name in (BORROWED, f"mail@{US}"):
+        assert "RS3GW_LOCAL_TARGETS" in eu.rest("POST", f"alert-channels/{name}/test/").text
+    assert (len(hook.taken), len(smtp.mails)) == before
+
+
+def test_invalid_channels_in_offer_are_left_out(sites, hook):
+    us, eu = sites
+    secrets = {"url": hook.url, "secret": SECRET}
+    good = {"name": "a" * 63, "kind": "webhook", "place": "x", "secrets": secrets}
+    changes = [{}, {"name": "a/b"}, {"name": "b", "kind": "fax"}, {"name": "c", "secrets": {}}]
+    lent = [{**good, "skipped_rules": [], **change} for change in changes]
+    with us.entered():
+        offer = {"mirror_id": active_mirror_with(EU).mirror_id, "has_recipient": True}
+        call_region(EU, mirror_channels.ALERT_CHANNELS, {**offer, "channels": lent})
+
+    [(name, shown)] = channels(eu).items()
+    assert len(name) == 63 and hook.url.startswith(shown["place"])
+
+
+def test_standby_turns_borrowed_channel_off_and_forgets_it_with_mirror(sites, hook):
+    us, eu = sites
+    eu.api("POST", f"alert-channels/{BORROWED}/test/")
+    assert "Remove it there" in eu.rest("DELETE", f"alert-channels/{BORROWED}/").text
+    eu.api("PATCH", f"alert-channels/{BORROWED}/", {"is_enabled": False})
+    assert add(us, hook.url, secret=SECRET * 2)["regions_without_recipient"] == [EU]
+
+    us.api("DELETE", f"mirrors/{EU}")
+    exchange(us, eu)
+
+    assert (list(channels(us)), list(channels(eu))) == (["webhook"], [])
+
+
+def test_new_main_region_lends_its_earlier_channels_only_later(sites, hook, monkeypatch):
+    us, eu = sites
+    add(eu, f"{hook.url}/early", name="early")
+    take_over(eu)
+    add(eu, f"{hook.url}/late", name="late")
+    assert list(channels(us)) == ["webhook", f"late@{EU}"]
+    assert BORROWED in channels(eu)
+
+    monkeypatch.setattr(own_people, "AFTER_FAILOVER_SECONDS", -60)
+    exchange(eu)
+
+    assert f"early@{EU}" in channels(us)
+
+
+@pytest.mark.parametrize("has_failed_over", [True, False])
+def test_channels_outlive_rebuild_of_their_region(sites, network, smtp, tmp_path, has_failed_over):
+    us, eu = sites
+    add(us, "ops@example.com", smtp=smtp.url)
+    del network.sites[US]
+    if has_failed_over:
+        take_over(eu)
+    empty = Region(US, tmp_path / "empty", connection.connection).set_up()
+    us = network.sites[US] = empty.cloned(tmp_path / "rebuilt")
+
+    us.api("POST", "mirrors/join", {"token": eu.api("POST", "mirrors/invite")["token"]})
+    exchange(us, eu)
+
+    assert list(channels(eu)) == ["mail", "webhook"]
+    us.api("POST", f"alert-channels/mail@{EU}/test/")
+    assert len(smtp.mails) == 2
+
+
+def test_standby_with_node_of_earlier_release_stores_nothing_yet(sites, hook, monkeypatch):
+    us, eu = sites
+    monkeypatch.setattr(region_identity, "older_nodes", lambda: ["node-2"])
+
+    add(us, f"{hook.url}/second")
+
+    assert (list(channels(us)), list(channels(eu))) == (["webhook", "webhook-2"], [BORROWED])
+
+
+def test_channel_that_fails_its_test_is_not_saved(regions, hook):
+    us, _ = regions
+    hook.status = 404
+    for target, words in ((hook.url, "Nothing was saved"), ("a@example.com", "--smtp")):
+        assert words in us.rest("POST", "alert-channels/", {"target": target}).text
+    assert without_recipient(us) == [US]
