@@ -44,7 +44,7 @@ class Offer(TypedDict):
     nonce: NotRequired[str]
 
 
-# Encrypted with the pairing key in both directions.
+#: Exchanges the alert channels that the regions of a mirror lend each other; encrypted.
 ALERT_CHANNELS = Endpoint(
     "POST",
     "/_cluster/mirror/alert-channels",

@@ -1,8 +1,10 @@
 """A standby calls the alert channels of the main region, which has no say in the standby's own."""
 
 import json
+import socket
 
 import pytest
+from django.contrib.auth.models import User
 from django.db import connection
 
 from replication.models import Register
@@ -12,9 +14,16 @@ from replication.regions.read_through.region_requests import call_region
 from replication.regions.sync_status import region_watch
 from rs3gw.alerts import mirror_channels, tasks
 from rs3gw.alerts.core.alert_message import signature
+from rs3gw.people import services as people
 from tests.integration.alerts.test_alerts import SECRET, receiver  # noqa: F401
 from tests.integration.common.test_outgoing_tls import MailServer, serving
-from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, Region, mirror
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    EU,
+    US,
+    Region,
+    mirror,
+    work,
+)
 
 pytestmark = pytest.mark.long
 BORROWED = f"webhook@{US}"
@@ -114,6 +123,10 @@ def test_main_region_cannot_silence_or_read_channels_of_standby(sites, network, 
     us, eu = sites
     add(eu, f"{hook.url}/own")
     add(eu, "ops@example.com", smtp=smtp.url)
+    us.api("POST", "people/", {"username": "ops", "role": "admin", "password": "a long phrase 7"})
+    work(us, eu)
+    with eu.entered():
+        _, shared_token = people.make_token(User.objects.get(username="ops"))
     for request in (
         ("POST", "alerts/Rs3gwRegionLost/mute/", {}),
         ("PATCH", "alert-channels/webhook/", {"is_enabled": False}),
@@ -122,7 +135,7 @@ def test_main_region_cannot_silence_or_read_channels_of_standby(sites, network, 
         ("DELETE", "mail-server/"),
     ):
         us.api(*request)
-        refused = eu.rest(*request, token=us.token)
+        refused = eu.rest(*request, token=shared_token)
         assert (refused.status_code, "own people" in refused.text) == (403, True)
     assert (list(channels(us)), list(channels(eu))) == ([], ["mail", "webhook"])
 
@@ -132,14 +145,15 @@ def test_main_region_cannot_silence_or_read_channels_of_standby(sites, network, 
 
 
 def test_borrowed_channels_use_neither_server_nor_refused_addresses_of_standby(
-    sites, hook, smtp, settings
+    sites, hook, smtp, settings, monkeypatch
 ):
     us, eu = sites
     add(eu, "own@example.com", smtp=smtp.url)
     us.api("PUT", "alert-channels/mail/", {"kind": "mail", "recipients": ["ops@example.com"]})
     assert "no mail server" in eu.rest("POST", f"alert-channels/mail@{US}/test/").text
-    # This spelling of the address is found only when it is resolved.
-    add(us, "ops@example.com", smtp=smtp.url.replace("127.0.0.1", "127.1"))
+    resolve = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", lambda _, *a, **k: resolve("127.0.0.1", *a, **k))
+    add(us, "ops@example.com", smtp=smtp.url.replace("127.0.0.1", "mail.test"))
     before = len(hook.taken), len(smtp.mails)
     settings.RS3GW_LOCAL_TARGETS = []
 
