@@ -133,12 +133,25 @@ def _assign_token(token: JoinToken, candidate: Candidate) -> JoinToken:
 
 def _confirm_token_owner(token: JoinToken, candidate: Candidate) -> JoinToken:
     """Return a token as a majority knows it; raises `TokenRefused` if another node owns it."""
-    if token_votes.agree_on_owner(token, candidate.fingerprint) != candidate.fingerprint:
+    owner = token_votes.agree_on_owner(token, candidate.fingerprint, _replaced_partner(candidate))
+    if owner != candidate.fingerprint:
         known = join_tokens.find(token.token_id).candidate
         raise _already_used_error(known.node_id if known else "another node")
     token = join_tokens.find(token.token_id)
     _require_usable_token(token, candidate)
     return token
+
+
+def _replaced_partner(candidate: Candidate) -> list[str]:
+    """Return the only other member, if it is down and the candidate has its name and address.
+
+    A region of two could otherwise never replace a disk. This node has voted in every decision.
+    """
+    peers = [(node.node_id, node.address) for node in selectors.registered_peers()]
+    if peers != [(candidate.node_id, candidate.address)]:
+        return []
+    is_up = member_table.was_seen_recently(selectors.snapshot().rows[candidate.node_id])
+    return [] if is_up else [candidate.node_id]
 
 
 def _grant_response(token: JoinToken, candidate: Candidate, public_key: str) -> dict[str, object]:

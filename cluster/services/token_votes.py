@@ -5,7 +5,7 @@ alone, both would get in. Votes are stored, so that they survive a restart.
 """
 
 import random
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import astuple
 from typing import Any, NotRequired, TypedDict
 
@@ -52,11 +52,11 @@ VOTE = Endpoint(
 )
 
 
-def agree_on_owner(token: JoinToken, wanted: str) -> str:
+def agree_on_owner(token: JoinToken, wanted: str, replaced: Collection[str] = ()) -> str:
     """Return the fingerprint of the only node that may ever use a token.
 
-    `wanted` is the fingerprint of the requester. Raises `RetryLater` without a majority, or if
-    others are deciding at the same moment.
+    `wanted` is the fingerprint of the requester; members in `replaced` count as agreeing. Raises
+    `RetryLater` without a majority, or if others are deciding at the same moment.
     """
     own_id, number = selectors.self_info().node_id, 0
     for attempt in range(ATTEMPTS_MAX):
@@ -66,11 +66,11 @@ def agree_on_owner(token: JoinToken, wanted: str) -> str:
         stored = JoinVote.objects.filter(token_id=token.token_id).first()
         ballot = Ballot(max(number, stored.promised_number if stored else 0) + 1, own_id)
         promises, number = _collect_votes(token, ballot, "")
-        if not selectors.electorate().is_reached(promises):
+        if not selectors.electorate().is_reached({*promises, *replaced}):
             continue
         value = value_to_propose(promises.values(), wanted)
         accepted, number = _collect_votes(token, ballot, value)
-        if selectors.electorate().is_reached(accepted):
+        if selectors.electorate().is_reached({*accepted, *replaced}):
             return value
     raise RetryLater(
         "No majority of the members can be reached, or they have not agreed yet which node may "
