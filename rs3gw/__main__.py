@@ -7,7 +7,7 @@ import signal
 import sys
 
 from rs3gw.common.build_info import commit, format_release
-from rs3gw.common.environment import offline_commands, systemd_node
+from rs3gw.common.environment import folder_node, offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError, SettingError
 from rs3gw.remote.operations import ALSO_LOCAL, is_remote_command
 from rs3gw.server.devcluster import demo_node
@@ -15,6 +15,12 @@ from rs3gw.server.devcluster import demo_node
 
 def main() -> None:
     """Run a command for another node, or a management command of this one."""
+    if sys.argv[1:2] == ["setup"]:
+        from rs3gw.setup import command
+
+        sys.exit(command.main(sys.argv[2:]))
+    if not offline_commands.is_offline(sys.argv[1:]):
+        folder_node.use_node_settings(sys.argv[1])
     is_demo_shell = demo_node.is_active()
     demo_node.use_node_settings(sys.argv[1:])
     if is_remote_command(sys.argv[1:], os.environ):

@@ -4,7 +4,6 @@ from collections.abc import Callable
 from typing import Any
 
 from django import forms
-from django.conf import settings
 from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
@@ -18,13 +17,6 @@ from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 
 TONES = {"open": "info", "waiting": "warn", "approved": "ok", "used": "ok", "refused": "bad"}
 LIFETIMES = [("3600", "An hour"), ("86400", "A day"), ("604800", "A week"), ("2592000", "30 days")]
-
-NEW_NODE = """export RS3GW_REGION={}
-export RS3GW_CLUSTER_ENABLED=true
-export RS3GW_CLUSTER_NODE_ID=NAME
-export RS3GW_DATA_DIR=/var/lib/rs3gw
-export RS3GW_BIND_ADDR=HOST:9000
-export RS3GW_CLUSTER_ADVERTISE_ADDR=HOST:9001"""
 
 
 class JoinTokenForm(forms.ModelForm):  # type: ignore[type-arg]
@@ -102,15 +94,13 @@ class JoinTokenAdmin(ServiceModelAdmin):
         context = {
             "title": "New join token",
             "intro": (
-                "On the new machine, use these settings with its own name, address and data "
-                "directory. The node creates its own secret key. Run the command before the "
-                "node's first start, approve the node under Nodes, and start it with rs3gw "
-                f"serve. The token is single use and valid until {obj.expires_at:%Y-%m-%d %H:%M} "
-                "UTC."
+                "Install rs3gw on the new machine, and run the command there as root. "
+                f"{'' if obj.is_preapproved else 'Then approve the node under Nodes. '}"
+                f"The token works once, until {obj.expires_at:%Y-%m-%d %H:%M} UTC."
             ),
             "values": [
-                ("Settings", NEW_NODE.format(settings.RS3GW_REGION)),
-                ("Command", join_tokens.join_command(text)),
+                ("Command", f"rs3gw setup --systemd {text}"),
+                ("Or in a folder, without a service", f"rs3gw setup {text} && rs3gw serve"),
                 ("Token", text),
             ],
             "continue_url": reverse("admin:cluster_jointoken_changelist"),

@@ -5,8 +5,10 @@ a total order wins. `TokenState` gives that order, so a token that was used, rev
 anywhere is useless everywhere.
 """
 
+import base64
 import json
 import re
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 
@@ -19,7 +21,9 @@ TOKENS_MAX = 200
 LIFETIME_MS_MAX = 30 * 86_400_000
 TIME_MS_MAX = 2**53
 _TOKEN_ID = re.compile(r"[0-9a-f]{12}")
-_TOKEN = re.compile(rf"{PREFIX}\.([0-9a-f]{{12}})\.([A-Za-z0-9_-]{{32,64}})")
+_TOKEN = re.compile(
+    rf"{PREFIX}\.([0-9a-f]{{12}})\.([A-Za-z0-9_-]{{32,64}})(?:\.([\w-]+))?", re.ASCII
+)
 _FINGERPRINT = re.compile(r"[0-9a-f]{4}(-[0-9a-f]{4}){7}")
 
 
@@ -119,8 +123,26 @@ def parse_token(text: str) -> tuple[str, str]:
     return match[1], match[2]
 
 
-def format_token(token_id: str, secret: str) -> str:
-    return f"{PREFIX}.{token_id}.{secret}"
+def region_and_seeds(text: str) -> tuple[str, list[str]]:
+    """Return where a token can be used; "" and no seeds if it does not say."""
+    match = _TOKEN.fullmatch(text.strip())
+    if match is None:
+        raise BadToken
+    if match[3] is None:
+        return "", []
+    try:
+        # Each word ends in a space, so a token that was cut short names no wrong address.
+        region, *seeds, _ = base64.urlsafe_b64decode(f"{match[3]}==").decode().split(" ")
+    except ValueError:
+        raise BadToken from None
+    if not all(map(ADDRESS.fullmatch, seeds)):
+        raise BadToken
+    return region, seeds
+
+
+def format_token(token_id: str, secret: str, region: str, seeds: Sequence[str]) -> str:
+    place = base64.urlsafe_b64encode(" ".join([region, *seeds, ""]).encode())
+    return f"{PREFIX}.{token_id}.{secret}.{place.decode().rstrip('=')}"
 
 
 def is_token_id(text: str) -> bool:

@@ -8,6 +8,7 @@ import secrets
 from collections.abc import Iterable
 from datetime import timedelta
 
+from django.conf import settings
 from django.db import transaction
 from django.utils.text import Truncator
 
@@ -80,7 +81,8 @@ def create(
     merge_tokens([token])
     broadcast(token)
     logger.info("join token %s was created by %s", token_id, by)
-    return Row.objects.get(token_id=token_id), format_token(token_id, secret)
+    text = format_token(token_id, secret, settings.RS3GW_REGION, _seeds())
+    return Row.objects.get(token_id=token_id), text
 
 
 def revoke(token_id: str, *, author: str) -> Row:
@@ -234,10 +236,13 @@ def delete_expired() -> None:
     JoinVote.objects.filter(voted_at__lte=oldest - timedelta(milliseconds=LIFETIME_MS_MAX)).delete()
 
 
-def join_command(text: str) -> str:
+def _seeds() -> list[str]:
     others = [node.address for node in selectors.routable() if not node.is_self]
-    seeds = [selectors.self_info().address, *others[: SEEDS_SHOWN_MAX - 1]]
-    return f"rs3gw join --token {text} " + " ".join(f"--seed {seed}" for seed in seeds)
+    return [selectors.self_info().address, *others[: SEEDS_SHOWN_MAX - 1]]
+
+
+def join_command(text: str) -> str:
+    return f"rs3gw join --token {text} " + " ".join(f"--seed {seed}" for seed in _seeds())
 
 
 def display_state(row: Row) -> str:

@@ -14,7 +14,7 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from cluster import conf
-from cluster.core.token_states import fingerprint_of, parse_token
+from cluster.core.token_states import fingerprint_of, parse_token, region_and_seeds
 from cluster.errors import BrokenAnswer
 from cluster.models import Node
 from cluster.rpc import call
@@ -63,6 +63,7 @@ def join_with_token(token: str, seeds: Sequence[str], *, report: Report) -> Gran
     """
     token_id, secret = parse_token(token)
     _require_new_node()
+    seeds = seeds or region_and_seeds(token)[1]
     if not seeds:
         raise ClusterConflict(
             "Give the address of a member: --seed host:port, or RS3GW_CLUSTER_SEED_NODES."

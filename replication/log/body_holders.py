@@ -12,6 +12,7 @@ from replication.log.core.body_placement import NodeView, Plan, make_plan, parse
 from replication.log.core.consistency_and_quorum_sizes import write_targets
 from replication.log.core.durability import Layout
 from rs3gw.common import clock
+from rs3gw.common.environment import env
 
 _latest: tuple[Snapshot, Plan] | None = None
 
@@ -52,10 +53,16 @@ def write_target_ids(sha256: str, reachable: Collection[str]) -> list[str]:
 
 
 def current_violations() -> tuple[str, ...]:
-    """Return the placement requirements that are violated now; none for a single node."""
+    """Return the placement requirements that are violated now.
+
+    A single node violates none, unless its operator has asked for several copies.
+    """
     if not conf.is_enabled():
         return ()
-    return violations(current_plan(), settings.RS3GW_REPLICATION_FACTOR)
+    plan = current_plan()
+    if len(plan.members) == 1 and not env.is_set("RS3GW_REPLICATION_FACTOR"):
+        return ()
+    return violations(plan, settings.RS3GW_REPLICATION_FACTOR)
 
 
 def _plan_from_snapshot(snapshot: Snapshot) -> Plan:

@@ -15,27 +15,24 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common.environment import env_file
-from rs3gw.common.environment.systemd_node import DATA_DIR, SETTINGS, USER
+from rs3gw.common.environment.systemd_node import (
+    DATA_DIR,
+    HOMES,
+    SECRET_BYTES,
+    SETTINGS,
+    UNITS,
+    USER,
+)
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import HOME, management_command_line
 from rs3gw.common.text_files import decode_text
 from rs3gw.storage.disks import disk_list
 
-UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
 UNIT_DIR = Path("/etc/systemd/system")
 # Writable for a node that has a disk there, so that more can be added while the services run.
 MOUNTS = Path("/mnt")
+BACKUPS = Path("/var/backups/rs3gw")
 _WRITABLE_LINE = re.compile(r"^[ \t]*(ReadWritePaths *= *\S(?:.*\\\n)*.*)", re.MULTILINE)
-# `ProtectHome` hides them from the services. `Path.expanduser` fails where passwd lacks the user.
-HOMES = (Path("/home"), Path(os.path.expanduser("~root")), Path("/run/user"))  # noqa: PTH111
-SECRET_BYTES = {
-    "secret_key": 32,
-    "cluster_secret": 32,
-    "metrics_token": 32,
-    "admin_password": 16,
-    "access_key": 10,
-    "access_secret": 20,
-}
 
 
 class CannotInstall(Rs3gwError):
@@ -76,7 +73,7 @@ def _folders() -> list[str]:
         with suppress(OSError):
             paths += [disk.path for disk in disk_list.all_disks(folder)]
     disks = [Path(path.strip()) for path in paths]
-    folders = [data_dir, *disks]
+    folders = [data_dir, BACKUPS, *disks]
     if any(disk.is_relative_to(MOUNTS) for disk in disks):
         folders.append(MOUNTS)
     return [str(folder) for folder in folders if folder.is_absolute() and folder != DATA_DIR]
@@ -103,6 +100,8 @@ def install() -> None:
             )
     _make_user()
     _make_folder(DATA_DIR, 0o700, owner=USER)
+    if not BACKUPS.exists():
+        _make_folder(BACKUPS, 0o700, owner=USER)
     _make_folder(SETTINGS.parent, 0o750, owner="root")
     for name, size_bytes in SECRET_BYTES.items():
         _write_if_missing(SETTINGS.parent / name, secrets.token_hex(size_bytes))

@@ -27,7 +27,7 @@ class RoundRobin(Proxy):
 class Region:
     """A context manager that clients use like a `Node`.
 
-    Its nodes have only the settings of add-a-node.md and proxy.md, besides addresses
+    Its nodes have only the settings of nodes.md and proxy.md, besides addresses
     and secrets. Add none: what users get by default is what this tests.
     """
 

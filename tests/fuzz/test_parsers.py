@@ -222,9 +222,9 @@ BODIES = {
         .encode(),
     ),
     "join-token": (
-        as_text(token_states.parse_token),
+        as_text(token_states.region_and_seeds),
         S3,
-        token_states.format_token("a" * 12, "b" * 43).encode(),
+        token_states.format_token("a" * 12, "b" * 43, "eu-west-1", ["node-1:9001"]).encode(),
     ),
 }
 

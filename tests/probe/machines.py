@@ -1,4 +1,4 @@
-"""Runs the commands of two-sites.md as they are printed there, on two pretended machines."""
+"""Runs the commands of the guide as they are printed there, on pretended machines."""
 
 import os
 import re
@@ -26,26 +26,51 @@ from tests.probe.cluster import (
 from tests.probe.demo import user_environment
 from tests.servers import scratch_directory
 
-PAGE = ROOT / "docs/guide/two-sites.md"
-HOSTS = {"us-east-1": "10.0.0.5", "eu-west-1": "10.1.0.5"}
-START_SECONDS = 90
+HOSTS = {"east-1": "10.0.0.5", "east-2": "10.0.0.6", "east-3": "10.0.0.7"}
+HOSTS |= {"west-1": "10.1.0.5", "west-2": "10.1.0.6"}
+REGIONS = {"east": "us-east-1", "west": "eu-west-1"}
+START_SECONDS = 180
 COMMAND_SECONDS = 400
-SERVE = "RS3GW_ENV_FILE=~/node/rs3gw.env rs3gw serve"
+SERVE = "rs3gw serve"
+# For releases without `rs3gw setup`.
+SETTINGS_BY_HAND = """RS3GW_REGION={region}
+RS3GW_BIND_ADDR=127.0.0.1:{port}
+RS3GW_CLUSTER_PORT={cluster_port}
+RS3GW_CLUSTER_ADVERTISE_ADDR=127.0.0.1:{cluster_port}
+RS3GW_CLUSTER_ENABLED=true
+RS3GW_REPLICATION_FACTOR=0
+RS3GW_CLUSTER_SECRET=the-cluster-secret-of-the-region-{region}
+RS3GW_DATA_DIR={folder}/data
+"""
 
 
-def commands_under(heading):
-    """Return the region and the script of each block in a section of the page."""
-    section = PAGE.read_text().split(f"\n## {heading}")[1].split("\n## ")[0]
-    return re.findall(r"```sh\n# (\S+)\n(.*?)```", section, re.DOTALL)
+def commands_in(page, heading=""):
+    """Return the machine and the script of each block of a page, or of one of its sections."""
+    text = (ROOT / "docs/guide" / page).read_text()
+    if heading:
+        text = text.split(f"\n## {heading}")[1].split("\n## ")[0]
+    return re.findall(r"```sh\n# (\S+)\n(.*?)```", text, re.DOTALL)
+
+
+def token_in(printed):
+    return re.search(r"rs3gw-(join\.|pair-)\S+", printed)[0]
 
 
 class Machine:
-    """An empty home directory with `rs3gw` and `aws` on the path, and ports of its own."""
+    """An empty folder with `rs3gw` and `aws` on the path, and ports of its own.
 
-    def __init__(self, region, ports, manage=MANAGE):
-        self.home, self._ports = scratch_directory("rs3gw-machine-"), ports
-        self._first = self
-        self.node = {"region": region, "s3_url": f"http://127.0.0.1:{ports[region]}"}
+    It knows the addresses of the machines that share `ports`, and uses the login of `first`.
+    """
+
+    def __init__(self, name, ports=None, *, first=None, manage=MANAGE):
+        self.name, self.port = name, free_base_port(1)
+        self._ports = {} if ports is None else ports
+        self._ports[name] = self.port
+        self.home = scratch_directory("rs3gw-machine-")
+        self.folder = self.home / "node"
+        self.folder.mkdir()
+        self._first = first or self
+        self.node = {"region": REGIONS[name[:4]], "s3_url": f"http://127.0.0.1:{self.port}"}
         self._server = None
         programs = self.home / "bin"
         programs.mkdir()
@@ -56,7 +81,6 @@ class Machine:
             "PATH": f"{programs}:{os.defpath}",
             "AWS_EC2_METADATA_DISABLED": "true",
             "RS3GW_WEB_PROCESSES": "1",
-            "RS3GW_CLUSTER_PORT": str(ports[region] + 1),
         }
 
     def install(self, manage):
@@ -64,19 +88,36 @@ class Machine:
         program.write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, str(manage)])} "$@"\n')
         program.chmod(0o700)
 
-    def rebuild(self):
-        """Lose all data and secrets, and take step 1 again."""
+    def start_region(self):
+        self.start(f"rs3gw setup --region {self.node['region']} {self._own_flags}")
+
+    def start_region_by_hand(self):
+        values = {"port": self.port, "cluster_port": self.port + 1, "folder": self.folder}
+        (self.folder / "rs3gw.env").write_text(SETTINGS_BY_HAND.format(**self.node, **values))
+        self._env["RS3GW_ENV_FILE"] = str(self.folder / "rs3gw.env")
+        self.start(SERVE)
+
+    @property
+    def _own_flags(self):
+        return f"--address {HOSTS[self.name]} --systemd"
+
+    def erase(self):
+        """Lose all data and secrets."""
         self.kill()
-        shutil.rmtree(self.home / "node")
+        shutil.rmtree(self.folder)
+        self.folder.mkdir()
         (self.home / "log").unlink()
-        self.start(dict(commands_under("1."))[self.node["region"]])
+
+    def rebuild(self):
+        self.erase()
+        self.start_region()
         self.wait_until_ready()
 
     def _on_loopback(self, script):
-        for region, host in HOSTS.items():
-            for offset in (0, 1):
-                local = f"127.0.0.1:{self._ports[region] + offset}"
-                script = script.replace(f"{host}:{9000 + offset}", local)
+        """Change a script as the guide says for a trial on one machine."""
+        script = script.replace("--systemd", f"&& {SERVE}")
+        for name, port in self._ports.items():
+            script = re.sub(rf"{re.escape(HOSTS[name])}(:9000)?", f"127.0.0.1:{port}", script)
         assert not re.search(r"\b10\.\d+\.\d+\.\d+", script)
         return script
 
@@ -89,7 +130,7 @@ class Machine:
         with (self.home / "log").open("a") as log:
             self._server = subprocess.Popen(
                 ["bash", "-e", "-c", self._on_loopback(script)],
-                cwd=self.home,
+                cwd=self.folder,
                 env=self._env,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -98,22 +139,9 @@ class Machine:
 
     def start_second_node(self):
         """Start a node of the same region on another machine, with a join token; return that."""
-        region = self.node["region"]
-        second = Machine(region, self._ports | {region: free_base_port(1)})
-        second._first = self
-        token = re.search(r"rs3gw-join\.\S+", self.shell("rs3gw join_token create --approved"))[0]
-        (second.home / "node").mkdir(mode=0o700)
-        (second.home / "token").write_text(token)
-        (second.home / "node" / "rs3gw.env").write_text(
-            f"RS3GW_REGION={region}\n"
-            f"RS3GW_BIND_ADDR=127.0.0.1:{second._ports[region]}\n"
-            f"RS3GW_CLUSTER_ADVERTISE_ADDR=127.0.0.1:{second._ports[region] + 1}\n"
-            "RS3GW_CLUSTER_ENABLED=true\n"
-            f"RS3GW_CLUSTER_SEED_NODES=127.0.0.1:{self._ports[region] + 1}\n"
-            f"RS3GW_JOIN_TOKEN_FILE={second.home}/token\n"
-            f"RS3GW_DATA_DIR={second.home}/node/data\n"
-        )
-        second.start(SERVE)
+        second = Machine(self.name.replace("1", "2"), self._ports, first=self)
+        token = token_in(self.shell("rs3gw join_token create --approved"))
+        second.start(f"rs3gw setup {token} {second._own_flags}")
         return second
 
     def wait_until_ready(self):
@@ -147,10 +175,9 @@ class Machine:
         access_key, secret_key = self.printed_key
         done = subprocess.run(
             ["bash", "-e", "-c", self._on_loopback(script)],
-            cwd=self.home,
+            cwd=self.folder,
             env=self._env
             | {
-                "RS3GW_ENV_FILE": str(self.home / "node" / "rs3gw.env"),
                 "AWS_ACCESS_KEY_ID": access_key,
                 "AWS_SECRET_ACCESS_KEY": secret_key,
             },
@@ -196,12 +223,17 @@ def wait_for_level(machine, level, seconds=60):
 
 @contextmanager
 def new_regions(manage=MANAGE):
-    """Yield a machine for each region of the page after step 1: running, and not paired."""
-    ports = {region: free_base_port(1) for region in HOSTS}
-    machines = {region: Machine(region, ports, manage) for region in HOSTS}
+    """Yield a machine for each region of the guide: running, and not paired."""
+    ports = {}
+    machines = {
+        region: Machine(f"{site}-1", ports, manage=manage) for site, region in REGIONS.items()
+    }
     try:
-        for region, script in commands_under("1."):
-            machines[region].start(script)
+        for machine in machines.values():
+            if manage == MANAGE:
+                machine.start_region()
+            else:
+                machine.start_region_by_hand()
         for machine in machines.values():
             machine.wait_until_ready()
         yield machines

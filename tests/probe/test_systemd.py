@@ -17,6 +17,17 @@ from tests.servers import wait_until
 
 START_SECONDS = 90
 BEGINNINGS = ("passwd", "group", "shadow", "gshadow", "login.defs", "ld.so.cache", "localtime")
+# Stands in for systemctl, so the node runs until the machine's command ends.
+SYSTEMCTL = r"""#!/bin/sh
+echo "$@" >> /var/systemctl.log
+case $1 in start|restart) ;; *) exit 0 ;; esac
+for unit in "$2" "$3"; do
+    mkdir "/run/$unit" || continue
+    setpriv --reuid=rs3gw --regid=rs3gw --init-groups \
+        env $(sed -nE 's/^(Environment|ExecStart)=//p' "/etc/systemd/system/$unit") \
+        > "/var/$unit.log" 2>&1 &
+done
+"""
 
 
 class Machine:
@@ -103,3 +114,26 @@ def test_systemd_services_run_node_and_root_can_manage_it(tmp_path):
         for process in running:
             process.kill()
             process.wait()
+
+
+def test_setup_starts_the_service_with_its_disk_and_does_not_restart_it_needlessly(tmp_path):
+    machine = Machine(tmp_path / "machine")
+    var = machine.folder / "var"
+    (var / "systemctl").write_text(SYSTEMCTL)
+    (var / "systemctl").chmod(0o755)
+    setup = f"rs3gw setup --region home --address 127.0.0.1:{free_base_port(1)} --disks /var/disk"
+    script = f"""
+        mkdir -p /run/systemd/system; PATH=/var:{image.IMAGE}/venv/bin:$PATH
+        {setup} --systemd; {setup}; rs3gw disks --json > /var/disks.json
+    """
+
+    said = machine.run("sh", "-ec", script)
+
+    assert (machine.folder / "etc/rs3gw/access_secret").read_text() in said
+    assert "is set up already" in said
+    verbs = [line.split()[0] for line in (var / "systemctl.log").read_text().splitlines()]
+    assert verbs == ["daemon-reload", "enable", "restart", "daemon-reload", "enable", "start"]
+    assert '"/var/disk"' in (var / "disks.json").read_text()
+    assert "-/var/disk" in (machine.folder / "etc/systemd/system/rs3gw-web.service").read_text()
+    assert not machine.run("find", "/var/lib/rs3gw", "/var/disk", "!", "-user", "rs3gw")
+    assert not machine.run("find", "/etc/rs3gw", "-perm", "/007")

@@ -1,6 +1,5 @@
-"""The page "Two sites" on real nodes, and the loss of the main region under load."""
+"""The guide's fail-over and rebuild on real nodes, and the loss of the main region under load."""
 
-import re
 import time
 from contextlib import ExitStack
 
@@ -8,7 +7,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.probe.cluster import wait_until
-from tests.probe.machines import SERVE, commands_under, new_regions, wait_for_level
+from tests.probe.machines import SERVE, commands_in, new_regions, token_in, wait_for_level
 from tests.probe.objects import read
 from tests.probe.writers import Writers
 
@@ -18,16 +17,16 @@ SECONDS = 60
 NOTICE_SECONDS = 30
 APP_KEY = ("APPKEY0000000000", "the-secret-of-the-first-app")
 LATE_KEY = ("LATEKEY000000000", "the-secret-of-the-second-app")
+FAIL_OVER, FAIL_BACK = (f"{script.strip()} --yes" for _, script in commands_in("fail-over.md"))
 MIRRORED_SECTIONS = ("buckets", "users", "access_keys")
 
 
 @pytest.fixture(scope="module")
 def machines():
-    """Both machines after the steps 1 and 2."""
+    """One machine at each site of a mirror."""
     with new_regions() as made:
-        (first, invite), (second, join) = commands_under("2.")
-        token = re.search(r"rs3gw mirror join (\S+)", made[first].shell(invite))[1]
-        made[second].shell(join.replace("TOKEN", token))
+        token = token_in(made[EAST].shell("rs3gw mirror invite"))
+        made[WEST].shell(f"rs3gw setup {token} && rs3gw setup {token}")
         yield made
 
 
@@ -42,11 +41,6 @@ def second_nodes(machines):
         for machine in started:
             machine.wait_until_ready()
         yield started
-
-
-def run_step(machines, heading):
-    [(region, script)] = commands_under(heading)
-    return machines[region].shell(script)
 
 
 def add_app(machine, name, key, **bucket_settings):
@@ -91,13 +85,6 @@ def assert_refuse_writes(machines, main):
             machine.s3(APP_KEY).put_object(Bucket="orders", Key="refused", Body=b"")
 
 
-def test_page_leads_to_a_drill_that_passes(machines):
-    assert "hello" in run_step(machines, "3.")
-    assert "passed" in run_step(machines, "4.")
-    for machine in machines.values():
-        wait_for_level(machine, "ok")
-
-
 def test_page_brings_back_a_site_that_was_lost_for_good(machines):
     east, west = machines[EAST], machines[WEST]
     key = east.printed_key
@@ -105,14 +92,13 @@ def test_page_brings_back_a_site_that_was_lost_for_good(machines):
     east.s3(key).put_object(Bucket="books", Key="before", Body=b"x" * 200_000)
     wait_until(lambda: keys_in(west.s3(key), "books"), SECONDS, "the copy")
     east.kill()
-    (_, fail_over), _ = commands_under("When the main region is lost")
-    west.shell(f"{fail_over.strip()} --yes")
+    west.shell(FAIL_OVER)
     west.s3(key).put_object(Bucket="books", Key="after", Body=b"made in the west")
 
-    east.rebuild()
-    (_, invite), (_, join), (_, fail_back) = commands_under("When a site is lost for good")
-    token = re.search(r"rs3gw mirror join (\S+)", west.shell(invite))[1]
-    east.shell(join.replace("TOKEN", token))
+    east.erase()
+    (_, invite), (_, set_up), (_, promote) = commands_in("disasters.md", "A site is lost")
+    east.start(set_up.replace("TOKEN", token_in(west.shell(invite))))
+    east.wait_until_ready()
 
     def is_copied():
         buckets = east.api("GET", f"/api/mirrors/{WEST}")["buckets"]
@@ -120,7 +106,7 @@ def test_page_brings_back_a_site_that_was_lost_for_good(machines):
 
     wait_until(is_copied, 2 * SECONDS, "the refill")
     assert state_of(east, key)["keys"] == state_of(west, key)["keys"]
-    east.shell(f"{fail_back.strip()} --yes")
+    east.shell(f"{promote.strip()} --yes")
     assert read(east.s3(key), "books", "before") == b"x" * 200_000
     for machine in machines.values():
         wait_for_level(machine, "ok", 2 * SECONDS)
@@ -132,7 +118,6 @@ def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines, secon
     east, west = machines[EAST], machines[WEST]
     east_nodes, west_nodes = (east, second_nodes[0]), (west, second_nodes[1])
     nodes = (*east_nodes, *west_nodes)
-    (_, fail_over), (_, fail_back) = commands_under("When the main region is lost")
     add_app(east, "orders", APP_KEY, history={"days": 7}, quota_bytes=2**30)
     for machine in nodes:
         wait_for_level(machine, "ok")
@@ -151,7 +136,7 @@ def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines, secon
         for machine in west_nodes:
             overview = wait_for_level(machine, "critical", noticed_by - time.monotonic())
             assert EAST in overview["headline"]
-        west.shell(f"{fail_over.strip()} --yes")
+        west.shell(FAIL_OVER)
         load.write_more(5)
         assert arrived <= orders_in(west_nodes)
         add_app(west_nodes[1], "invoices", LATE_KEY, history={"days": 3}, quota_bytes=2**20)
@@ -165,7 +150,7 @@ def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines, secon
         wait_until(lambda: keys_in(east.s3(LATE_KEY), "invoices"), SECONDS, "the new bucket")
         wait_for_level(west, "ok")
         assert_refuse_writes(east_nodes, main=WEST)
-        east.shell(f"{fail_back.strip()} --yes")
+        east.shell(FAIL_BACK)
         load.write_more(5)
 
     assert_refuse_writes(west_nodes, main=EAST)

@@ -35,7 +35,8 @@ class Command(ReportCommand):
         if options["token"] or (token and not settings.RS3GW_CLUSTER_SECRET):
             seeds = options["seed"] or settings.RS3GW_CLUSTER_SEED_NODES
             token_join.join_with_token(token, seeds, report=self.progress)
-            self.progress("Start the node now: rs3gw serve --init, and rs3gw worker.")
+            if options["verbosity"]:
+                self.progress("Start the node now: rs3gw serve --init, and rs3gw worker.")
             return
         if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:
             raise CommandError(

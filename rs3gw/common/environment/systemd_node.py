@@ -12,6 +12,17 @@ from rs3gw.common.installation import IS_INSTALLED
 SETTINGS = Path("/etc/rs3gw/rs3gw.env")
 DATA_DIR = Path("/var/lib/rs3gw")
 USER = "rs3gw"
+UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
+# `ProtectHome` hides them from the services. `Path.expanduser` fails where passwd lacks the user.
+HOMES = (Path("/home"), Path(os.path.expanduser("~root")), Path("/run/user"))  # noqa: PTH111
+SECRET_BYTES = {
+    "secret_key": 32,
+    "cluster_secret": 32,
+    "metrics_token": 32,
+    "admin_password": 16,
+    "access_key": 10,
+    "access_secret": 20,
+}
 # These commands do not act on an existing node.
 OTHER_COMMANDS = frozenset({"systemd", "demo"})
 

@@ -9,7 +9,7 @@ from django.core.management import CommandError, call_command
 from django.urls import reverse
 from rest_framework.test import APIClient
 
-from cluster.core.token_states import parse_token
+from cluster.core.token_states import parse_token, region_and_seeds
 from cluster.models import JoinToken
 from tests.integration.cluster.newcomer import Newcomer
 
@@ -53,7 +53,8 @@ def test_admin_creates_token_and_shows_it_once(seeded, browser):
 
     token = dict(page.context["values"])["Token"]
     command = dict(page.context["values"])["Command"]
-    assert command == f"rs3gw join --token {token} --seed node-1:9001 --seed node-2:9001"
+    assert command == f"rs3gw setup --systemd {token}"
+    assert region_and_seeds(token) == ("us-east-1", ["node-1:9001", "node-2:9001"])
     assert "no-store" in page["Cache-Control"]
     assert JoinToken.objects.get().token_id == parse_token(token)[0]
     assert token not in browser.get(reverse(LIST)).content.decode()

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from django.conf import settings
 from django.core.management.base import CommandParser
 from django.core.management.commands.check import Command as DjangosCheck
 
@@ -9,6 +10,7 @@ from replication.management.commands.region_test import format_checks
 from replication.regions.core.region_checks import Verdict, worst_verdict
 from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.server import upgrade
+from rs3gw.server.tls import Certificate
 
 
 class Command(ReportCommand, DjangosCheck):
@@ -25,6 +27,8 @@ class Command(ReportCommand, DjangosCheck):
     def handle(self, *app_labels: Any, **options: Any) -> None:
         if not options["upgrade"]:
             super().handle(*app_labels, **options)
+            if settings.RS3GW_TLS_CERT:
+                Certificate(settings.RS3GW_TLS_CERT, settings.RS3GW_TLS_KEY)
             return
         checks = [check.to_json() for check in upgrade.checks()]
         is_safe = worst_verdict(check["verdict"] for check in checks) is not Verdict.FAILED

@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from rs3gw.common.environment.systemd_node import SETTINGS
+from rs3gw.common.environment.systemd_node import SETTINGS, UNITS
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.server import systemd
 
@@ -25,14 +25,14 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         if not options["install"]:
-            for name in systemd.UNITS:
+            for name in UNITS:
                 self.stdout.write(f"# {systemd.UNIT_DIR / name}\n{systemd.unit(name)}")
             return
         try:
             systemd.install()
         except (Rs3gwError, OSError) as error:
             raise CommandError(str(error)) from error
-        names = " ".join(name.removesuffix(".service") for name in systemd.UNITS)
+        names = " ".join(name.removesuffix(".service") for name in UNITS)
         self.stdout.write(
             f"The settings are in {SETTINGS}. Start the node with:\n"
             f"systemctl daemon-reload && systemctl enable --now {names}"

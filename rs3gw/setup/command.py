@@ -1,0 +1,118 @@
+"""The flags of `rs3gw setup`, and the order of its steps."""
+
+import subprocess
+import sys
+import textwrap
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+import click
+
+from rs3gw.common.environment import folder_node, systemd_node
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.installation import IS_INSTALLED
+from rs3gw.common.private_file import locked_directory
+from rs3gw.setup import node_processes, questions, setup_report, setup_steps
+from rs3gw.setup.core.choices import Address, Choices, SetupError, checked_name, parse_setting
+from rs3gw.setup.node_files import NodeFiles
+from rs3gw.setup.setup_steps import Outcome
+
+COLUMNS = 100
+
+
+@click.command(context_settings={"help_option_names": ["-h", "--help"]})
+@click.argument("token_argument", metavar="[TOKEN]", required=False)
+@click.option("--token", metavar="TOKEN", help="The same as the argument; - reads standard input.")
+@click.option(
+    "--region", metavar="NAME", help="Default: us-east-1; for a standby, the host's name."
+)
+@click.option(
+    "--address",
+    metavar="HOST[:PORT]",
+    help="Where others reach this machine. S3 and the admin use the port, 9000 by default, and "
+    "nodes the next one.",
+)
+@click.option("--disks", "--disk", metavar="FOLDER,...", multiple=True, help="Disks for objects.")
+@click.option("--name", metavar="NAME", help="The node's name. Default: the host's name.")
+@click.option(
+    "--write-mode",
+    type=click.Choice(["async", "quorum", "sync"]),
+    help="Whether a write waits for one node (default), a majority or all. Choose quorum for "
+    "three nodes or more.",
+)
+@click.option("--set", "settings", metavar="NAME=VALUE", multiple=True, help="Any other setting.")
+@click.option("--systemd", is_flag=True, help="Install the service and start it. Needs root.")
+@click.option("--dir", "folder", metavar="FOLDER", help="Keep the node there. Default: here.")
+def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
+    """Set up a node on this machine, or change its settings. Running it again is safe.
+
+    Without a token, it starts a new region. A token from `rs3gw join-token create` adds the node
+    to a region, and one from `rs3gw mirror invite` makes it a second site.
+    """
+    choices, files = _choices(flags), _files(folder, is_service=systemd)
+    if files.is_service:
+        node_processes.install_service()
+    if sys.stdin.isatty() and not files.text():
+        choices = questions.complete(choices)
+    files.settings.parent.mkdir(parents=True, exist_ok=True)
+    with locked_directory(files.settings.parent):
+        outcome = setup_steps.configure(files, choices)
+    _say([*setup_report.summary(files, outcome), *setup_report.warnings(choices)])
+    if files.is_service:
+        node_processes.install_service()  # Again, so that it may write to the disks.
+        _say(["Waiting for the service."])
+        node_processes.start_service(files, must_restart=outcome is not Outcome.UNCHANGED)
+    if choices.mirror_token:
+        setup_steps.join_mirror(files, choices.mirror_token)
+        _say([f"This region has joined the mirror of {choices.mirror_token.region}."])
+    _say([setup_report.next_step(files, outcome)])
+
+
+def main(argv: list[str]) -> int:
+    try:
+        setup.main(argv, prog_name="rs3gw setup")
+    except (Rs3gwError, OSError, subprocess.TimeoutExpired) as error:
+        _say([f"rs3gw: {error}"], is_error=True)
+    return 1
+
+
+def _choices(flags: dict[str, Any]) -> Choices:
+    token = flags["token_argument"] if flags["token"] is None else flags["token"]
+    if token == "-":  # noqa: S105
+        token = sys.stdin.readline().strip()
+    if token == "":
+        raise SetupError("The token is empty. Leave it out to start a new region.")
+    settings = dict(map(parse_setting, flags["settings"]))
+    if flags["write_mode"]:
+        settings["RS3GW_REPLICATION_MODE"] = flags["write_mode"]
+    return Choices(
+        token=questions.parse_token(token or ""),
+        region=checked_name(flags["region"]) if flags["region"] else "",
+        name=checked_name(flags["name"]) if flags["name"] else "",
+        address=Address.parse(flags["address"]) if flags["address"] else None,
+        disks=questions.parse_disks(",".join(flags["disks"])),
+        settings=settings,
+    )
+
+
+def _files(folder: str | None, *, is_service: bool) -> NodeFiles:
+    """Return the node that is asked for, or else the one that other commands would act on."""
+    if is_service and folder:
+        raise SetupError(
+            f"The service keeps its data in {systemd_node.DATA_DIR}. For another folder, use "
+            "--set RS3GW_DATA_DIR=FOLDER instead of --dir."
+        )
+    if is_service:
+        return NodeFiles.of_service()
+    has_node = folder_node.find(Path(folder or "."))
+    if not (folder or has_node) and IS_INSTALLED and systemd_node.SETTINGS.parent.exists():
+        return NodeFiles.of_service()
+    return NodeFiles.in_folder(Path(folder or "."))
+
+
+def _say(texts: Iterable[str], *, is_error: bool = False) -> None:
+    """Print wrapped text. Indented lines are for copying, and stay whole."""
+    wrapper = textwrap.TextWrapper(COLUMNS, break_long_words=False, break_on_hyphens=False)
+    for line in "\n".join(texts).split("\n"):
+        click.echo(line if line.startswith(" ") else wrapper.fill(line), err=is_error)

@@ -1,0 +1,1 @@
+"""What `rs3gw setup` decides, without I/O."""

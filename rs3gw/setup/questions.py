@@ -1,0 +1,66 @@
+"""Asks a person on a terminal for what the flags leave open."""
+
+import socket
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import TypeVar
+
+import click
+
+from rs3gw.setup import host_network
+from rs3gw.setup.core.choices import (
+    DEFAULT_REGION,
+    Address,
+    Choices,
+    SetupError,
+    Token,
+    checked_name,
+    name_after,
+    region_for,
+)
+
+T = TypeVar("T")
+
+
+def complete(choices: Choices) -> Choices:
+    """Ask nothing if there is a token, or a region and an address."""
+    if choices.token or (choices.region and choices.address):
+        return choices
+    if not choices.region:
+        question = "Token of a region or mirror to join (Enter starts a new region)"
+        choices = replace(choices, token=_ask(question, "", parse_token))
+    if not choices.region and not choices.join_token:
+        choices = replace(choices, region=_ask_region(choices))
+    address = choices.address or _ask(
+        "Address at which others reach this machine",
+        host_network.own_host(choices.token),
+        Address.parse,
+    )
+    question = "Folders of the disks for objects, with commas (Enter uses the data directory)"
+    return replace(choices, address=address, disks=choices.disks or _ask(question, "", parse_disks))
+
+
+def parse_token(text: str) -> Token | None:
+    return Token.parse(text) if text else None
+
+
+def parse_disks(text: str) -> tuple[str, ...]:
+    paths = filter(None, map(str.strip, text.split(",")))
+    return tuple(str(Path(path).expanduser().absolute()) for path in paths)
+
+
+def _ask_region(choices: Choices) -> str:
+    return _ask(
+        "Name of this region",
+        name_after(socket.gethostname()) if choices.token else DEFAULT_REGION,
+        lambda text: region_for(choices, "", checked_name(text)),
+    )
+
+
+def _ask(question: str, default: str, parse: Callable[[str], T]) -> T:
+    while True:
+        try:
+            return parse(click.prompt(question, default, show_default=bool(default)).strip())
+        except SetupError as error:
+            click.echo(error.message)

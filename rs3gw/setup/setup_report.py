@@ -1,0 +1,56 @@
+"""What `rs3gw setup` tells the operator."""
+
+import os
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+
+from rs3gw.setup import node_processes
+from rs3gw.setup.core.choices import DEFAULT_REGION, Choices
+from rs3gw.setup.node_files import NodeFiles
+from rs3gw.setup.setup_steps import ADMIN_USER, Outcome
+from rs3gw.setup.wanted_settings import ADVERTISED, NAME, s3_port
+
+HEADLINES = {
+    Outcome.NEW_REGION: "{node} is the first node of {region}.",
+    Outcome.JOINED: "{node} has joined {region}, and accepts its logins and keys.",
+    Outcome.CHANGED: "{node} in {region} has new settings.",
+    Outcome.UNCHANGED: "{node} in {region} is set up already. Its settings are unchanged.",
+}
+
+
+def summary(files: NodeFiles, outcome: Outcome) -> Iterator[str]:
+    values = files.values()
+    region = values.get("RS3GW_REGION", DEFAULT_REGION)
+    yield HEADLINES[outcome].format(node=values.get(NAME, "The node"), region=region)
+    scheme = "https" if values.get("RS3GW_TLS_CERT") else "http"
+    host = values.get(ADVERTISED, "").rpartition(":")[0] or "127.0.0.1"
+    url = values.get("RS3GW_PUBLIC_URL", f"{scheme}://{host}:{s3_port(values)}").rstrip("/")
+    yield f"  S3        {url}"
+    yield f"  admin     {url}/admin/"
+    if outcome is Outcome.NEW_REGION:
+        names = ("admin_password", "access_key", "access_secret")
+        password, key, secret = (files.secret(name).read_text("utf-8").strip() for name in names)
+        yield f"  login     user {ADMIN_USER} password {password}"
+        yield f"  S3 key    access key {key} secret {secret}"
+    yield f"  settings  {files.settings}"
+    yield f"  secrets   {files.secrets}"
+
+
+def warnings(choices: Choices) -> Iterator[str]:
+    for disk in choices.disks:
+        if Path(disk).stat().st_dev == Path("/").stat().st_dev:
+            yield f"{disk} is on the system's disk. Is the right disk mounted there?"
+    if names := sorted(name for name in os.environ if name.startswith("RS3GW_")):
+        yield f"This shell sets {', '.join(names)}. Setup ignored that; other commands do not."
+
+
+def next_step(files: NodeFiles, outcome: Outcome) -> str:
+    if not files.is_service and not node_processes.is_running(files):
+        folder = files.settings.parent
+        enter = "" if folder == Path.cwd() else f"cd {shlex.quote(str(folder))} && "
+        flags = " --init --worker" if "RS3GW_SECRET_KEY_FILE" in files.values() else ""
+        return f"Start the node with:\n  {enter}rs3gw serve{flags}"
+    if not files.is_service and outcome is Outcome.CHANGED:
+        return "Stop the node and start it again to apply them."
+    return "The node is running. `rs3gw checklist` shows what is left to do for production."

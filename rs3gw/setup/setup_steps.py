@@ -1,0 +1,146 @@
+"""Creates a node or changes its settings. Each step can be repeated.
+
+Settings are written as a draft, and replace the present ones only when the node has accepted them.
+"""
+
+import socket
+from collections.abc import Mapping
+from enum import Enum, auto
+from hashlib import sha256
+from pathlib import Path
+
+from rs3gw.common.environment import env_file, join_grant
+from rs3gw.common.private_file import sync_directory
+from rs3gw.setup import node_processes, wanted_settings
+from rs3gw.setup.core.choices import Choices, SetupError, Token, name_after
+from rs3gw.setup.core.settings_text import HEADER, with_values
+from rs3gw.setup.node_files import NodeFiles, forget_name, stored_name
+from rs3gw.setup.wanted_settings import ADVERTISED, NAME
+
+ADMIN_USER = "admin"
+
+
+class Outcome(Enum):
+    NEW_REGION = auto()
+    JOINED = auto()
+    CHANGED = auto()
+    UNCHANGED = auto()
+
+
+def configure(files: NodeFiles, choices: Choices) -> Outcome:
+    present = files.values()
+    data_dir = _data_dir(files, present or choices.settings)
+    name = stored_name(data_dir)
+    was_interrupted = files.draft.exists()
+    if name and present:
+        return _change(files, choices, name, data_dir)
+    if name and not was_interrupted:
+        raise SetupError(
+            f"{data_dir} has the data of the node {name}, but there is no {files.settings}. Start "
+            "that node as before, or set up a new one in an empty folder."
+        )
+    values = _write_draft(files, choices, wanted_settings.for_new_node(files, choices, present))
+    if choices.join_token:
+        _join_region(files, choices, choices.join_token, values)
+    else:
+        _create_region(files, values)
+    _adopt_draft(files)
+    return Outcome.JOINED if choices.join_token else Outcome.NEW_REGION
+
+
+def join_mirror(files: NodeFiles, token: Token) -> None:
+    """Make the node's region a standby, unless this token has done that already."""
+    record = (
+        _data_dir(files, files.values()) / f"used-{sha256(token.text.encode()).hexdigest()[:16]}"
+    )
+    if record.exists():
+        return
+    with node_processes.running(files):
+        node_processes.run(files, files.settings, "mirror", "join", "-", typed=token.text)
+    record.touch(0o644, exist_ok=False)
+
+
+def _change(files: NodeFiles, choices: Choices, name: str, data_dir: Path) -> Outcome:
+    present = files.values()
+    changes = wanted_settings.for_existing_node(choices, present, name)
+    if choices.join_token and not join_grant.exists(data_dir):
+        raise SetupError(
+            f"{name} has data of its own, and only an empty node can join with a token. Nothing "
+            "was changed. Use an empty folder, or another machine."
+        )
+    if env_file.parse(with_values(files.text(), changes)) == present:
+        return Outcome.UNCHANGED
+    try:
+        _write_draft(files, choices, changes)
+        node_processes.run(files, files.draft, "check")
+        _adopt_draft(files)
+    finally:
+        files.draft.unlink(missing_ok=True)
+    return Outcome.CHANGED
+
+
+def _create_region(files: NodeFiles, values: Mapping[str, str]) -> None:
+    if not any(name.startswith("RS3GW_CLUSTER_SECRET") for name in values):
+        raise SetupError(
+            f"{values[NAME]} is a node of {values['RS3GW_REGION']}, but {values['RS3GW_DATA_DIR']} "
+            "is empty. Mount its disk. If that is lost, run `rs3gw join-token create` on another "
+            "node, and `rs3gw setup TOKEN` here."
+        )
+    # As lasting settings, these would bring back a deleted login or key at the next start.
+    node_processes.run(
+        files,
+        files.draft,
+        "init_node",
+        RS3GW_INIT_ADMIN_USER=ADMIN_USER,
+        RS3GW_INIT_ADMIN_PASSWORD_FILE=str(files.secret("admin_password")),
+        RS3GW_INIT_ACCESS_KEY_FILE=str(files.secret("access_key")),
+        RS3GW_INIT_SECRET_KEY_FILE=str(files.secret("access_secret")),
+    )
+
+
+def _join_region(
+    files: NodeFiles, choices: Choices, token: Token, values: Mapping[str, str]
+) -> None:
+    data_dir = _data_dir(files, values)
+    try:
+        _ask_to_join(files, token, data_dir)
+    except SetupError as error:
+        # A region that refuses a name says which setting to change. Cloned hosts share a name.
+        if choices.name or NAME not in error.message:
+            raise
+        name = name_after(socket.gethostname(), values[ADVERTISED].rpartition(":")[0])
+        files.write(files.draft, with_values(files.draft.read_text("utf-8"), {NAME: name}))
+        _ask_to_join(files, token, data_dir)
+
+
+def _ask_to_join(files: NodeFiles, token: Token, data_dir: Path) -> None:
+    if join_grant.exists(data_dir):
+        return
+    had_name = stored_name(data_dir)
+    try:
+        node_processes.run(files, files.draft, "join", "--verbosity=0", RS3GW_JOIN_TOKEN=token.text)
+    finally:
+        if not had_name and not join_grant.exists(data_dir):
+            forget_name(data_dir)
+
+
+def _write_draft(files: NodeFiles, choices: Choices, changes: Mapping[str, str]) -> dict[str, str]:
+    """Write the draft, prepare its folders, and return its values."""
+    text = with_values(files.text() or HEADER, changes)
+    values = env_file.parse(text)
+    for folder in (_data_dir(files, values), *map(Path, choices.disks)):
+        files.make_writable(folder)
+    files.write(files.draft, text)
+    if choices.settings:
+        # A misspelled name is only a warning.
+        node_processes.run(files, files.draft, "check", "--tag=server", "--fail-level=WARNING")
+    return values
+
+
+def _adopt_draft(files: NodeFiles) -> None:
+    files.draft.replace(files.settings)
+    sync_directory(files.settings.parent)
+
+
+def _data_dir(files: NodeFiles, values: Mapping[str, str]) -> Path:
+    return files.settings.parent / (values.get("RS3GW_DATA_DIR") or files.default_data_dir)
