@@ -12,6 +12,7 @@ import requests
 from botocore.exceptions import ClientError
 from playwright.sync_api import Locator
 
+from tests.browser.keyboard import focused
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import LISTEN, TIMEOUT_MS
 from tests.probe.cluster import DevCluster, wait_until
@@ -68,7 +69,7 @@ def press(page, name, key="Enter"):
     page.wait_for_load_state()
     assert overflow(page) <= 0
     assert page.evaluate("window.complaints") == []
-    found.first.press(key)
+    focused(found.first).press(key)
 
 
 def see(page, text):

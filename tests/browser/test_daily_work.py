@@ -4,20 +4,20 @@ The tasks build on each other, and find their way from the overview by the words
 """
 
 import re
+import shutil
 import socketserver
-import subprocess
-import sys
 import threading
 
 import pytest
 
 from tests.browser.axe import violations_in_both_schemes
+from tests.browser.keyboard import focused, replace_text
 from tests.browser.object_reads import read
 from tests.browser.one_time_codes import code_of
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import PASSWORD
-from tests.probe.cluster import MANAGE, DevCluster, wait_until
-from tests.probe.newcomer import Newcomer
+from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.machines import Machine
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 SECONDS = 90
@@ -34,7 +34,7 @@ class Operator:
     def open(self, section, *links):
         self.page.goto("/admin/")
         self.press("Sections")
-        self.page.locator("#sections").get_by_role("link", name=section).press("Enter")
+        focused(self.page.locator("#sections").get_by_role("link", name=section)).press("Enter")
         self.page.wait_for_url(lambda url: not url.endswith("/admin/"))
         for name in links:
             self.press(name)
@@ -43,19 +43,18 @@ class Operator:
         self.page.wait_for_load_state()
         name = re.compile(rf"^\W*{name}\s*$")
         link, button = (self.page.get_by_role(role, name=name) for role in ("link", "button"))
-        link.or_(button).first.press("Enter")
+        focused(link.or_(button).first).press("Enter")
 
     def field(self, label):
         return self.page.locator("#content").get_by_label(re.compile(rf"^\s*{label}:?\s*$")).first
 
     def fill(self, values):
         for label, text in values.items():
-            field = self.field(label)
-            is_choice = field.evaluate("field => field.tagName") == "SELECT"
-            self.page.wait_for_load_state()
-            if not is_choice:
-                field.press("Control+A")
-            field.press_sequentially(text)
+            field = focused(self.field(label))
+            if field.evaluate("field => field.tagName") == "SELECT":
+                field.press_sequentially(text)
+            else:
+                replace_text(field, text)
 
     def sees(self, text, picture=""):
         self.page.locator("main").get_by_text(text).locator("visible=true").first.wait_for()
@@ -130,11 +129,11 @@ def test_rule_form_input_survives_session_expiry(me, world):
     me.open("Rules", "(Add|New) .*rule")
     assert me.field("Bucket").input_value() == ""
     for group in ("Names", "Which objects", "How fast"):
-        me.page.locator("summary", has_text=group).press("Enter")
+        focused(me.page.locator("summary", has_text=group)).press("Enter")
     me.fill(
         {"Name": "to-eu", "Bucket": "photos", "Destination region": "eu", "RPO target": "1,5 h"}
     )
-    me.page.locator(".lines input").first.press_sequentially("eu/")
+    focused(me.page.locator(".lines input").first).press_sequentially("eu/")
     me.sees("starts with “eu/”")
     me.page.context.clear_cookies(name=re.compile("session"))
     me.press("Save")
@@ -151,7 +150,9 @@ def test_rule_change_appears_in_audit_log_and_can_be_reverted(me, world):
     world.api(world.nodes[0], "PATCH", "/api/rules/to-eu/", {"bandwidth_bytes_per_second": 2**20})
     me.open("Audit log")
     me.sees("Created rule “to-eu”", "audit")
-    me.page.get_by_role("row", name="Changed rule “to-eu”").get_by_role("link").press("Enter")
+    focused(me.page.get_by_role("row", name="Changed rule “to-eu”").get_by_role("link")).press(
+        "Enter"
+    )
     me.sees("1 MiB/s", "audit-entry")
     me.open("Rules", "to-eu", "History", "Go back to this")
     me.page.locator(".messagelist .success").wait_for()
@@ -230,7 +231,7 @@ def test_conflict_is_resolved_and_resolution_is_undone(me, world):
         world.api(node, "POST", "/api/replication/resume")
     wait_until(lambda: world.api(east, "GET", "/api/conflicts/")["results"], SECONDS, "a conflict")
     me.open("Conflicts", "eu.both")
-    me.page.get_by_role("radio", name="us-east-1").press("Space")
+    focused(me.page.get_by_role("radio", name="us-east-1")).press("Space")
     me.press("Keep it everywhere")
     me.press("Undo the decision")
     me.sees("The version of eu-west-1 (decision undone)", "conflict")
@@ -238,7 +239,7 @@ def test_conflict_is_resolved_and_resolution_is_undone(me, world):
 
 def test_secret_key_is_retained_across_form_errors_but_never_shown(me, world):
     me.open("Regions", "Connect a region")
-    me.page.get_by_role("radio", name="S3 endpoint").press("Space")
+    focused(me.page.get_by_role("radio", name="S3 endpoint")).press("Space")
     me.fill({"Name": "Not A Name", "Endpoints": world.nodes[2]["s3_url"], "Access key": "WRONG"})
     me.fill({"Secret key": world.report["secret_key"]})
     me.press("Test the connection")
@@ -256,7 +257,7 @@ def test_required_second_factor_applies_on_every_node(me, visit, world):
     first, second, _ = world.nodes
     me.open("People", "(Add|New) .*")
     me.fill({"Username": "vera", "Password": PASSWORD, "Repeat the password": PASSWORD})
-    me.field("Require a second factor").press("Space")
+    focused(me.field("Require a second factor")).press("Space")
     me.sees("Viewer", "person")
     me.press("Save")
     me.sees("Required, not set up")
@@ -283,36 +284,37 @@ def test_required_second_factor_applies_on_every_node(me, visit, world):
     vera.sees("Your role is viewer", "forbidden")
 
 
-def join_through_admin(me, visit, world):
+@pytest.fixture(scope="module")
+def newcomer():
+    machine = Machine("east-1")
+    yield machine
+    machine.remove()
+
+
+def join_through_admin(me, visit, new, flags=""):
     """Let a node with an empty disk join, log in there, and stop it."""
     me.open("Nodes", "Add a node", "Save")
     me.sees("Copy it now", "join")
-    shown, command, token = me.page.locator(".secrets code").all_inner_texts()
-    new = Newcomer(world, "newcomer", token)
-    new.env = dict(re.findall(r"(\w+)=(.*)", shown)) | new.env
-    new.env["RS3GW_DATA_DIR"] += "/empty"
-    del new.env["RS3GW_SECRET_KEY"]
-    words = [sys.executable, MANAGE, *command.split()[1:]]
-    new.processes["join"] = subprocess.Popen(words, env=new.env)
+    _, in_folder, _ = me.page.locator(".secrets code").all_inner_texts()
+    new.start(in_folder.replace("rs3gw setup", f"rs3gw setup {flags}"))
     try:
         me.open("Nodes", "Approve")
-        assert new.processes["join"].wait(SECONDS) == 0
-        new.start()
-        wait_until(new.is_ready, SECONDS, "the node is ready")
+        new.wait_until_ready()
         visit(new.node).sees("Needs you")
     finally:
-        new.stop()
+        new.kill()
 
 
-def test_node_is_added(me, visit, world):
-    join_through_admin(me, visit, world)
+def test_node_is_added(me, visit, newcomer):
+    join_through_admin(me, visit, newcomer, "--name newcomer --address 10.0.0.5")
 
 
-def test_node_disk_is_replaced(me, visit, world):
+def test_node_disk_is_replaced(me, visit, newcomer):
     me.sees("newcomer has not answered")
     me.open("Nodes", "Replace a disk, back up, upgrade")
     me.sees("Give it an empty data directory", "maintenance")
-    join_through_admin(me, visit, world)
+    shutil.rmtree(newcomer.folder / "data")
+    join_through_admin(me, visit, newcomer)
 
 
 def test_permanently_lost_node_is_removed(me):
