@@ -111,10 +111,16 @@ def test_index_links_to_every_page():
     assert pages - set(LINK.findall(text_of("docs/README.md"))) == set()
 
 
+def test_guide_stays_short():
+    pages = list((MANUAL / "guide").glob("*.md"))
+    assert len(pages) <= 13
+    assert sum(len(text_of(page).split()) for page in pages) <= 15_000
+
+
 def test_only_upgrade_page_mentions_older_releases():
     remark = re.compile(r"(older|earlier|previous)\s+releases?|release\s+0\.\d", re.IGNORECASE)
     pages = (path for path in PAGES if remark.search(text_of(path)))
-    assert [path.name for path in pages] == ["upgrade.md"]
+    assert [path.name for path in pages] == ["upgrading.md", "upgrade.md"]
 
 
 def test_nothing_cites_a_place_outside_the_repository():

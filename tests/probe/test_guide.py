@@ -1,0 +1,93 @@
+"""The page "Two sites", command by command, from empty folders."""
+
+import json
+import re
+import socket
+import ssl
+import threading
+from contextlib import ExitStack
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from tests.probe.cluster import ROOT, wait_until
+from tests.probe.machines import Machine, commands_in, token_in, wait_for_level
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
+PAGE = "two-sites.md"
+STEPS_MAX = 15
+SECONDS = 180
+
+
+class Webhook(BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.server.calls.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+        self.send_response(204)
+        self.end_headers()
+
+
+@pytest.fixture
+def webhook():
+    with ThreadingHTTPServer(("127.0.0.1", 0), Webhook) as server:
+        server.calls = []
+        threading.Thread(target=server.serve_forever).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture
+def machines():
+    ports, made = {}, {}
+    with ExitStack() as stack:
+        for name in dict(commands_in(PAGE)):
+            made[name] = Machine(name, ports, first=made.get("east-1"))
+            stack.callback(made[name].remove)
+        yield made
+
+
+def follow_page(machines, own_values):
+    """Run each block with the reader's values for the examples; return what was printed."""
+    printed = []
+    for name, script in commands_in(PAGE):
+        values = own_values | ({"TOKEN": token_in(printed[-1])} if "TOKEN" in script else {})
+        typed = re.sub("|".join(map(re.escape, values)), lambda m, v=values: v[m[0]], script)
+        if "rs3gw setup" in script:
+            machines[name].start(typed)
+            machines[name].wait_until_ready()
+        else:
+            printed.append(machines[name].shell(typed))
+    return "".join(printed)
+
+
+def certificate_at(port):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with socket.create_connection(("127.0.0.1", port), 60) as raw, context.wrap_socket(raw) as tls:
+        return tls.getpeercert(binary_form=True)
+
+
+def test_page_leads_to_two_sites_with_tls_backup_and_alert(machines, webhook, tmp_path):
+    steps = re.findall(r"^\*\*\d+\.\*\*", (ROOT / "docs/guide" / PAGE).read_text(), re.MULTILINE)
+    assert len(commands_in(PAGE)) < len(steps) <= STEPS_MAX
+
+    printed = follow_page(
+        machines,
+        {
+            "/var/backups/rs3gw": str(tmp_path / "backups"),
+            "https://chat.example.com/hook": f"http://127.0.0.1:{webhook.server_port}/",
+            "rs3gw setup": "rs3gw setup --set RS3GW_LOCAL_TARGETS=loopback",
+        },
+    )
+
+    def open_items():
+        items = machines["east-2"].api("GET", "/api/checklist")["items"]
+        return {item["id"] for item in items if not item["is_done"]}
+
+    assert "hello" in printed
+    assert "passed" in printed
+    assert len({certificate_at(machine.port + 1) for machine in machines.values()}) == 4
+    assert len([path for path in (tmp_path / "backups").rglob("*") if path.is_file()]) == 3
+    assert {call["region"] for call in webhook.calls} == {"us-east-1", "eu-west-1"}
+    wait_until(lambda: open_items() == {"tls", "second_factor"}, SECONDS, "two items are left")
+    for name in ("east-1", "east-2", "east-3"):
+        wait_for_level(machines[name], "ok", SECONDS)
