@@ -88,6 +88,7 @@ from replication.repair.healing import body_checks, disk_moves, disk_reports, le
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers
 from rs3gw.common.background_tasks import clock_jumps
+from rs3gw.console.checklist import dismissed_items
 from rs3gw.monitoring import prometheus_metrics, task_list
 from rs3gw.notifications import (
     capture,
@@ -318,6 +319,7 @@ def _define_registers() -> None:
         refused_buckets.REFUSED_BUCKETS,
         held_changes.HELD_CHANGES,
         dismissals.DISMISSALS,
+        dismissed_items.DISMISSED,
         unproven_bodies.UNPROVEN,
     )
 

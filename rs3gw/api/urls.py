@@ -5,6 +5,7 @@ from rest_framework.routers import SimpleRouter
 from rs3gw.api import (
     background_tasks,
     buckets,
+    checklist_view,
     cluster,
     description,
     link_charts,
@@ -20,6 +21,17 @@ router.trailing_slash = "/?"
 router.register("buckets", buckets.BucketViewSet, basename="bucket")
 urlpatterns = [
     api_path("overview", overview_view.OverviewView.as_view(), name="overview"),
+    api_path("checklist", checklist_view.ChecklistView.as_view(), name="checklist"),
+    api_path(
+        "checklist/<str:item>/dismiss",
+        checklist_view.DismissView.as_view(),
+        name="checklist-dismiss",
+    ),
+    api_path(
+        "checklist/<str:item>/restore",
+        checklist_view.RestoreView.as_view(),
+        name="checklist-restore",
+    ),
     api_path("cluster/status", cluster.StatusView.as_view(), name="cluster-status"),
     api_path("cluster/replication", cluster.ReplicationView.as_view(), name="cluster-replication"),
     api_path("cluster/bucket-health", site_health.SiteHealthView.as_view(), name="bucket-health"),

@@ -10,3 +10,4 @@ from rs3gw.console import (  # noqa: F401
     search,
     task_page,
 )
+from rs3gw.console.checklist import checklist_buttons  # noqa: F401

@@ -5,6 +5,7 @@ Its cost does not grow with the number of waiting changes: there may be very man
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice
 
 from django.conf import settings
@@ -17,6 +18,7 @@ from rs3gw.common import identity
 from rs3gw.common.web.pages import respond
 from rs3gw.console import replication_map
 from rs3gw.console.assessment import assess
+from rs3gw.console.checklist import checklist_items
 from rs3gw.console.core.charts import Chart, Sparkline, lag_chart, sparkline
 from rs3gw.console.first_steps import first_steps
 from rs3gw.console.storage_tiles import storage_tiles, unresponsive_nodes_text
@@ -73,6 +75,9 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "paused": [region.name for region in regions if region.pause],
         "verdict": state.headline,
         "steps": first_steps(has_others=len(nodes) > 1, has_regions=bool(regions)),
+        # Only the whole page calls it, so the refreshes of the live parts cost no more.
+        "read_checklist": partial(checklist_items.current, state.copies),
+        "may_dismiss": request.user.has_perm(checklist_items.PERMISSION),
         "storage_tiles": storage_tiles(storage),
         "storage_silent": unresponsive_nodes_text(storage),
         "tiles": overview_tiles(links, signals, last_hour),

@@ -42,7 +42,7 @@ CHAPTERS = {
             "Overview",
             "admin:index",
             "Whether your data is where it should be.",
-            keywords="home dashboard status health capacity space metrics sync lag",
+            keywords="home dashboard status health capacity space metrics sync lag checklist",
         ),
         Page(
             "Buckets",

@@ -76,6 +76,9 @@ _CLASS = _CLASSES + "{name}/"
 # fmt: off
 OPERATIONS: Sequence[Operation] = (
     Operation("overview", "GET", "/api/overview", "Show whether data is at risk, and why."),
+    Operation("checklist", "GET", "/api/checklist", "Show what is left to do for production."),
+    Operation("checklist dismiss", "POST", "/api/checklist/{item}/dismiss", "Do without an item."),
+    Operation("checklist restore", "POST", "/api/checklist/{item}/restore", "Bring an item back."),
     Operation("status", "GET", "/api/cluster/status", "Show the region and its health."),
     Operation(
         "nodes", "GET", "/api/cluster/nodes", "List the nodes of the region.",

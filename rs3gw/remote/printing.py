@@ -1,6 +1,7 @@
 """Prints responses of the REST API for people."""
 
 import json
+import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -41,6 +42,17 @@ def overview(response: Mapping[str, Any]) -> Iterator[str]:
         yield format_cell(f"{one['level']}: {one['headline']}")
         if one["detail"]:
             yield f"  {format_cell(one['detail'])}"
+
+
+def checklist(response: Mapping[str, Any]) -> Iterator[str]:
+    """Return a line for each item, and below an open one what to do."""
+    yield format_cell(f"Ready for production? {response['summary']}.")
+    for item in response["items"]:
+        state = "done" if item["is_done"] else "dismissed" if item["is_dismissed"] else "to do"
+        yield format_cell(f"{state:<11}{item['id']}: {item['title']}")
+        if state == "to do":
+            advice = textwrap.wrap(format_cell(item["advice"]), 85, break_on_hyphens=False)
+            yield from (" " * 13 + line for line in (*advice, "  " + format_cell(item["command"])))
 
 
 def trace(response: Mapping[str, Any]) -> Iterator[str]:
@@ -171,6 +183,7 @@ def new_channel(channel: Mapping[str, Any]) -> Iterator[str]:
 BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "overview": overview,
     "alerts add": new_channel,
+    **dict.fromkeys(("checklist", "checklist dismiss", "checklist restore"), checklist),
     "trace": trace,
     "explain": explanation,
     "mirror": mirrors,

@@ -23,6 +23,7 @@ KINDS = {
 PICTURES = {
     "overview": "",
     "trace": "trace/?bucket=photos&key=important%2Freport.txt",
+    "checklist": "#checklist",
     "rules": "replication/bucketreplicationconfig/",
     "rule": "replication/bucketreplicationconfig/{rule}/change/",
     "events": "events/",

@@ -105,6 +105,15 @@ def test_new_node_shows_the_first_steps(node, open_page):
     shoot(page, "overview-empty")
 
 
+def test_checklist_item_is_dismissed_and_brought_back(node, open_page):
+    item = open_page().locator("#checklist-drill")
+    item.get_by_role("button", name="Dismiss").click()
+    expect(item).to_contain_text("Dismissed by olga")
+    item.page.wait_for_load_state()
+    item.get_by_role("button", name="Bring back").click()
+    expect(item).to_contain_text("rs3gw drill")
+
+
 def test_replication_link_is_paused_and_resumed_without_page_reload(busy_node, open_page):
     page = open_page()
     row = page.locator("[data-fragment=links] tr", has_text="node-2")

@@ -1,0 +1,1 @@
+"""The checklist "Ready for production?". It advises, and never changes the overview's level."""

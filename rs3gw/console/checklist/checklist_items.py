@@ -1,0 +1,113 @@
+"""The items of the checklist and their state, for the overview and the REST API."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from replication.log.errors import ControlError
+from replication.regions.sync_status.remote_copies import RemoteCopies
+from rs3gw.common.web.buttons import Button
+from rs3gw.console.checklist import dismissed_items, readiness
+from rs3gw.people.core.roles import ADMIN_ONLY
+
+PERMISSION = ADMIN_ONLY
+
+
+@dataclass(frozen=True, slots=True)
+class _Goal:
+    title: str
+    check: Callable[[RemoteCopies], readiness.Remedy | None]
+    button: Button | None = None
+
+
+_GOALS = {
+    "tls": _Goal("Clients connect with TLS", lambda _: readiness.client_tls()),
+    "cluster_tls": _Goal("Nodes and sites talk with TLS", lambda _: readiness.cluster_tls()),
+    "durability": _Goal(
+        "A write survives the loss of a node",
+        lambda _: readiness.durability(),
+        Button("Show durability", "admin:nodes"),
+    ),
+    "second_site": _Goal(
+        "A second site has every bucket",
+        readiness.second_site,
+        Button("Mirror this site", "admin:mirrors"),
+    ),
+    "backup": _Goal(
+        "Backups run on a schedule",
+        lambda _: readiness.backup(),
+        Button("Plan a backup", "admin:backups"),
+    ),
+    "alerts": _Goal(
+        "Alerts reach somebody from each site",
+        lambda _: readiness.alerts(),
+        Button("Choose who is told", "admin:alerts"),
+    ),
+    "second_factor": _Goal(
+        "Admins use a second factor",
+        lambda _: readiness.second_factor(),
+        Button("Protect your login", "mfa_index"),
+    ),
+    "drill": _Goal(
+        "A fail-over drill has passed",
+        lambda _: readiness.drill(),
+        Button("Open drills", "admin:failover"),
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChecklistItem:
+    """Something that a region in production should have."""
+
+    id: str
+    title: str
+    is_done: bool
+    is_dismissed: bool
+    dismissed_by: str
+    advice: str
+    command: str
+
+    @property
+    def is_open(self) -> bool:
+        return not (self.is_done or self.is_dismissed)
+
+    @property
+    def button(self) -> Button | None:
+        return _GOALS[self.id].button
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Checklist:
+    """Whether this region is ready for production."""
+
+    is_ready: bool
+    summary: str
+    items: Sequence[ChecklistItem]
+
+
+def current(copies: RemoteCopies) -> Checklist:
+    dismissed, items = dismissed_items.DISMISSED.read_all(), []
+    for item_id, goal in _GOALS.items():
+        remedy, dismissal = goal.check(copies), dismissed.get(item_id)
+        items.append(
+            ChecklistItem(
+                id=item_id,
+                title=goal.title,
+                is_done=remedy is None,
+                is_dismissed=dismissal is not None,
+                dismissed_by=dismissal["dismissed_by"] if dismissal else "",
+                advice=remedy.advice if remedy else "",
+                command=remedy.command if remedy else "",
+            )
+        )
+    summary = f"{sum(item.is_done for item in items)} of {len(items)} done"
+    if count := sum(item.is_dismissed and not item.is_done for item in items):
+        summary += f", {count} dismissed"
+    return Checklist(is_ready=not any(item.is_open for item in items), summary=summary, items=items)
+
+
+def set_dismissed(item_id: str, *, is_dismissed: bool, author: str) -> None:
+    """Dismiss an item for the whole region, or bring it back."""
+    if item_id not in _GOALS:
+        raise ControlError(f"The checklist has no such item. Choose from {', '.join(_GOALS)}.")
+    dismissed_items.save(item_id, is_dismissed=is_dismissed, author=author)

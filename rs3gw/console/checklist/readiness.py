@@ -1,0 +1,146 @@
+"""Finds what is left to do for each item; None if it is done.
+
+The checks read what all nodes of the region have, and ask no other node.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from allauth.mfa.models import Authenticator
+from django.conf import settings
+from django.contrib.auth.hashers import UNUSABLE_PASSWORD_PREFIX
+from django.contrib.auth.models import User
+from django.db.models import Exists, OuterRef
+
+from cluster import conf
+from cluster import selectors as cluster
+from cluster.core import region_wide_settings
+from cluster.core.node import LABEL_SETTINGS
+from replication.log.writes import durability_report
+from replication.regions.agreed import mirror_terms, tls_links
+from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.failover import drills, report_exchange
+from replication.regions.sync_status.remote_copies import RemoteCopies
+from rs3gw.alerts import mirror_channels
+from rs3gw.backup_status import node_backups
+from rs3gw.common import identity
+
+NAMES_SHOWN = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Remedy:
+    """What is missing, and the command or the line of settings that adds it."""
+
+    advice: str
+    command: str
+
+
+def client_tls() -> Remedy | None:
+    urls = {node.node_id: node.s3_url for node in cluster.registered_peers()}
+    urls[identity.load().node_id] = conf.s3_url()
+    plain = [name for name, url in urls.items() if not url.startswith("https://")]
+    if not plain:
+        return None
+    return Remedy(
+        f"Clients reach {_listed(plain)} by plain HTTP. If a proxy ends TLS, set RS3GW_PUBLIC_URL "
+        "to its https address, and RS3GW_TRUSTED_PROXIES. Otherwise restart with a certificate.",
+        "RS3GW_TLS_CERT=/etc/rs3gw/cert.pem RS3GW_TLS_KEY=/etc/rs3gw/key.pem",
+    )
+
+
+def cluster_tls() -> Remedy | None:
+    gaps = tls_links.unencrypted()
+    return Remedy(" ".join(gaps[:NAMES_SHOWN]), "RS3GW_CLUSTER_TLS=auto") if gaps else None
+
+
+def durability() -> Remedy | None:
+    labels = {n.node_id: n.metadata.get(LABEL_SETTINGS, "") for n in cluster.registered_members()}
+    by_node = {name: region_wide_settings.from_label(label) for name, label in labels.items()}
+    if differing := region_wide_settings.differences(by_node):
+        advice = f"{region_wide_settings.describe(differing)} Give all nodes the same value."
+        return Remedy(advice, "rs3gw status")
+    report = durability_report.current()
+    if report.members == 1:
+        advice = "This region has one node. Add two more, and write in quorum mode."
+        return Remedy(advice, "rs3gw join-token create")
+    if report.acknowledged_entries == 1:
+        advice = "A node that dies loses the writes it has not sent yet. Set quorum mode on all."
+        if report.members == 2:
+            advice += " Add a third node first, or writes stop while one is down."
+        return Remedy(advice, "RS3GW_REPLICATION_MODE=quorum")
+    if not report.nodes_without_data_loss:
+        advice = report.advice or "Give a second node a weight above 0."
+        return Remedy(f"Large objects are confirmed with one copy. {advice}", "rs3gw status")
+    weaker = [one for one in report.other_modes if not one.nodes_without_data_loss]
+    if names := [n for one in weaker for n in one.buckets if not n.startswith(DRILL_PREFIX)]:
+        advice = f"The write mode of {_listed(names)} waits for one node only. Change it to quorum."
+        return Remedy(advice, "rs3gw status")
+    return None
+
+
+def second_site(copies: RemoteCopies) -> Remedy | None:
+    is_any_copied = copies.total > len(copies.missing) + len(copies.not_needed)
+    if not is_any_copied and not mirror_terms.active_mirrors():
+        advice = "Everything would be lost with this site. Mirror it to another one."
+        return Remedy(advice, "rs3gw mirror invite")
+    if names := [*copies.without_copy, *copies.partial]:
+        advice = f"No other site has confirmed all of {_listed(names)}."
+        if copies.missing or copies.partial:
+            advice += ' Copy each bucket whole, or mark it "needs no copy".'
+        return Remedy(advice, "rs3gw sync")
+    return None
+
+
+def backup() -> Remedy | None:
+    if node_backups.is_region_backed_up():
+        return None
+    if node_backups.statuses():
+        return Remedy("Not every node has a recent, checked backup.", "rs3gw backup status")
+    advice = "There is no schedule. A backup also undoes mistakes that replication has spread."
+    return Remedy(advice, "rs3gw backup schedule /var/backups/rs3gw")
+
+
+def alerts() -> Remedy | None:
+    silent = mirror_channels.regions_without_recipient()
+    if not silent:
+        return None
+    advice = f"The alerts of {_listed(silent)} reach nobody. Add a webhook or a mail address."
+    return Remedy(advice, "rs3gw alerts add https://example.com/hook")
+
+
+def second_factor() -> Remedy | None:
+    """With single sign-on, the provider asks for it. Viewers read this, so it names nobody."""
+    admins = User.objects.filter(is_active=True, is_staff=True, is_superuser=True)
+    admins = admins.exclude(password__startswith=UNUSABLE_PASSWORD_PREFIX)
+    factors = Authenticator.objects.filter(user=OuterRef("pk"), type=Authenticator.Type.TOTP)
+    has_factor = list(admins.annotate(found=Exists(factors)).values_list("found", flat=True))
+    if not has_factor and not settings.RS3GW_OIDC_ISSUER:
+        return Remedy("There is no admin yet.", "rs3gw createsuperuser")
+    count = has_factor.count(False)
+    if not count:
+        return None
+    who = "1 admin logs" if count == 1 else f"{count:,} admins log"
+    advice = f"{who} in with a password alone. Each adds their own factor; a setting requires it."
+    return Remedy(advice, "RS3GW_SECOND_FACTOR=admins")
+
+
+def drill() -> Remedy | None:
+    partners = report_exchange.partners()
+    if not partners:
+        return Remedy("A drill needs a mirror. It uses only its own test bucket.", "rs3gw drill")
+    ended = (
+        one for one in reversed(drills.history()) if one.state in (drills.PASSED, drills.FAILED)
+    )
+    last = {one.other_region: one.state for one in ended}
+    region = next((name for name in partners if last.get(name) != drills.PASSED), None)
+    if region is None:
+        return None
+    advice = f"This region has run no drill with {region}. It uses only its own test bucket."
+    if region in last:
+        advice = f"The last drill with {region} did not pass. Read its report, and repeat it."
+    return Remedy(advice, f"rs3gw drill --other-region {region}")
+
+
+def _listed(names: Sequence[str]) -> str:
+    return ", ".join(sorted(names)[:NAMES_SHOWN]) + (" and more" if names[NAMES_SHOWN:] else "")
