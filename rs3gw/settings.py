@@ -217,8 +217,8 @@ RS3GW_LOG_FORMAT = envchoice("RS3GW_LOG_FORMAT", "text", {"text", "json"})
 RS3GW_ACCESS_LOG = envchoice("RS3GW_ACCESS_LOG", "writes", {"errors", "writes", "all"})
 
 # --- cluster --------------------------------------------------------------------------------
-#: Lets a new node [join](../guide/nodes.md#add-a-node) without the cluster secret. `serve` and `worker`
-#: wait until somebody approves it. Ignored afterwards.
+#: Lets a new node [join](../guide/nodes.md#add-a-node) without the cluster secret. `serve` and
+#: `worker` wait until somebody approves it. Ignored afterwards.
 RS3GW_JOIN_TOKEN = envsecret("RS3GW_JOIN_TOKEN")
 # The secret and settings that this node received when it joined by token.
 _grant = load_grant(RS3GW_DATA_DIR)

@@ -164,6 +164,11 @@ def _refusal(error: Rs3gwError) -> JsonResponse:
     return error_response(413 if isinstance(error, BodyTooLarge) else 401, error)
 
 
+#: Answers an HMAC, by the secret that signed the request, of its nonce and the SHA-256 of the
+#: server's certificate (`plain` without TLS). It is the first request to a certificate that no
+#: authority has checked.
+#: Request: GET tls/proof
+#: By: all who can sign
 def prove_certificate(request: HttpRequest) -> HttpResponse:
     """Prove this connection's certificate with the secret that signed the request.
 

@@ -43,6 +43,8 @@ class VoteAnswer(TypedDict):
     token: dict[str, Any]
 
 
+#: Decides [which node may use a join token](#new-nodes): promises to a ballot or, with a value,
+#: accepts it.
 VOTE = Endpoint(
     "POST",
     "/_cluster/vote",
