@@ -92,12 +92,9 @@ _tls_addresses: set[str] = set()
 class TlsMissing(OSError):
     """A peer that must be called with TLS does not speak it."""
 
-    def __init__(self) -> None:
-        super().__init__(
-            "it does not speak TLS, which is required here. Start that node with "
-            "RS3GW_CLUSTER_TLS=auto. To allow plain traffic, as an earlier release needs it, start "
-            "this one with RS3GW_CLUSTER_TLS=auto-optional"
-        )
+
+class AddressRefused(OSError):
+    """RS3GW_LOCAL_TARGETS does not allow the address of a peer."""
 
 
 class RegionConnection(http.client.HTTPConnection):
@@ -113,7 +110,7 @@ def _require_allowed_address(sock: socket.socket) -> None:
     reason = refusal_reason(str(sock.getpeername()[0]), {LOOPBACK, *settings.RS3GW_LOCAL_TARGETS})
     if reason:
         sock.close()
-        raise OSError(f"this address is not allowed: {reason}. RS3GW_LOCAL_TARGETS can allow it")
+        raise AddressRefused(reason)
 
 
 class TlsConnection(http.client.HTTPSConnection):

@@ -1,14 +1,33 @@
 """Errors of requests to other nodes."""
 
+from typing import Self
+
+from cluster.core.failure_causes import Cause, Diagnosis, Link, of_refusal
 from rs3gw.common.errors import Rs3gwError
 
 
 class PeerError(Rs3gwError):
-    """A request to another node failed."""
+    """A request to another node failed.
+
+    Attributes:
+        cause: None if the peer has refused this request for a reason of its own.
+        advice: What to do about that cause. The message ends with it, so add no other.
+    """
 
     code = "PeerError"
     retryable = True
     default_message = "The other node sent an unexpected answer."
+    cause: Cause | None = None
+    advice = ""
+
+    @property
+    def found(self) -> str:
+        """The message without its advice."""
+        return self.message.removesuffix(self.advice).rstrip()
+
+    def _explain(self, address: str, diagnosis: Diagnosis) -> None:
+        self.cause, self.advice = diagnosis.cause, diagnosis.advice
+        super().__init__(f"{address} {diagnosis.found}. {diagnosis.advice}".rstrip())
 
 
 class PeerUnreachable(PeerError):
@@ -16,6 +35,13 @@ class PeerUnreachable(PeerError):
 
     code = "PeerUnreachable"
     default_message = "The other node does not answer."
+    cause: Cause | None = Cause.NETWORK
+
+    @classmethod
+    def at(cls, address: str, diagnosis: Diagnosis) -> Self:
+        error = cls()
+        error._explain(address, diagnosis)
+        return error
 
 
 class PeerTimeout(PeerUnreachable):
@@ -41,13 +67,19 @@ class PeerRefused(PeerError):
     code = "PeerRefused"
 
     def __init__(
-        self, address: str, status: int, body: bytes, *, retry_after_seconds: float = 0.0
+        self,
+        address: str,
+        status: int,
+        body: bytes,
+        *,
+        retry_after_seconds: float = 0.0,
+        link: Link = Link.MEMBER,
     ) -> None:
         self.status = status
         self.body = body
         self.retry_after_seconds = retry_after_seconds
         self.retryable = status >= 500 or status == 429
-        super().__init__(f"{address} answered {status}: {body[:300].decode(errors='replace')}")
+        self._explain(address, of_refusal(status, body, link))
 
 
 class AuthorityError(Rs3gwError):

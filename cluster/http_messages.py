@@ -72,7 +72,7 @@ class ResponseReader:
                 if received_bytes > HEAD_BYTES_MAX + 2 * self._body_bytes:
                     raise http.client.HTTPException("its headers are too long")
         except (httptools.HttpParserError, httptools.HttpParserUpgrade):
-            raise http.client.HTTPException("its response is not valid HTTP") from None
+            raise http.client.BadStatusLine("its response is not valid HTTP") from None
         finally:
             # The parser refers to this object; without the cycle, both are freed at once.
             del self._parser

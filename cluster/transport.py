@@ -19,9 +19,18 @@ from functools import partial
 from http import HTTPStatus
 from typing import TypeVar
 
-from cluster import certificate_proofs, conf, connections, node_affinity, round_trips
+from cluster import (
+    certificate_proofs,
+    conf,
+    connection_failures,
+    connections,
+    node_affinity,
+    round_trips,
+)
 from cluster.connections import pool
+from cluster.core import failure_causes
 from cluster.core import protocol_versions as protocol
+from cluster.core.failure_causes import TLS_ONLY_ANSWER, Link
 from cluster.core.node import NodeInfo
 from cluster.core.tls_policy import Plain
 from cluster.errors import (
@@ -29,7 +38,6 @@ from cluster.errors import (
     ConnectionWasClosed,
     PeerError,
     PeerRefused,
-    PeerTimeout,
     PeerUnreachable,
 )
 from cluster.http_messages import ResponseReader, ResponseTooLarge, request_head
@@ -60,8 +68,6 @@ READ_BYTES = 256 * 1024
 SEND_BYTES = 256 * 1024
 NONCE_BYTES = 12
 SCOPE_JOIN = "join:"
-# How a port with RS3GW_CLUSTER_TLS=require begins its answer to a plain request.
-TLS_ONLY_ANSWER = b"400 Bad Request"
 # An unconfirmed node needs these to serve objects that are still in another region.
 READ_PATHS = ("/_cluster/ping", "/_cluster/read/entry", "/_cluster/read/piece")
 _STALE = (
@@ -192,7 +198,7 @@ class PeerClient:
                 connection.close()
                 connection, (response, keeps_alive) = self._exchange(call, _read_whole)
         except _CONNECTION_ERRORS as error:
-            raise _peer_error(self.address, error) from None
+            raise _peer_error(self.address, error, self._link) from None
         self._release(connection, is_reusable=keeps_alive)
         round_trips.record(self.address, started_at)
         return self._check_status(call, response)
@@ -218,7 +224,7 @@ class PeerClient:
         fields = {"Content-Type": content_type, **length}
         call = _Call(method=method, path=path, headers=fields, timeout_seconds=timeout_seconds)
         exchange = partial(_send_body, chunks if size_bytes is not None else _as_chunked(chunks))
-        with _as_unreachable(self.address):
+        with _as_unreachable(self.address, self._link):
             connection, (response, keeps_alive) = self._exchange(call, exchange, can_repeat=False)
         # A refusal may come before the whole body was sent.
         self._release(connection, is_reusable=keeps_alive and response.status < 400)
@@ -239,11 +245,11 @@ class PeerClient:
             end = start + length - 1 if length is not None else ""
             fields["Range"] = f"bytes={start}-{end}"
         call = _Call(method="GET", path=path, headers=fields, timeout_seconds=timeout_seconds)
-        with _as_unreachable(self.address):
+        with _as_unreachable(self.address, self._link):
             connection, response = self._exchange(call, _read_head)
         try:
             if response.status >= 400:
-                with _as_unreachable(self.address):
+                with _as_unreachable(self.address, self._link):
                     body = response.read(ERROR_BODY_BYTES_MAX)
                 raise self._refused(response.status, body)
             yield PeerStream(self.address, response)
@@ -258,7 +264,7 @@ class PeerClient:
     def take_connection(self, path: str, *, timeout_seconds: float) -> socket.socket:
         """Return the connection of a request that ends HTTP on it. Raises as `request` does."""
         call = _Call(method="POST", path=path, headers={}, timeout_seconds=timeout_seconds)
-        with _as_unreachable(self.address):
+        with _as_unreachable(self.address, self._link):
             connection, (response, _) = self._exchange(call, _read_whole)
         if response.status >= 400:
             connection.close()
@@ -359,6 +365,10 @@ class PeerClient:
         return sign(signed, secret)
 
     @property
+    def _link(self) -> Link:
+        return Link.of_scope(self._scope)
+
+    @property
     def _key(self) -> str:
         return self._secret or conf.keys.signing()
 
@@ -381,11 +391,8 @@ class PeerClient:
         )
         if not self._has_expected_certificate(connection):
             connection.close()
-            certified_id = getattr(connection, "node_id", "") or "no node of this region"
-            raise PeerUnreachable(
-                f"{self.address} has the certificate of {certified_id}, not of "
-                f"{self._node_id or 'a member'}."
-            )
+            found = failure_causes.other_node(getattr(connection, "node_id", ""), self._node_id)
+            raise PeerUnreachable.at(self.address, found)
         try:
             is_trusted = not self._lacks_proof(connection) or self._ask_for_proof(connection)
         except BaseException:
@@ -400,10 +407,7 @@ class PeerClient:
 
     def _connect_to_earlier_release(self, timeout_seconds: float) -> http.client.HTTPConnection:
         if self.address.startswith("https://"):
-            raise PeerUnreachable(
-                f"{self.address} has a TLS certificate that is not trusted here. Put its "
-                "authority into RS3GW_REGION_CA."
-            )
+            raise PeerUnreachable.at(self.address, failure_causes.unknown_authority(self._link))
         if self._plain is not Plain.ALLOWED:
             raise connections.TlsMissing
         return connections.connect_plain(
@@ -432,15 +436,13 @@ class PeerClient:
             return False
         # Anybody may have answered, so no other status may have its usual meaning.
         if reader.status == HTTPStatus.UNAUTHORIZED:
-            raise PeerRefused(self.address, reader.status, answer)
+            raise PeerRefused(self.address, reader.status, answer, link=self._link)
         if reader.status != HTTPStatus.OK:
-            raise PeerUnreachable(f"{self.address} answered {reader.status} to the first request.")
+            found = failure_causes.of_refusal(reader.status, answer, self._link)
+            raise PeerUnreachable.at(self.address, found)
         fingerprint = getattr(connection, "fingerprint", certificate_proofs.PLAIN)
         if not certificate_proofs.accept(secret, headers[HEADER_NONCE], fingerprint, answer):
-            raise PeerUnreachable(
-                f"{self.address} has a TLS certificate that is not trusted here: it is not that of "
-                "a node with the shared key. A proxy between nodes must pass TCP through."
-            )
+            raise PeerUnreachable.at(self.address, failure_causes.UNPROVEN_CERTIFICATE)
         if not reader.keeps_alive:
             raise ConnectionWasClosed(f"{self.address} closed the connection.")
         return True
@@ -481,7 +483,7 @@ class PeerClient:
             except Exception:
                 logger.exception("recording the removal of this node failed")
         seconds = float(after) if after.isdecimal() else 0.0
-        return PeerRefused(self.address, status, body, retry_after_seconds=seconds)
+        return PeerRefused(self.address, status, body, retry_after_seconds=seconds, link=self._link)
 
 
 def client(node: NodeInfo) -> PeerClient:
@@ -515,23 +517,14 @@ def _read_head(connection: http.client.HTTPConnection) -> http.client.HTTPRespon
 
 
 @contextlib.contextmanager
-def _as_unreachable(address: str) -> Iterator[None]:
+def _as_unreachable(address: str, link: Link = Link.MEMBER) -> Iterator[None]:
     try:
         yield
     except _CONNECTION_ERRORS as error:
-        raise _peer_error(address, error) from None
+        raise _peer_error(address, error, link) from None
 
 
-def _peer_error(address: str, error: Exception) -> PeerError:
-    if isinstance(error, ssl.SSLCertVerificationError):
-        return PeerUnreachable(
-            f"{address} has a certificate that is not trusted here: {error.verify_message}. See "
-            "RS3GW_CLUSTER_TLS_DIR, and RS3GW_REGION_CA for another region."
-        )
-    if isinstance(error, SettingError):
-        return PeerUnreachable(error.message)
+def _peer_error(address: str, error: Exception, link: Link) -> PeerError:
     if isinstance(error, ResponseTooLarge):
         return BrokenAnswer(f"{address} answered with more than {RESPONSE_BYTES_MAX} bytes.")
-    kind = PeerTimeout if isinstance(error, TimeoutError) else PeerUnreachable
-    reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
-    return kind(f"{address} does not answer: {reason}")
+    return connection_failures.unreachable(address, error, link)

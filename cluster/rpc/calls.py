@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any, Generic, TypeVar
 
 from cluster import transport
+from cluster.core.failure_causes import NO_ANSWER_ADVICE, Cause, Diagnosis
 from cluster.core.node import NodeInfo
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
 from cluster.rpc import recent_failures
@@ -142,7 +143,8 @@ class PendingCalls(Generic[Answer]):
             return Replies(dict(replies.answers), errors, dict(replies.round_trip_seconds))
 
     def timeout_error(self, name: str) -> PeerTimeout:
-        return PeerTimeout(f"{name} does not answer within {self._timeout_seconds:g} s.")
+        found = f"does not answer within {self._timeout_seconds:g} s"
+        return PeerTimeout.at(name, Diagnosis(Cause.NETWORK, found, NO_ANSWER_ADVICE))
 
     def add_answer(self, name: str, answer: Answer, round_trip_seconds: float) -> None:
         with self._changed:

@@ -26,6 +26,7 @@ from cluster.services import (
     hooks,
     last_seen,
     leaving,
+    member_failures,
     member_table,
     probing,
     reachability,
@@ -59,6 +60,7 @@ def heartbeat_tick(now: float) -> None:
         Heartbeat(incarnation=before.own.incarnation),
         timeout_seconds=min(HEARTBEAT_WAIT_SECONDS_MAX, 0.8 * interval),
     )
+    member_failures.record(peers, replies.errors)
     answers = replies.answers
     seen = [peer for peer in peers if peer.address in answers]
     behind = [

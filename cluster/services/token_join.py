@@ -159,7 +159,8 @@ def _try_seeds(
             patience_seconds = (
                 join_tokens.LIFETIME_SECONDS_MAX if error.retryable else UNKNOWN_TOKEN_SECONDS_MAX
             )
-            problems.append(_SeedFailure(patience_seconds, f"{seed} answers: {message}"))
+            text = error.message if error.cause else f"{seed} answers: {message}"
+            problems.append(_SeedFailure(patience_seconds, text))
         except PeerError as error:
             problems.append(_SeedFailure(UNREACHABLE_SECONDS_MAX, error.message))
     return {}, max(problems, key=lambda problem: problem.patience_seconds)

@@ -115,6 +115,7 @@ class ContactAnswer(TypedDict):
     nodes: tuple[int, int]
     has_objects_at_risk: NotRequired[bool]
     has_parked_changes: NotRequired[bool]
+    failure_cause: NotRequired[str]
 
 
 class StrategyQuery(TypedDict):

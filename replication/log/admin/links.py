@@ -20,9 +20,9 @@ MINUTES_MAX = operator_actions.FORCE_SECONDS_MAX // 60
 MINUTES_DIGITS = 5
 TONES = {LinkState.CLOSED: "ok", LinkState.HALF_OPEN: "warn", LinkState.OPEN: "bad"}
 CAUSES = {
-    Outcome.UNREACHABLE: "It does not answer",
+    Outcome.UNREACHABLE: "It cannot be reached",
     Outcome.FAILED: "It answers with errors",
-    Outcome.CONFIG_ERROR: "It refuses this node: check secrets and pairing keys",
+    Outcome.CONFIG_ERROR: "It refuses this node",
     Outcome.PEER_FULL: "It is out of disk space",
     Outcome.UNTRUSTED: "One side is no longer a member, or its certificate is not trusted",
     Outcome.NEEDS_UPGRADE: "It runs an incompatible release",

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from email.utils import parsedate_to_datetime
 from functools import partial
-from http import HTTPStatus
 
 from django.conf import settings
 
@@ -109,25 +108,13 @@ def _check_node(name: str, address: str, secret: str) -> list[Check]:
     started = clock.monotonic()
     try:
         _, headers = call_with_headers(client, PING, None)
-    except cluster_transport.PeerRefused as error:
-        failed = result(
-            name="pairing",
-            verdict=Verdict.FAILED,
-            found=error.message,
-            meaning="The other region answers, but refuses this region's requests.",
-            advice=f"Add a region named {settings.RS3GW_REGION} there, with the pairing key that "
-            f"{name} has here, and compare the clocks.",
-        )
-        return [failed]
     except cluster_transport.PeerError as error:
         failed = result(
+            name="pairing" if isinstance(error, cluster_transport.PeerRefused) else "endpoint",
             verdict=Verdict.FAILED,
-            found=error.message,
+            found=error.found,
             meaning="Nothing is sent through this endpoint.",
-            advice=(
-                "Enter the cluster port of a node in that region, and open the port in the "
-                "firewall."
-            ),
+            advice=error.advice,
         )
         return [failed]
     took_ms = (clock.monotonic() - started) * 1000
@@ -199,24 +186,12 @@ def _check_invitation(token: PairingToken) -> list[Check]:
     result = partial(Check, name="invitation", title=f"Invitation of {token.region}")
     try:
         answer = call(pairing.inviter_client(token), CHECK_INVITATION, None)
-    except cluster_transport.PeerRefused as error:
-        used = "it refuses the token, which was used or has expired"
-        failed = result(
-            verdict=Verdict.FAILED,
-            found=used if error.status == HTTPStatus.UNAUTHORIZED else error.message,
-            meaning="The regions cannot be paired with this token.",
-            advice=f"Create a new token in {token.region}, and compare the clocks of both regions.",
-        )
-        return [failed]
     except cluster_transport.PeerError as error:
         failed = result(
             verdict=Verdict.FAILED,
-            found=error.message,
-            meaning="This node cannot reach the node that created the token.",
-            advice=(
-                "Open that node's cluster port in the firewall, or create the token on another "
-                "node."
-            ),
+            found=error.found,
+            meaning="The regions cannot be paired yet.",
+            advice=error.advice,
         )
         return [failed]
     others = [one for one in answer["endpoints"] if one != token.endpoint]
@@ -234,12 +209,9 @@ def _check_reachable(address: str) -> Check:
     except cluster_transport.PeerError as error:
         return result(
             verdict=Verdict.WARNING,
-            found=error.message,
+            found=error.found,
             meaning="Replication uses only the other endpoints.",
-            advice=(
-                "Open this endpoint's port in the firewall, so that replication continues if a "
-                "node there fails."
-            ),
+            advice=error.advice,
         )
     return result(verdict=Verdict.OK, found="answers")
 

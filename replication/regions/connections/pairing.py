@@ -169,7 +169,7 @@ def join_region(
     except cluster_transport.PeerRefused as error:
         raise ControlError(f"{token.region} refuses: {error.message}") from None
     except cluster_transport.PeerError as error:
-        raise ControlError(f"{token.region} does not answer: {error.message}") from None
+        raise ControlError(f"Pairing with {token.region} failed: {error.message}") from None
     _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], _first_keys(key), author)
     tls_links.start(token.region, uses_tls=token.needs_tls)
     receipts.reset(token.region)

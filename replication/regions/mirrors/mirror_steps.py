@@ -324,10 +324,7 @@ def _call_region(region: str, request: Callable[[ReplicationRegion], T]) -> T:
         except PeerError as error:
             is_key_unknown = isinstance(error, PeerRefused) and error.status in (401, 403)
             if not is_key_unknown or clock.monotonic() > deadline:
-                raise ControlError(
-                    f"{region} does not answer: {error.message.rstrip('.')}. Test the connection "
-                    f"with `rs3gw region_test {region}`, and try again."
-                ) from None
+                raise ControlError(f"The request to {region} failed: {error.message}") from None
         clock.sleep(NEW_KEY_RETRY_SECONDS)
 
 

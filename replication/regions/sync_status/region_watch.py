@@ -4,6 +4,7 @@ Every node probes for itself, whether or not a rule leads there. A response also
 region reaches this one, so both notice a link that is cut in one direction.
 """
 
+import logging
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -11,6 +12,7 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 
 from cluster import selectors as cluster
+from cluster.core.failure_causes import PROBLEMS, Cause
 from cluster.core.node import NodeState
 from cluster.errors import PeerError, PeerRefused
 from cluster.peer.serving import Caller, serve
@@ -37,6 +39,7 @@ from rs3gw.common.errors import SealError
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 
+logger = logging.getLogger(__name__)
 TASK_NAME = "replication.tasks.watch_regions"
 # The timeout of a probe, as a share of the interval.
 PROBE_SHARE = 0.6
@@ -44,7 +47,7 @@ PROBE_SECONDS_MIN = 1.0
 PROBE_SECONDS_MAX = 10.0
 WORKER_CHECK_SECONDS = 0.3
 UPGRADE_CHECK_SECONDS = 600.0
-ERROR_CHARS_MAX = 200
+ERROR_CHARS_MAX = 500
 NODES_MAX = 10_000
 NOT_FOUND = 404
 _BEST_FIRST = (
@@ -133,6 +136,9 @@ def probe_regions() -> bool:
 
 
 def _react_to_changes(former: Mapping[str, Contact], current: Mapping[str, Contact]) -> None:
+    for name, contact in current.items():
+        if contact.error and contact != former.get(name):
+            logger.warning("%s %s: %s", name, contact.problem, contact.error)
     were_lost = {name for name, contact in former.items() if contact.is_lost}
     for name in were_lost & current.keys():
         if current[name].state is not ContactState.SILENT:
@@ -171,9 +177,11 @@ def _probe_each_region(clients: Mapping[str, Sequence[PeerClient]]) -> dict[str,
     results = {}
     for name, group in clients.items():
         responses = [(by_address[client.name], client.name) for client in group]
-        no_key = Contact(state=ContactState.SILENT, error="The pairing key cannot be decrypted.")
+        no_key = Contact(state=ContactState.SILENT, error=SealError().message, cause=Cause.KEY)
         results[name], address = min(
-            responses, key=lambda one: _BEST_FIRST.index(one[0].state), default=(no_key, "")
+            responses,
+            key=lambda one: (_BEST_FIRST.index(one[0].state), not one[0].is_cut_off),
+            default=(no_key, ""),
         )
         _preferred[name] = "" if results[name].is_lost else address
     return results
@@ -205,9 +213,9 @@ def _runs_old_release(client: PeerClient) -> bool:
 
 def _contact_from_error(error: PeerError) -> Contact:
     text = error.message[:ERROR_CHARS_MAX]
-    if isinstance(error, PeerRefused):
+    if isinstance(error, PeerRefused) and not error.advice:
         text = f"{text.rstrip('.')}. Test the connection on the region's page."
-    return Contact(state=ContactState.SILENT, error=text)
+    return Contact(state=ContactState.SILENT, error=text, cause=error.cause or "")
 
 
 def _contact_from_response(answer: ContactAnswer) -> Contact:
@@ -221,8 +229,12 @@ def _contact_from_response(answer: ContactAnswer) -> Contact:
     )
     if not answer["has_worker"]:
         return replace(contact, state=ContactState.NO_WORKER)
-    state = ContactState.ANSWERING if answer["reaches_caller"] else ContactState.ONE_WAY
-    return replace(contact, state=state)
+    if answer["reaches_caller"]:
+        return replace(contact, state=ContactState.ANSWERING)
+    if (cause := answer.get("failure_cause", "")) in PROBLEMS:
+        error = "Its requests to this region fail. Its overview says what to do."
+        contact = replace(contact, cause=cause, error=error)
+    return replace(contact, state=ContactState.ONE_WAY)
 
 
 @serve(CONTACT)
@@ -230,6 +242,7 @@ def handle_probe(caller: Caller, _: None) -> ContactAnswer:
     contact, members = contacts().get(caller.region), cluster.members()
     return {
         "reaches_caller": contact is None or contact.state is not ContactState.SILENT,
+        "failure_cause": contact.cause if contact else "",
         "has_paused": contact is None,
         "has_worker": status_socket.is_role_running(
             status_socket.Role.SCHEDULER, WORKER_CHECK_SECONDS

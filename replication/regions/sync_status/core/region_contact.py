@@ -6,6 +6,8 @@ Losing it takes a timeout, and regaining it takes two good rounds, so the state 
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from cluster.core import failure_causes
+
 ROUNDS_MIN = 2
 
 
@@ -34,7 +36,8 @@ class Contact:
 
     Attributes:
         since_ms: While the contact is lost, when it last worked.
-        error: Why the requests failed.
+        error: Why the requests failed, and what to do.
+        cause: The `failure_causes.Cause` of that, also of the other region's requests; or "".
         has_paused: Whether that region has paused its replication to this one.
         has_objects_at_risk: Whether objects there lack copies because of a disk, or are damaged.
         has_parked_changes: Whether changes wait there that this region has refused.
@@ -44,6 +47,7 @@ class Contact:
     state: ContactState = ContactState.UNKNOWN
     since_ms: int = 0
     error: str = ""
+    cause: str = ""
     has_paused: bool = False
     has_objects_at_risk: bool = False
     has_parked_changes: bool = False
@@ -57,7 +61,16 @@ class Contact:
     @property
     def problem(self) -> str:
         """The words that follow the region's name in a sentence; "" if the contact is not lost."""
-        return _PROBLEMS.get(self.state, "")
+        return failure_causes.PROBLEMS.get(self.cause) or _PROBLEMS.get(self.state, "")
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether the region runs, but TLS, a key, a clock or its version stops the requests."""
+        return self.cause in failure_causes.PROBLEMS
+
+    def fails_like(self, other: "Contact") -> bool:
+        is_same = not self.is_cut_off or failure_causes.is_same_failure(self.error, other.error)
+        return is_same and (self.state, self.cause) == (other.state, other.cause)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,7 +96,7 @@ class ContactTracker:
                 probed = replace(probed, state=ContactState.RECOVERING, since_ms=former.since_ms)
             return ContactTracker(contact=probed, worked_at=now, good_rounds=self.good_rounds + 1)
         failed = replace(self, good_rounds=0, bad_rounds=self.bad_rounds + 1)
-        if former.state is probed.state:
+        if former.fails_like(probed):
             return failed
         if former.is_lost:
             return replace(failed, contact=replace(probed, since_ms=former.since_ms))

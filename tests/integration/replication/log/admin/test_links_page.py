@@ -29,7 +29,7 @@ def act(console, link, action, **fields):
 def test_page_shows_blocked_peer_and_reason(console, refused):
     page = console.get(reverse("admin:replication_peerlink_changelist")).content.decode()
     assert "Not sending" in page
-    assert "check secrets and pairing keys" in page
+    assert "It refuses this node" in page
     assert "node-2 answered 401" in page
 
 

@@ -1,0 +1,217 @@
+"""Names the cause of a failed request to another node, with the advice that fits it.
+
+It uses only what all releases answer, so it also explains the refusals of older nodes.
+"""
+
+import json
+import re
+from dataclasses import dataclass
+from enum import StrEnum
+
+TEXT_CHARS_MAX = 300
+# How a port with RS3GW_CLUSTER_TLS=require begins its answer to a plain request.
+TLS_ONLY_ANSWER = b"400 Bad Request"
+
+
+class Cause(StrEnum):
+    NETWORK = "network"
+    TLS = "tls"
+    KEY = "key"
+    CLOCK = "clock"
+    VERSION = "version"
+
+
+class Link(StrEnum):
+    """As what a node calls; the values begin the scopes of signatures."""
+
+    MEMBER = ""
+    NEW_NODE = "join"
+    NEW_REGION = "invite"
+    REGION = "pair"
+
+    @classmethod
+    def of_scope(cls, scope: str) -> "Link":
+        return next((link for link in cls if link == scope.partition(":")[0]), cls.MEMBER)
+
+    @property
+    def is_in_region(self) -> bool:
+        return self in (Link.MEMBER, Link.NEW_NODE)
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """`found` follows the peer's address in a sentence. `cause` is None for any other refusal."""
+
+    cause: Cause | None
+    found: str
+    advice: str = ""
+
+
+# The causes with which a peer is running, as words that follow its name.
+PROBLEMS: dict[str, str] = {
+    Cause.TLS: "is cut off by a TLS error",
+    Cause.KEY: "is cut off by a wrong key",
+    Cause.CLOCK: "is cut off by a wrong clock",
+    Cause.VERSION: "is cut off by another version",
+}
+NO_ANSWER_ADVICE = "Check that the node runs, and that network and firewall let its port through."
+UNKNOWN_HOST = Diagnosis(
+    Cause.NETWORK, "has a name that does not resolve", "Check the name, and this network's DNS."
+)
+_CLUSTER_PORT = "Use the network address of the node's cluster port, not of its S3 port."
+OTHER_SERVER = Diagnosis(Cause.NETWORK, "answers, but not like a cluster port", _CLUSTER_PORT)
+AUTO_TLS_MISSING = Diagnosis(
+    Cause.TLS,
+    "does not speak TLS, which is required here",
+    "Start that node with RS3GW_CLUSTER_TLS=auto. To allow plain traffic, as an earlier release "
+    "needs it, start this one with RS3GW_CLUSTER_TLS=auto-optional.",
+)
+_UNTRUSTED = "has a TLS certificate that is not trusted here"
+UNPROVEN_CERTIFICATE = Diagnosis(
+    Cause.TLS,
+    f"{_UNTRUSTED}: it is not that of the node",
+    "A proxy between nodes must pass TCP through.",
+)
+_ISSUE = "`rs3gw cluster_ca issue`"
+_SET_CLOCKS = "Set the clocks of both machines, best with NTP."
+_SAME_AUTHORITY = "Give all nodes certificates of one authority, in RS3GW_CLUSTER_TLS_DIR."
+# OpenSSL's results of checking a certificate.
+_NOT_YET_VALID, _EXPIRED, _OTHER_NAME = 9, 10, (62, 64)
+_UNKNOWN_AUTHORITY = (2, 7, 18, 19, 20, 21)
+_NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG")
+# The TLS alerts with which a peer refuses this node's certificate.
+_OWN_CERTIFICATE = {
+    "CERTIFICATE_EXPIRED": ("it has expired", f"Renew it with {_ISSUE}."),
+    "UNKNOWN_CA": ("its authority is unknown there", _SAME_AUTHORITY),
+    "DECRYPT_ERROR": ("its authority is unknown there", _SAME_AUTHORITY),
+    "BAD_CERTIFICATE": ("it is not valid there", f"Check its dates, or renew it with {_ISSUE}."),
+    "CERTIFICATE_REQUIRED": ("none was sent", "A proxy between nodes must pass TCP through."),
+}
+_WRONG_KEY = {
+    Link.MEMBER: (
+        "this node's key: the signature does not match",
+        "Give all nodes the same RS3GW_CLUSTER_SECRET.",
+    ),
+    Link.NEW_NODE: (
+        "the token's key: it is unknown there, was used or has expired",
+        "Create a new token on a member.",
+    ),
+    Link.NEW_REGION: (
+        "the token's key: it is unknown there, was used or has expired",
+        "Create a new token in that region.",
+    ),
+    Link.REGION: (
+        "the pairing key: it has another one for this region, or none",
+        "Pair the regions again with a new token.",
+    ),
+}
+# These refusals bring their own advice.
+_BY_CODE = {
+    "TlsRequired": (Cause.TLS, "refuses requests without TLS"),
+    "WrongCertificate": (Cause.TLS, "needs this node's own TLS certificate"),
+    "WrongCluster": (Cause.KEY, "refuses this node's key"),
+    "SecretReplaced": (Cause.KEY, "refuses this node's key"),
+}
+
+
+def no_answer(reason: str) -> Diagnosis:
+    return Diagnosis(Cause.NETWORK, f"does not answer: {reason}", NO_ANSWER_ADVICE)
+
+
+def unknown_authority(link: Link) -> Diagnosis:
+    advice = "Put that authority into RS3GW_REGION_CA on every node of this region."
+    found = f"{_UNTRUSTED}: its authority is unknown"
+    return Diagnosis(Cause.TLS, found, _SAME_AUTHORITY if link.is_in_region else advice)
+
+
+def other_node(certified_id: str, wanted_id: str) -> Diagnosis:
+    return Diagnosis(
+        Cause.TLS,
+        f"has the certificate of {certified_id or 'no node of this region'}, not of "
+        f"{wanted_id or 'a member'}",
+        f"Give that node its own TLS certificate with {_ISSUE}.",
+    )
+
+
+def of_certificate(code: int, detail: str, link: Link) -> Diagnosis:
+    """Explain why this node refuses a peer's certificate."""
+    if code in _UNKNOWN_AUTHORITY:
+        return unknown_authority(link)
+    if code == _NOT_YET_VALID:
+        return Diagnosis(Cause.CLOCK, "has a TLS certificate that is not valid yet", _SET_CLOCKS)
+    if code == _EXPIRED:
+        return Diagnosis(Cause.TLS, "has a TLS certificate that has expired", "Renew it there.")
+    if code in _OTHER_NAME:
+        advice = "Issue one for this address, or call the node by a name that it has."
+        return Diagnosis(Cause.TLS, "has a TLS certificate for another name", advice)
+    return Diagnosis(Cause.TLS, f"{_UNTRUSTED}: {detail}", "Replace it there.")
+
+
+def of_handshake(reason: str, link: Link) -> Diagnosis:
+    """Explain any other TLS error, by OpenSSL's name for it."""
+    if reason in _NOT_TLS:
+        other = "set it to optional here" if link.is_in_region else "drop https:// from its address"
+        advice = f"Turn on RS3GW_CLUSTER_TLS there, or {other}."
+        return Diagnosis(Cause.TLS, "does not speak TLS", advice)
+    if refusal := _OWN_CERTIFICATE.get(reason.partition("_ALERT_")[2]):
+        return Diagnosis(
+            Cause.TLS, f"refuses this node's TLS certificate: {refusal[0]}", refusal[1]
+        )
+    found = f"fails at TLS: {reason.lower().replace('_', ' ') or 'no reason given'}"
+    return Diagnosis(Cause.TLS, found, "Check the TLS settings of that node, and of any proxy.")
+
+
+def of_refusal(status: int, body: bytes, link: Link) -> Diagnosis:
+    """Explain a response with an error status."""
+    code, text = _code_and_text(body)
+    if code in _BY_CODE:
+        return Diagnosis(*_BY_CODE[code], text)
+    known = _of_signature(text, link) if code == "NotAPeer" else None
+    if not code:
+        known = _of_bare_response(status, body, link)
+    return known or Diagnosis(None, f"answered {status}: {text}".rstrip(".: "))
+
+
+def _of_signature(text: str, link: Link) -> Diagnosis | None:
+    if skew := re.search(r"clock is ([+-])(\d+) s off", text):
+        side = "behind" if skew[1] == "+" else "ahead of"
+        found = f"refuses requests, because its clock is {skew[2]} s {side} this node's"
+        return Diagnosis(Cause.CLOCK, found, _SET_CLOCKS)
+    if "signature does not match" in text or "has no secret" in text:
+        what, advice = _WRONG_KEY[link]
+        return Diagnosis(Cause.KEY, f"refuses {what}", advice)
+    if "no node signature" in text or "body does not match" in text:
+        advice = "A proxy on this network must pass requests on unchanged."
+        return Diagnosis(Cause.NETWORK, "got a request that was changed on its way", advice)
+    return None
+
+
+def _of_bare_response(status: int, body: bytes, link: Link) -> Diagnosis | None:
+    """Explain a response that no view of a node has written."""
+    if status == 400 and (body.startswith(TLS_ONLY_ANSWER) or b"HTTPS" in body):
+        advice = "Begin its address with https://."
+        if link.is_in_region:
+            advice = "Give this node the same RS3GW_CLUSTER_TLS, and a certificate."
+        return Diagnosis(Cause.TLS, "accepts only TLS, and was called without it", advice)
+    if status == 404 and not body:
+        found = "answered 404: its version does not know this request"
+        return Diagnosis(Cause.VERSION, found, "Upgrade that node.")
+    is_markup = body.lstrip().startswith(b"<")
+    if status in (502, 504) or (status == 503 and is_markup):
+        return no_answer(f"a proxy answered {status} in its place")
+    return OTHER_SERVER if is_markup and status in (400, 403, 404, 405) else None
+
+
+def _code_and_text(body: bytes) -> tuple[str, str]:
+    try:
+        answer = json.loads(body)
+        code, text = str(answer["code"]), str(answer["message"])
+    except (ValueError, LookupError, TypeError, RecursionError):
+        code, text = "", body[:TEXT_CHARS_MAX].decode(errors="replace")
+    words = " ".join(text[: 2 * TEXT_CHARS_MAX].split())
+    return code, "".join(filter(str.isprintable, words))
+
+
+def is_same_failure(first: str, second: str) -> bool:
+    """Compare two messages without their numbers, such as the seconds that a clock is off."""
+    return re.sub(r"\d+", "", first) == re.sub(r"\d+", "", second)
