@@ -100,10 +100,17 @@ from rs3gw.notifications import (
     status,
     targets,
 )
-from rs3gw.people import current_login, one_time_codes
+from rs3gw.people import current_login, members, one_time_codes
 from rs3gw.people import services as people
 from rs3gw.s3 import arriving_changes, quota_checks
-from rs3gw.s3.accounts import access_keys, groups_and_policies, last_use, sessions, users
+from rs3gw.s3.accounts import (
+    access_keys,
+    groups_and_policies,
+    last_use,
+    memberships,
+    sessions,
+    users,
+)
 from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.tiers import classes, transition_job
 from rs3gw.s3.tiers import reading as tier_reading
@@ -255,6 +262,9 @@ def _connect_notifications() -> None:
 
 def _connect_shared_settings() -> None:
     people.publish_revocation.connect(token_registers.publish_revocation)
+    members.read_roles.connect(memberships.roles_of)
+    members.write_roles.connect(memberships.set_roles)
+    members.check_accounts.connect(memberships.check_accounts)
     current_login.is_region_protected.connect(own_people.is_region_protected)
     one_time_codes.claim_time_step.connect(used_codes.claim_time_step)
     share_agreements.mark_shared_people.connect(people_registers.publish_changes)

@@ -4,11 +4,14 @@ from django.contrib import admin
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
 
+from rs3gw.people.members import NotForMember, is_member
 from rs3gw.people.services import role_of
 
 
 def forbidden(request: HttpRequest, exception: Exception) -> HttpResponse:
     advice = f"Your role is {role_of(request.user) or 'none'}. An admin can change it under People."
+    if is_member(request.user):
+        advice = getattr(exception, "message", NotForMember.default_message)
     return _render_error_page(request, 403, "You may not do this", f"Nothing was changed. {advice}")
 
 

@@ -119,6 +119,12 @@ SECTIONS = {
         Section(ALL_PAGES.name, "menu", tuple(each.name for each in all_pages())),
     ),
 }
+MEMBER_SECTIONS = (
+    ("Buckets", "admin:buckets", "bucket"),
+    ("Keys", "admin:my-keys", "key"),
+    ("Usage", "admin:usage", "history"),
+    ("Team", "admin:teams", "people"),
+)
 _PAGES = {each.name: each for each in all_pages()}
 
 
@@ -152,6 +158,15 @@ def sidebar_groups(
         if items:
             column.append(SidebarGroup(title, tuple(items)))
     return column
+
+
+def member_sidebar(path: str) -> list[SidebarGroup]:
+    items = (
+        SidebarItem(label, url, icon, is_current=path.startswith(url))
+        for label, name, icon in MEMBER_SECTIONS
+        if (url := url_of(name))
+    )
+    return [SidebarGroup("", tuple(items))]
 
 
 def _badge_text(waiting: int) -> str:

@@ -3,6 +3,7 @@
 Every page shows its node and region, because operators have the admins of several nodes open.
 """
 
+from functools import wraps
 from typing import Any
 
 from django.conf import settings
@@ -13,10 +14,14 @@ from django.urls import URLPattern, URLResolver, path, reverse
 
 from rs3gw.common import identity, node_confirmation
 from rs3gw.common.identity import IdentityError
-from rs3gw.common.web.pages import registered
+from rs3gw.common.web.pages import member_rules, registered
 from rs3gw.console import navigation, overview
+from rs3gw.people import members
 from rs3gw.people.core.roles import CONFIRM_NODE
 from rs3gw.people.login import AdminLoginView, OwnPasswordForm, sso_provider
+
+OWN_PAGES = ("index", "logout", "password_change", "password_change_done", "jsi18n")
+member_rules.update(dict.fromkeys(OWN_PAGES, members.any_member))
 
 
 def node_name() -> str:
@@ -46,10 +51,31 @@ class Rs3gwAdminSite(admin.AdminSite):
     empty_value_display = "–"
     password_change_done_template = "admin/password_changed.html"  # noqa: S105
 
+    def has_permission(self, request: HttpRequest) -> bool:
+        user = request.user
+        return user.is_active and (user.is_staff or members.is_member(user))
+
+    def admin_view(self, view: Any, cacheable: bool = False) -> Any:  # noqa: FBT001, FBT002
+        """Wrap a page, also one of a model, so that members need a rule that admits them."""
+
+        @wraps(view)
+        def admit(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+            if not request.user.is_staff:
+                rule = member_rules.get(getattr(request.resolver_match, "url_name", ""))
+                if rule is None:
+                    raise members.NotForMember("This page is not for members of teams.")
+                members.grant_for_request(request.user, rule(request, **kwargs))
+            return view(request, *args, **kwargs)
+
+        return super().admin_view(admit, cacheable)
+
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
         context = super().each_context(request)
         sections = []
-        if context["has_permission"]:
+        is_staff = context["has_permission"] and request.user.is_staff
+        if context["has_permission"] and not is_staff:
+            sections = navigation.member_sidebar(request.path)
+        elif is_staff:
             has_perm: Any = request.user.has_perm
             sections = navigation.sidebar_groups(
                 request.path, navigation.pending_decision_counts(), has_perm
@@ -58,7 +84,7 @@ class Rs3gwAdminSite(admin.AdminSite):
             node_name=node_name(),
             region_name=settings.RS3GW_REGION,
             release=settings.RS3GW_VERSION,
-            unconfirmed=_unconfirmed_banner(request) if context["has_permission"] else None,
+            unconfirmed=_unconfirmed_banner(request) if is_staff else None,
             navigation=sections,
             section=next((i for group in sections for i in group.items if i.is_current), None),
         )
@@ -67,6 +93,8 @@ class Rs3gwAdminSite(admin.AdminSite):
     def index(  # type: ignore[override]
         self, request: HttpRequest, extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
+        if not request.user.is_staff:
+            return HttpResponseRedirect(reverse("admin:buckets"))
         return overview.overview_page(request)
 
     def login(

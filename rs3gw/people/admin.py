@@ -40,7 +40,7 @@ admin.site.unregister(Group)
 for model in (EmailAddress, Authenticator, SocialAccount, SocialApp, SocialToken):
     admin.site.unregister(model)
 
-ROLE_TONES = {Role.ADMIN: "info", Role.OPERATOR: "ok", Role.VIEWER: "off"}
+ROLE_TONES = {Role.ADMIN: "info", Role.OPERATOR: "ok", Role.VIEWER: "off", Role.MEMBER: "off"}
 CHOICES = [(role.value, f"{role.capitalize()}: {ROLE_DESCRIPTIONS[role]}") for role in Role]
 LOGIN_CHOICES = [("true", "With a password"), ("false", "Only with single sign-on")]
 WORDING = {
@@ -212,6 +212,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
             services.inherit_sharing(obj, creator=request.user)
         services.set_second_factor_required(obj, is_needed=form.cleaned_data["needs_second_factor"])
         services.set_role(obj, Role(form.cleaned_data["role"]))
+        services.set_accounts(obj)
 
     def delete_model(self, request: HttpRequest, obj: User) -> None:
         services.remove_person(obj)

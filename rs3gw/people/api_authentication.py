@@ -14,7 +14,7 @@ from rest_framework.permissions import SAFE_METHODS, BasePermission
 from rest_framework.request import Request
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
-from rs3gw.people import services
+from rs3gw.people import members, services
 from rs3gw.people.core.roles import Role, is_allowed
 from rs3gw.people.models import ApiToken
 
@@ -89,11 +89,11 @@ def _check_password(request: Request, name: str, password: str) -> User:
 
 
 class RolePermission(BasePermission):
-    """Admits staff who have the permission that the view declares as its `access`."""
+    """Admits people who have the permission that the view declares as its `access`."""
 
     def has_permission(self, request: Request, view: "APIView") -> bool:
         user = request.user
-        if not user or not user.is_active or not user.is_staff:
+        if not user or not user.is_active or not (user.is_staff or members.is_member(user)):
             return False
         method = (request.method or "").lower()
         if method not in view.http_method_names or not hasattr(view, method):
@@ -106,11 +106,20 @@ class RolePermission(BasePermission):
                 "Report this as a bug."
             )
             return False
+        if not user.is_staff:
+            _admit_member(request, view)
         if permission != ANY_LOGIN:
             return has_permission(request, permission)
         token = request.auth
         is_limited = isinstance(token, ApiToken) and token.role != Role.ADMIN
         return request.method in SAFE_METHODS or not is_limited
+
+
+def _admit_member(request: Request, view: "APIView") -> None:
+    access: Access = view.access  # type: ignore[attr-defined]
+    if access.members is None or request.method == "OPTIONS":
+        raise members.NotForMember("Members of teams cannot use this operation. Ask an admin.")
+    members.grant_for_request(request.user, access.members(request, **view.kwargs))
 
 
 def declared_permission(view: "APIView", method: str) -> str:

@@ -47,6 +47,11 @@ def middleware(
     return respond
 
 
+def name() -> str:
+    request = _request.get()
+    return request.user.get_username() if request else ""
+
+
 def is_shared() -> bool:
     """Return whether a person is acting whose login another region knows, and may change."""
     request = _request.get()

@@ -11,6 +11,8 @@ from django.core.exceptions import NON_FIELD_ERRORS
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
+from rs3gw.people import members
+
 PASSWORD_HELP = "At least 8 characters, and not a common password."  # noqa: S105
 
 
@@ -21,6 +23,10 @@ class LoginForm(AdminAuthenticationForm):
         **AdminAuthenticationForm.error_messages,
         "invalid_login": "The username or password is wrong. Both are case-sensitive.",
     }
+
+    def confirm_login_allowed(self, user: Any) -> None:
+        if not (user.is_active and members.is_member(user)):
+            super().confirm_login_allowed(user)
 
     def clean(self) -> dict[str, Any]:
         username, password = (self.cleaned_data.get(name) for name in ("username", "password"))

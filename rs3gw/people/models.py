@@ -15,6 +15,8 @@ class Person(models.Model):
         replaces: Whether an admin has just chosen this one to replace others of the name.
         is_shared_with_regions: True if paired regions know and may change the person; False if this
             region keeps them to itself; None while nothing has decided that.
+        member_id: Of a member, who is no staff. Memberships name it, so that a later person of the
+            same name inherits none.
     """
 
     user = models.OneToOneField(settings.AUTH_USER_MODEL, null=True, on_delete=models.SET_NULL)
@@ -25,6 +27,7 @@ class Person(models.Model):
     is_copy = models.BooleanField(default=False)
     replaces = models.BooleanField(default=False)
     is_shared_with_regions = models.BooleanField(null=True, default=None, db_default=None)
+    member_id = models.CharField(max_length=24, default="", db_default="")
 
     def __str__(self) -> str:
         return str(self.user or self.shared_name)

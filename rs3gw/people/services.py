@@ -2,6 +2,7 @@
 
 import hashlib
 import secrets
+from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -19,7 +20,8 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.slots import Slot
-from rs3gw.people.core.roles import Role, permissions_of
+from rs3gw.people import members
+from rs3gw.people.core.roles import Role, TeamRole, permissions_of
 from rs3gw.people.models import ApiToken, Person
 from rs3gw.people.one_time_codes import AuthenticateForm
 
@@ -58,6 +60,11 @@ class TooManyTokensError(Rs3gwError):
 
 class NotSharedError(Rs3gwError):
     code = "InvalidRequest"
+
+
+class NotMemberError(Rs3gwError):
+    code = "InvalidRequest"
+    default_message = "Only a person with the role member belongs to accounts."
 
 
 class LastAdminError(Rs3gwError):
@@ -146,24 +153,42 @@ def share_with_all_nodes(user: User) -> None:
 def role_of(user: Any) -> Role | None:
     """Return a person's role, even while blocked; None for none, or for individual permissions."""
     if not user.is_staff:
-        return None
+        return Role.MEMBER if members.is_member(user) else None
     if user.is_superuser:
         return Role.ADMIN
     names = {group.name for group in user.groups.all()}
     return next((role for role in (Role.OPERATOR, Role.VIEWER) if role in names), None)
 
 
-def set_role(user: User, role: Role | None) -> None:
+def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
     """Give a person a role instead of the former one; None removes all permissions."""
     former = role_of(user)
     audit_trail.record_change("person", user.get_username(), {"role": former}, {"role": role})
-    user.is_staff = role is not None
+    if former == Role.MEMBER != role:
+        members.write_roles(user, {})
+    if (former == Role.MEMBER) != (role == Role.MEMBER):
+        fields = {"member_id": (member_id or secrets.token_hex(12)) if role == Role.MEMBER else ""}
+        user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
+    user.is_staff = role not in (None, Role.MEMBER)
     user.is_superuser = role == Role.ADMIN
     user.save(update_fields=["is_staff", "is_superuser"])
     role_groups = Group.objects.filter(name__in=[Role.VIEWER, Role.OPERATOR])
     user.groups.remove(*role_groups)
     if role in (Role.VIEWER, Role.OPERATOR):
         user.groups.add(Group.objects.get(name=role))
+
+
+def set_accounts(user: User, accounts: Mapping[str, TeamRole] | None = None) -> None:
+    """Give a member these accounts, or keep theirs; their keys follow if they were blocked."""
+    if members.is_member(user):
+        members.write_roles(user, members.accounts_of(user) if accounts is None else accounts)
+
+
+def check_accounts(role: Role | str | None, accounts: Mapping[str, TeamRole] | None) -> None:
+    if role == Role.MEMBER:
+        members.check_accounts(accounts or ())
+    elif accounts:
+        raise NotMemberError
 
 
 def sync_role_permissions(**_signal: object) -> None:
@@ -243,7 +268,7 @@ def make_person(*, username: str, role: Role, password: str = "", email: str = "
     return user
 
 
-def change_person(
+def change_person(  # noqa: PLR0913  (one for each field)
     user: User,
     *,
     role: Role | str | None = None,
@@ -251,7 +276,10 @@ def change_person(
     is_active: bool | None = None,
     password: str | None = None,
     needs_second_factor: bool | None = None,
+    accounts: Mapping[str, TeamRole] | None = None,
 ) -> User:
+    if role or accounts:
+        check_accounts(role or role_of(user), accounts)
     if (role is not None and role != Role.ADMIN) or is_active is False:
         check_not_last_admin(user)
     if email is not None:
@@ -268,12 +296,14 @@ def change_person(
         set_second_factor_required(user, is_needed=needs_second_factor)
     if role is not None:
         set_role(user, Role(role))
+    set_accounts(user, accounts)
     return user
 
 
 def remove_person(user: User) -> None:
     check_not_last_admin(user)
     audit_trail.record_change("person", user.get_username(), {"role": role_of(user)}, None)
+    set_accounts(user, {})
     user.delete()
 
 

@@ -107,6 +107,7 @@ def _is_valid_login(login: Value) -> bool:
         all(_is_text(login[field], most) for field, most in _PROFILE_CHARS_MAX.items())
         and rights.keys() == {*PERMISSION_FIELDS, "needs_second_factor", "groups"}
         and all(type(rights[field]) is bool for field in rights.keys() - {"groups"})
+        and bool(re.fullmatch("([0-9a-f]{24})?", login.get("member_id", "")))
         and set(rights["groups"]) <= set(ROLES)
         and all(_is_valid_second_factor(kind, data) for kind, data in login["factors"].items())
     )

@@ -29,7 +29,7 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.slots import Slot
-from rs3gw.people import services
+from rs3gw.people import members, services
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
 from rs3gw.shared_people import token_registers
@@ -100,10 +100,18 @@ def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
         is_unmarked = person.shared_name and sharing and not value.get("is_shared")
         if is_changed or is_new or is_unmarked or person.replaces:
             yield partial(_publish_person, user, value)
+        elif person.shared_name and _arrived_before_upgrade(user, value):
+            yield partial(_apply_register, user.username, value)
     for name, value in shared.items():
         if value["login"]:
             yield partial(_apply_register, name, value)
     yield from token_registers.pending_changes()
+
+
+def _arrived_before_upgrade(user: User, value: Value) -> bool:
+    """Return whether an older release has stored a member as a person without a role."""
+    has_no_role = not user.is_staff and not members.is_member(user)
+    return has_no_role and bool(value.get("login") and decrypt_login(value).get("member_id"))
 
 
 def _decide_sharing(person: Person, *, is_new: bool) -> bool | None:
@@ -225,6 +233,7 @@ def _save_user(user: Any, value: Value) -> None:
         sealed = _convert_secrets(data, services.encrypt_second_factor)
         user.authenticator_set.update_or_create(type=kind, defaults={"data": sealed})
     person.user, person.needs_second_factor = user, rights["needs_second_factor"]
+    person.member_id = login.get("member_id", "")
     if value.get("is_shared") or person.origin != origin:
         person.is_shared_with_regions = value.get("is_shared")
     person.shared_name, person.origin = user.username, origin
@@ -254,6 +263,8 @@ def _login_data(user: Any) -> dict[str, Any]:
         **{field: getattr(user, field) for field in PROFILE_FIELDS},
         "rights": rights,
         "factors": factors,
+        # Not among the rights, where older releases refuse what they do not know.
+        **({"member_id": members.member_id_of(user)} if members.is_member(user) else {}),
     }
 
 

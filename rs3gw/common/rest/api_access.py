@@ -1,10 +1,14 @@
 """The permissions that a REST view declares; `people.api_authentication` enforces them."""
 
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-# In place of a permission: everybody who can log in. A token that changes something must not be
-# limited to a lower role, or it could create a token without that limit.
+# In place of a permission: all staff. A token that changes something must not be limited to a
+# lower role, or it could create a token without that limit.
 ANY_LOGIN = "any login"
+# Takes a member's request and the arguments in its path. It refuses the request by raising, or
+# returns the permissions that the member has during it.
+MemberRule = Callable[..., Collection[str]]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -19,3 +23,5 @@ class Access:
     read: str = ""
     # For POST, PUT, PATCH and DELETE.
     change: str = ""
+    # Without a rule, members of teams are refused.
+    members: MemberRule | None = None

@@ -15,17 +15,22 @@ from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.rest.api_access import MemberRule
 
 View = Callable[..., HttpResponse]
 # The path and the view of each page, by its name.
 registered: dict[str, tuple[str, View]] = {}
+# By the name of a page. Members of teams are refused at all others.
+member_rules: dict[str, MemberRule] = {}
 
 
-def page(path: str, name: str) -> Callable[[View], View]:
+def page(path: str, name: str, *, members: MemberRule | None = None) -> Callable[[View], View]:
     """Serve a view at a path below the admin, as `admin:<name>`."""
 
     def register(view: View) -> View:
         registered[name] = path, view
+        if members is not None:
+            member_rules[name] = members
         return view
 
     return register

@@ -17,8 +17,8 @@ from rest_framework.views import APIView
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
-from rs3gw.people import current_login, services
-from rs3gw.people.core.roles import Role
+from rs3gw.people import current_login, members, services
+from rs3gw.people.core.roles import STAFF_ROLES, Role, TeamRole
 from rs3gw.people.models import ApiToken
 
 DAY_SECONDS = 86_400
@@ -36,7 +36,7 @@ class TokenWishSerializer(serializers.Serializer[Any]):
 
     name = serializers.CharField(max_length=100, default="", allow_blank=True)
     role = serializers.ChoiceField(
-        list(Role),
+        STAFF_ROLES,
         default=Role.ADMIN,
         help_text="Limits what the token may do; a token never has more rights than its owner.",
     )
@@ -98,7 +98,7 @@ class LoginView(APIView):
             user = services.check_login(request, data["username"], data["password"], data["code"])
         except services.LoginRefusedError as error:
             raise exceptions.AuthenticationFailed(error.message, code=error.code) from None
-        if not user.is_staff:
+        if not (user.is_staff or members.is_member(user)):
             raise exceptions.AuthenticationFailed(services.LoginRefusedError.default_message)
         return _new_token(user, data)
 
@@ -109,7 +109,7 @@ class TokenViewSet(
     """The tokens of the person who asks."""
 
     # People manage their own tokens, which never have more rights than their owners.
-    access = Access(read=ANY_LOGIN, change=ANY_LOGIN)
+    access = Access(read=ANY_LOGIN, change=ANY_LOGIN, members=members.any_member)
     queryset = ApiToken.objects.none()
     serializer_class = TokenSerializer
 
@@ -138,6 +138,7 @@ class PersonSerializer(serializers.ModelSerializer[User]):
     """A person who may log in to this node."""
 
     role = serializers.SerializerMethodField(help_text="Empty for individual permissions.")
+    accounts = serializers.SerializerMethodField(help_text="A member's role in each account.")
     needs_second_factor = serializers.SerializerMethodField()
     is_shared = serializers.SerializerMethodField(help_text="Whether all nodes know the person.")
     has_second_factor = serializers.SerializerMethodField()
@@ -148,6 +149,7 @@ class PersonSerializer(serializers.ModelSerializer[User]):
             "username",
             "email",
             "role",
+            "accounts",
             "is_active",
             "has_second_factor",
             "needs_second_factor",
@@ -158,6 +160,9 @@ class PersonSerializer(serializers.ModelSerializer[User]):
 
     def get_role(self, user: User) -> str:
         return services.role_of(user) or ""
+
+    def get_accounts(self, user: User) -> dict[str, str]:
+        return dict(members.accounts_of(user))
 
     def get_needs_second_factor(self, user: User) -> bool:
         return services.person_for_user(user).needs_second_factor
@@ -173,6 +178,11 @@ class ChangePersonSerializer(serializers.Serializer[Any]):
     """Fields of a person that can be changed."""
 
     role = serializers.ChoiceField(list(Role), required=False)
+    accounts = serializers.DictField(
+        child=serializers.ChoiceField(list(TeamRole)),
+        required=False,
+        help_text="All accounts of a member, with the role in each.",
+    )
     email = serializers.EmailField(required=False, allow_blank=True)
     needs_second_factor = serializers.BooleanField(required=False)
     is_active = serializers.BooleanField(required=False)
@@ -219,6 +229,7 @@ class PersonViewSet(
         """Create a person; without a password they can only use single sign-on."""
         if User.objects.filter(username=data["username"]).exists():
             raise serializers.ValidationError({"username": ["This user name is taken."]})
+        services.check_accounts(data["role"], data.get("accounts"))
         with transaction.atomic():
             user = services.make_person(
                 username=data["username"],
@@ -229,6 +240,7 @@ class PersonViewSet(
             services.inherit_sharing(user, creator=request.user)
         return services.change_person(
             user,
+            accounts=data.get("accounts"),
             is_active=data.get("is_active"),
             needs_second_factor=data.get("needs_second_factor"),
         )

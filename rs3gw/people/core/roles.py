@@ -27,14 +27,25 @@ ADMIN_MODELS = frozenset(
 
 
 class Role(StrEnum):
-    """Roles of people; each has all permissions of the one before it."""
+    """Roles of people. From viewer on they are staff, with all permissions of the role before."""
 
+    MEMBER = "member"
     VIEWER = "viewer"
     OPERATOR = "operator"
     ADMIN = "admin"
 
 
+class TeamRole(StrEnum):
+    """Roles of a member in an account; each may do all that the one before it may."""
+
+    READER = "reader"
+    WRITER = "writer"
+    OWNER = "owner"
+
+
+STAFF_ROLES = (Role.VIEWER, Role.OPERATOR, Role.ADMIN)
 ROLE_DESCRIPTIONS = {
+    Role.MEMBER: "sees only the buckets, files and keys of their teams",
     Role.VIEWER: "sees everything but the content of objects",
     Role.OPERATOR: "also operates buckets, rules, links, jobs and nodes",
     Role.ADMIN: "also manages people, access keys, regions, grants and join tokens",
@@ -46,7 +57,7 @@ def is_allowed(role: Role, permission: str) -> bool:
         return True
     app, _, name = permission.partition(".")
     action, _, model = name.partition("_")
-    if app not in APPS:
+    if app not in APPS or role == Role.MEMBER:
         return False
     if action == "view":
         return True

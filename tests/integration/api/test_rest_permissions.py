@@ -15,7 +15,7 @@ from rest_framework.views import APIView
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.people import services
 from rs3gw.people.api_authentication import RolePermission, declared_permission
-from rs3gw.people.core.roles import Role
+from rs3gw.people.core.roles import STAFF_ROLES
 from rs3gw.people.models import ApiToken
 
 TABLE = Path(__file__).parents[2] / "vectors" / "rest-permissions.txt"
@@ -71,7 +71,7 @@ def callers(node):
         "anonymous": AnonymousUser(),
         "not-staff": User.objects.create_user("not-staff"),
         "staff": User.objects.create_user("staff", is_staff=True),
-        **{role.value: services.make_person(username=role, role=role) for role in Role},
+        **{role.value: services.make_person(username=role, role=role) for role in STAFF_ROLES},
     }
 
 
@@ -79,11 +79,11 @@ def table_row(method, path, callers):
     """Return the operation's line of the table, from what the permission checks decide."""
     view, recorder = view_at(path), PermissionRecorder()
     people = {name: is_allowed(view, method, path, user) for name, user in callers.items()}
-    tokens = {role: is_allowed(view, method, path, callers["admin"], role) for role in Role}
+    tokens = {role: is_allowed(view, method, path, callers["admin"], role) for role in STAFF_ROLES}
     for decisions in (people, tokens):
         assert list(decisions.values()) == sorted(decisions.values()), (method, path)
-    for person in Role:
-        for token in Role:
+    for person in STAFF_ROLES:
+        for token in STAFF_ROLES:
             both = people[person] and tokens[token]
             assert is_allowed(view, method, path, callers[person], token) == both, (method, path)
     is_allowed(view, method, path, recorder)

@@ -18,7 +18,7 @@ from django.test import Client
 
 from replication.log.writes import bucket_writes
 from rs3gw.people import services
-from rs3gw.people.core.roles import Role
+from rs3gw.people.core.roles import STAFF_ROLES, Role
 from tests.fixtures.operator_node import PASSWORD
 
 SECRET = "JBSWY3DPEHPK3PXP"
@@ -56,7 +56,7 @@ def guarded(operator):
 
 def test_roles_have_same_permissions_in_rest_and_admin(node):
     bucket_writes.create_bucket(name="photos", owner="root")
-    people = {role: services.make_person(username=role, role=role) for role in Role}
+    people = {role: services.make_person(username=role, role=role) for role in STAFF_ROLES}
     doors = {"/api/buckets/": {"name": "new"}, "/api/access-keys/": {"name": "new"}}
     seen = {}
     for role, user in people.items():

@@ -1,0 +1,99 @@
+"""Who belongs to which account. Memberships are users, so they are replicated and mirrored."""
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from django.db.models import QuerySet
+
+from replication.log.writes import register_writes
+from replication.regions.agreed import region_identity
+from rs3gw.common import clock
+from rs3gw.common.logs import audit_trail
+from rs3gw.people import current_login, members
+from rs3gw.people.core.roles import TeamRole
+from rs3gw.s3.accounts import access_keys, users
+from rs3gw.s3.accounts.core import checks, member_users
+from rs3gw.s3.models import AccessKey, S3User
+
+ROLE_POLICIES = frozenset(map(member_users.policy_name, TeamRole))
+
+
+def user_id_of(person: Any, account: str) -> str:
+    """Return the S3 user as whom a member acts in an account."""
+    return member_users.user_id(members.member_id_of(person), account)
+
+
+def all_memberships() -> QuerySet[S3User]:
+    return S3User.objects.filter(
+        user_id__startswith=member_users.PREFIX, user_id__regex=member_users.USER_ID_PATTERN
+    )
+
+
+def _of_member(member_id: str) -> QuerySet[S3User]:
+    return all_memberships().filter(user_id__startswith=member_users.id_prefix(member_id))
+
+
+def roles_of(member_id: str) -> dict[str, TeamRole]:
+    rows = _of_member(member_id).order_by("account_id")
+    return {row.account_id: role for row in rows if (role := member_users.role_in(row.policies))}
+
+
+def check_accounts(accounts: Collection[str]) -> None:
+    if older := region_identity.older_nodes():
+        raise users.UserConflict(f"Upgrade {', '.join(older)} first: its release has no members.")
+    for account in accounts:
+        is_valid = not checks.user_id_problem(account)
+        if account != checks.ROOT and not (is_valid and users.account_of(account) == account):
+            raise users.UserError(f"There is no account {account[:100]}. Create the team first.")
+
+
+def set_roles(person: Any, roles: Mapping[str, TeamRole]) -> None:
+    member_id = members.member_id_of(person)
+    for membership in _of_member(member_id).exclude(account_id__in=roles):
+        end(membership)
+    for account, role in roles.items():
+        save(person, account, role)
+
+
+def save(person: Any, account: str, role: TeamRole) -> None:
+    """Add a member to an account, or update the role, the name and whether they are blocked."""
+    user_id, name = user_id_of(person, account), person.username[: checks.DISPLAY_NAME_CHARS_MAX]
+    users.get_user(account)
+    with users.change_lock():
+        stored = users.USERS.read(user_id)
+        if stored is None:
+            # A node that was cut off may have made a key after the member had left.
+            _delete_keys(user_id)
+        new = {"account_id": account, "email": "", "revoked": 0, "created_at_ms": clock.now_ms()}
+        policies = stored.get("policies", {}) if stored else {}
+        former = member_users.role_in(policies)
+        value: dict[str, object] = {**(stored or new), "display_name": name}
+        if former != role:
+            kept = {key: text for key, text in policies.items() if key not in ROLE_POLICIES}
+            value["policies"] = kept | {
+                member_users.policy_name(role): member_users.policy_text(role)
+            }
+            audit_trail.record_change("member", name, {account: former}, {account: role})
+        if stored and (former != role or (stored["is_enabled"] and not person.is_active)):
+            # This ends sessions, and wins over a concurrent change that keeps the former rights.
+            value = users.as_revoked(value)
+        value["is_enabled"] = person.is_active
+        if value != stored:
+            users.write_user_register(user_id, value, current_login.name())
+
+
+def end(membership: S3User) -> None:
+    """Remove a member from an account, with their keys and so with their links."""
+    before = {membership.account_id: member_users.role_in(membership.policies)}
+    audit_trail.record_change("member", membership.display_name, before, None)
+    # The user goes first: without it, no key works, even if this is interrupted.
+    with users.change_lock():
+        register_writes.delete_register(
+            scope=users.USER_SCOPE, name=membership.user_id, author=current_login.name()
+        )
+        _delete_keys(membership.user_id)
+
+
+def _delete_keys(user_id: str) -> None:
+    for key in AccessKey.objects.filter(owner=user_id):
+        access_keys.delete_access_key(key, author=current_login.name())
