@@ -37,6 +37,7 @@ INSTALLED_APPS = [
     "rs3gw.console",
     "rs3gw.config",
     "rs3gw.minio",
+    "rs3gw.teams",
     "rs3gw.backup",
     "rs3gw.server",
 ]
@@ -242,6 +243,9 @@ SPECTACULAR_SETTINGS = {
         "DeliveryState": "replication.models.DeliveryState",
         "HealingJobKind": "replication.models.JobKind",
         "HealingStartKind": ["audit", "scrub"],
+        "PersonRole": ["member", "viewer", "operator", "admin"],
+        "RoleEnum": ["viewer", "operator", "admin"],
+        "TeamRole": ["reader", "writer", "owner"],
         "HoldState": "replication.models.HoldState",
         "JobState": "replication.models.JobState",
         "LaneState": "replication.models.LaneState",

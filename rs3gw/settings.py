@@ -606,15 +606,19 @@ RS3GW_OIDC_CLAIM = envstr("RS3GW_OIDC_CLAIM", "groups")
 RS3GW_OIDC_SCOPES = " ".join(envlist("RS3GW_OIDC_SCOPES")).split()
 #: The role of each group: `storage-admins=admin,ops=operator,*=viewer`; `*` is everybody whom the
 #: provider knows. People without a role cannot log in. Roles follow the groups at each login.
-RS3GW_OIDC_ROLES = {
-    item.rpartition("=")[0]: Role(item.rpartition("=")[2])
+#: `blue-devs=blue:writer` makes a group [members of a team](../guide/teams.md).
+_group_roles = [
+    item.rsplit("=", 1)
     for item in envlist(
         "RS3GW_OIDC_ROLES",
-        pattern=r".+=(viewer|operator|admin)",
-        allowed="each item must be group=viewer, group=operator or group=admin",
+        pattern=r".+=(viewer|operator|admin|[^=:]+:(reader|writer|owner))",
+        allowed="each item must be group=viewer, group=operator or group=admin; or for a team "
+        "group=ACCOUNT:reader, :writer or :owner",
     )
-}
-if RS3GW_OIDC_ISSUER and not (RS3GW_OIDC_CLIENT_ID and RS3GW_OIDC_ROLES):
+]
+RS3GW_OIDC_ROLES = {group: Role(role) for group, role in _group_roles if ":" not in role}
+OIDC_TEAMS = [(group, *role.split(":")) for group, role in _group_roles if ":" in role]
+if RS3GW_OIDC_ISSUER and not (RS3GW_OIDC_CLIENT_ID and _group_roles):
     raise SettingError(
         "RS3GW_OIDC_ISSUER",
         RS3GW_OIDC_ISSUER,

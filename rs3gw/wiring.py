@@ -264,6 +264,7 @@ def _connect_shared_settings() -> None:
     people.publish_revocation.connect(token_registers.publish_revocation)
     members.read_roles.connect(memberships.roles_of)
     members.write_roles.connect(memberships.set_roles)
+    members.leave_all.connect(memberships.end_all)
     members.check_accounts.connect(memberships.check_accounts)
     current_login.is_region_protected.connect(own_people.is_region_protected)
     one_time_codes.claim_time_step.connect(used_codes.claim_time_step)

@@ -109,7 +109,12 @@ SECTIONS = {
         Section(
             "admin:auth_user_changelist",
             "people",
-            ("admin:people_apitoken_changelist", "mfa_index", "admin:password_change"),
+            (
+                "admin:teams",
+                "admin:people_apitoken_changelist",
+                "mfa_index",
+                "admin:password_change",
+            ),
         ),
         Section(
             "admin:audit_auditentry_changelist",
@@ -123,7 +128,7 @@ MEMBER_SECTIONS = (
     ("Buckets", "admin:buckets", "bucket"),
     ("Keys", "admin:my-keys", "key"),
     ("Usage", "admin:usage", "history"),
-    ("Team", "admin:teams", "people"),
+    ("Teams", "admin:teams", "people"),
 )
 _PAGES = {each.name: each for each in all_pages()}
 

@@ -129,6 +129,13 @@ CHAPTERS = {
             permission="auth.view_user",
         ),
         Page(
+            "Teams",
+            "admin:teams",
+            "Accounts whose members see only their own buckets.",
+            keywords="members tenants owners self-service",
+            permission="auth.view_user",
+        ),
+        Page(
             "API tokens",
             "admin:people_apitoken_changelist",
             "Logins of scripts and the command line.",
@@ -433,6 +440,7 @@ ACTIONS = (
     Page(
         "New account", "admin:s3_s3user_add", keywords="tenant s3 user", permission="s3.add_s3user"
     ),
+    Page("New team", "admin:team-new", keywords="member owner", permission="auth.change_user"),
     Page("New group", "admin:s3_s3group_add", keywords="iam", permission="s3.add_s3group"),
     Page("New policy", "admin:s3_s3policy_add", keywords="iam", permission="s3.add_s3policy"),
     Page(

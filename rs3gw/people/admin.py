@@ -18,10 +18,11 @@ from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
 from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
-from rs3gw.people import current_login, services
-from rs3gw.people.core.roles import ROLE_DESCRIPTIONS, Role
+from rs3gw.people import current_login, members, services
+from rs3gw.people.core.roles import ROLE_DESCRIPTIONS, Role, TeamRole
 from rs3gw.people.login import PASSWORD_HELP
 from rs3gw.people.models import ApiToken
 
@@ -60,6 +61,31 @@ class RoleForm(forms.ModelForm):  # type: ignore[type-arg]
         required=False,
         help_text="The person has to set one up before doing anything else.",
     )
+    accounts = forms.CharField(
+        label="Teams",
+        required=False,
+        help_text="For a member: each account with reader, writer or owner, as in blue:owner, "
+        "red:reader.",
+    )
+
+    def clean_accounts(self) -> dict[str, TeamRole]:
+        if self.data.get("role") != Role.MEMBER:
+            if self.cleaned_data["accounts"] and "accounts" in self.changed_data:
+                raise forms.ValidationError(services.NotMemberError.default_message)
+            return {}
+        pairs = (item.split(":") for item in self.cleaned_data["accounts"].split(",") if item)
+        try:
+            accounts = {name.strip(): TeamRole(role.strip().lower()) for name, role in pairs}
+            members.check_accounts(accounts)
+        except Rs3gwError as error:
+            raise forms.ValidationError(error.message) from None
+        except ValueError:
+            raise forms.ValidationError("Write it like blue:owner, red:reader.") from None
+        return accounts
+
+
+def _teams_text(user: User) -> str:
+    return ", ".join(f"{name}:{role}" for name, role in members.accounts_of(user).items())
 
 
 def _override_field_labels(fields: Mapping[str, forms.Field]) -> None:
@@ -91,6 +117,7 @@ class PersonForm(RoleForm):
         super().__init__(*args, **kwargs)
         _override_field_labels(self.fields)
         self.initial.setdefault("role", services.role_of(self.instance))
+        self.initial["accounts"] = _teams_text(self.instance)
         self.initial["needs_second_factor"] = services.person_for_user(
             self.instance
         ).needs_second_factor
@@ -126,13 +153,13 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     filter_horizontal = ()
     readonly_fields = ["password_state", "second_factor", "last_login", "date_joined"]
     fieldsets = (
-        (None, {"fields": ["username", "role", "needs_second_factor", "is_active"]}),
+        (None, {"fields": ["username", "role", "accounts", "needs_second_factor", "is_active"]}),
         ("Contact", {"fields": ["first_name", "last_name", "email"]}),
         ("Logins", {"fields": ["password_state", "second_factor", "last_login", "date_joined"]}),
     )
     add_fieldsets = (
         (None, {"fields": ["username", "usable_password", "password1", "password2"]}),
-        (None, {"fields": ["role", "needs_second_factor"]}),
+        (None, {"fields": ["role", "accounts", "needs_second_factor"]}),
     )
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[User]:
@@ -212,7 +239,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
             services.inherit_sharing(obj, creator=request.user)
         services.set_second_factor_required(obj, is_needed=form.cleaned_data["needs_second_factor"])
         services.set_role(obj, Role(form.cleaned_data["role"]))
-        services.set_accounts(obj)
+        services.set_accounts(obj, form.cleaned_data["accounts"])
 
     def delete_model(self, request: HttpRequest, obj: User) -> None:
         services.remove_person(obj)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any
 
-from django.contrib.auth.models import User
+from django.contrib.auth.models import AnonymousUser, User
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 
@@ -47,9 +47,13 @@ def middleware(
     return respond
 
 
-def name() -> str:
+def person() -> Any:
     request = _request.get()
-    return request.user.get_username() if request else ""
+    return request.user if request else AnonymousUser()
+
+
+def name() -> str:
+    return str(person().get_username())
 
 
 def is_shared() -> bool:

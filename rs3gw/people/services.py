@@ -25,6 +25,7 @@ from rs3gw.people.core.roles import Role, TeamRole, permissions_of
 from rs3gw.people.models import ApiToken, Person
 from rs3gw.people.one_time_codes import AuthenticateForm
 
+USERNAME_PATTERN = r"^[\w.@+-]{1,150}$"
 TOKEN_BYTES = 32
 TOKENS_MAX = 100
 # Only people read the time of the last use, so one write a minute is enough.
@@ -165,7 +166,7 @@ def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
     former = role_of(user)
     audit_trail.record_change("person", user.get_username(), {"role": former}, {"role": role})
     if former == Role.MEMBER != role:
-        members.write_roles(user, {})
+        members.leave_all(members.member_id_of(user))
     if (former == Role.MEMBER) != (role == Role.MEMBER):
         fields = {"member_id": (member_id or secrets.token_hex(12)) if role == Role.MEMBER else ""}
         user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)

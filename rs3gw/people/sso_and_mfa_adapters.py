@@ -1,5 +1,7 @@
 """Adapts allauth: counts wrong passwords, encrypts second factors, maps groups to roles."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from allauth.account.adapter import DefaultAccountAdapter
@@ -12,9 +14,10 @@ from django.contrib import messages
 from django.http import HttpRequest, HttpResponseRedirect
 from django.urls import reverse
 
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.trusting_session import session_with_extra_cas
-from rs3gw.people import services
-from rs3gw.people.core.sso_group_roles import role_from_claims
+from rs3gw.people import services, sso_roles
+from rs3gw.people.core.roles import Role
 
 
 class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
@@ -73,17 +76,21 @@ class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
 
     def pre_social_login(self, request: HttpRequest, sociallogin: Any) -> None:
         """Refuse people without a role, and update the role of known ones."""
-        role = self._role(sociallogin)
+        subject, claims = sociallogin.account.uid, self._claims(sociallogin)
+        role = sso_roles.role_of(claims)
+        with _refusing_login_on_error(request):
+            if role != Role.MEMBER:
+                sso_roles.end_memberships(subject)
+            if role and sociallogin.is_existing:
+                sso_roles.apply(sociallogin.user, subject, claims)
         if role is None:
             text = "You are logged in, but none of your groups has a role on this node."
-            if settings.RS3GW_OIDC_CLAIM not in self._claims(sociallogin):
+            if settings.RS3GW_OIDC_CLAIM not in claims:
                 text += (
                     " The provider sent no groups: check RS3GW_OIDC_CLAIM and RS3GW_OIDC_SCOPES."
                 )
             messages.error(request, text)
             raise ImmediateHttpResponse(HttpResponseRedirect(reverse("admin:login")))
-        if sociallogin.is_existing:
-            services.set_role(sociallogin.user, role)
         # Only the provider's subject identifies a person. An address that another login has
         # neither leads to that login, nor stands in the way of a new one.
         sociallogin.email_addresses = []
@@ -97,13 +104,20 @@ class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
 
     def save_user(self, request: HttpRequest, sociallogin: Any, form: Any = None) -> Any:
         user = super().save_user(request, sociallogin, form)
-        services.set_role(user, self._role(sociallogin))
+        with _refusing_login_on_error(request):
+            sso_roles.apply(user, sociallogin.account.uid, self._claims(sociallogin))
         return user
 
     def _claims(self, sociallogin: Any) -> dict[str, Any]:
         data = sociallogin.account.extra_data
         return {**(data.get("id_token") or {}), **(data.get("userinfo") or {})}
 
-    def _role(self, sociallogin: Any) -> Any:
-        claims = self._claims(sociallogin)
-        return role_from_claims(claims, settings.RS3GW_OIDC_CLAIM, settings.RS3GW_OIDC_ROLES)
+
+@contextmanager
+def _refusing_login_on_error(request: HttpRequest) -> Iterator[None]:
+    """Nobody logs in with teams that could not be brought up to date."""
+    try:
+        yield
+    except Rs3gwError as error:
+        messages.error(request, f"Your teams could not be updated. {error.message}")
+        raise ImmediateHttpResponse(HttpResponseRedirect(reverse("admin:login"))) from None

@@ -15,7 +15,9 @@ PEOPLE_PATHS = (
     "/admin/auth/",
     "/admin/account/",
     "/admin/password_change/",
+    "/admin/teams/",
     "/api/people",
+    "/api/teams",
     "/api/token",
 )
 # The response waits until the members have this many changes; a login makes one or two.

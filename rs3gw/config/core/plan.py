@@ -195,7 +195,9 @@ def _dangling_references(
             for key, section in kind.refers.items():
                 value = fields.get(key)
                 is_unchanged = current.get(kind.section, {}).get(name, {}).get(key) == value
-                verb, named = ("include", value) if isinstance(value, list) else ("is", [value])
+                verb, named = (
+                    ("include", list(value)) if isinstance(value, list | dict) else ("is", [value])
+                )
                 for other in named:
                     was_missing = is_unchanged and other not in current.get(section, {})
                     exists = other in after.get(section, {}) or other in homes.get(section, {})

@@ -14,12 +14,14 @@ from rs3gw.config.sections.policies import GROUPS, POLICIES
 from rs3gw.config.sections.regions import REGIONS
 from rs3gw.config.sections.rules import RULES
 from rs3gw.config.sections.storage_classes import STORAGE_CLASSES
+from rs3gw.config.sections.team_members import MEMBERS
 from rs3gw.config.sections.users import USERS
 
 SECTIONS = (
     POLICIES,
     GROUPS,
     USERS,
+    MEMBERS,
     ACCESS_KEYS,
     NOTIFICATION_TARGETS,
     BUCKETS,

@@ -8,6 +8,7 @@ from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import SECRET, Section, check_fields, check_policy, compact_json
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts.core.member_users import USER_ID_PATTERN
 from rs3gw.s3.models import AccessKey
 
 
@@ -43,7 +44,7 @@ def _read() -> dict[str, Fields]:
             "ends_at": _format_time(key.ends_at),
             "policy": json.loads(key.policy or "{}"),
         }
-        for key in AccessKey.objects.all()
+        for key in AccessKey.objects.exclude(owner__regex=USER_ID_PATTERN)
     }
 
 

@@ -8,6 +8,7 @@ from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import Section, check_policy, compact_json, sorted_names
 from rs3gw.s3.accounts import users
 from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts.core.member_users import USER_ID_PATTERN
 from rs3gw.s3.models import S3User
 from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
 
@@ -54,7 +55,7 @@ def _check_policy(name: Any, policy: Any) -> None:
 def _read() -> dict[str, Fields]:
     # The account root has no row until it is used.
     objects: dict[str, Fields] = {checks.ROOT: USERS.kind.defaults_of(checks.ROOT)}
-    for user in S3User.objects.all():
+    for user in S3User.objects.exclude(user_id__regex=USER_ID_PATTERN):
         objects[user.user_id] = {
             "account_id": user.account_id or user.user_id,
             "display_name": user.display_name or user.user_id,

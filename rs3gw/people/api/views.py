@@ -199,7 +199,7 @@ class ChangePersonSerializer(serializers.Serializer[Any]):
 class NewPersonSerializer(ChangePersonSerializer):
     """A new person."""
 
-    username = serializers.RegexField(r"^[\w.@+-]{1,150}$")
+    username = serializers.RegexField(services.USERNAME_PATTERN)
     role = serializers.ChoiceField(list(Role))
 
 

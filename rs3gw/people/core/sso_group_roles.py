@@ -1,9 +1,9 @@
 """Gives a person of single sign-on the role of their groups."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from rs3gw.people.core.roles import Role
+from rs3gw.people.core.roles import Role, TeamRole
 
 
 def role_from_claims(
@@ -13,9 +13,24 @@ def role_from_claims(
 
     `claim` names the claim with the groups. The group `*` in `roles` means everybody.
     """
-    claimed = claims.get(claim, [])
-    groups = {claimed} if isinstance(claimed, str) else set()
-    if isinstance(claimed, list):
-        groups = {name for name in claimed if isinstance(name, str)}
-    granted = {roles[name] for name in {*groups, "*"} if name in roles}
+    granted = {roles[name] for name in _groups(claims, claim) if name in roles}
     return next((role for role in reversed(Role) if role in granted), None)
+
+
+def teams_from_claims(
+    claims: Mapping[str, Any], claim: str, teams: Collection[Sequence[str]]
+) -> dict[str, TeamRole]:
+    """Return a person's highest role in each account; `teams` has group, account and role."""
+    groups = _groups(claims, claim)
+    return {
+        account: role
+        for role in TeamRole
+        for group, account, given in teams
+        if given == role and group in groups
+    }
+
+
+def _groups(claims: Mapping[str, Any], claim: str) -> set[str]:
+    claimed = claims.get(claim, [])
+    names = claimed if isinstance(claimed, list) else [claimed]
+    return {"*", *(name for name in names if isinstance(name, str))}

@@ -94,6 +94,11 @@ def end(membership: S3User) -> None:
         _delete_keys(membership.user_id)
 
 
+def end_all(member_id: str) -> None:
+    for membership in _of_member(member_id):
+        end(membership)
+
+
 def _delete_keys(user_id: str) -> None:
     for key in AccessKey.objects.filter(owner=user_id):
         access_keys.delete_access_key(key, author=current_login.name())

@@ -11,7 +11,7 @@ from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 from rs3gw.common.web.limited_filters import LimitedValuesFilter
-from rs3gw.s3.accounts import access_keys
+from rs3gw.s3.accounts import access_keys, new_key_details
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.s3.admin.forms import PolicyField
@@ -20,11 +20,11 @@ from rs3gw.s3.models import AccessKey, S3User
 
 
 def show_secret(request: HttpRequest, key: AccessKey, secret: str, more: str = "") -> HttpResponse:
-    intro = "Enter both in the application that will use them. The secret is not shown again."
+    intro = "Enter these in the application that will use the key. The secret is not shown again."
     context = {
         "title": "New access key",
         "intro": f"{intro} {more}",
-        "values": [("Access key ID", key.access_key_id), ("Secret access key", secret)],
+        "values": new_key_details.for_page(request, key.access_key_id, secret),
         "continue_url": admin_url("access-user", user=key.owner),
     }
     return secret_page(request, admin.site, context)

@@ -1,5 +1,9 @@
 """Access keys by REST. Only the response to a create contains the secret."""
 
+from collections.abc import Collection
+from typing import Any
+
+from django.db.models import QuerySet
 from rest_framework import mixins, serializers, viewsets
 from rest_framework.decorators import action
 from rest_framework.request import Request
@@ -7,7 +11,8 @@ from rest_framework.response import Response
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
-from rs3gw.s3.accounts import access_keys
+from rs3gw.people import members
+from rs3gw.s3.accounts import access_keys, new_key_details, personal_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.api.users import PolicyWarningsField
@@ -44,7 +49,7 @@ class NewAccessKeySerializer(Serializer):
 
     name = serializers.CharField(max_length=100, default="", allow_blank=True)
     owner = serializers.CharField(
-        default="root", help_text="Id of the user that the key belongs to."
+        default="root", help_text="Id of the user that the key belongs to. Members name their team."
     )
     policy = serializers.CharField(required=False, allow_blank=True, help_text=_POLICY_HELP)
     is_enabled = serializers.BooleanField(default=True)
@@ -61,9 +66,13 @@ class CreatedAccessKeySerializer(AccessKeySerializer):
     """A key that was just made, with its secret."""
 
     secret_key = serializers.CharField(help_text="Shown once. It is stored encrypted.")
+    endpoint = serializers.CharField()
+    clients = serializers.DictField(
+        child=serializers.CharField(), help_text="Lines to paste for aws, rclone and boto3."
+    )
 
     class Meta(AccessKeySerializer.Meta):
-        fields = [*AccessKeySerializer.Meta.fields, "secret_key"]
+        fields = [*AccessKeySerializer.Meta.fields, "secret_key", "endpoint", "clients"]
 
 
 class ChangeAccessKeySerializer(Serializer):
@@ -87,20 +96,36 @@ class RotationSerializer(Serializer):
     )
 
 
+def _own_keys(request: Request, **_: Any) -> Collection[str]:
+    """Members create, replace and delete their keys. A change could undo what an admin has set."""
+    if request.method == "PATCH":
+        raise members.NotForMember("Members cannot change a key. Delete it, and create another.")
+    return ["s3.change_accesskey"]
+
+
 class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[AccessKey]):
     """S3 credentials, valid on every node of the region."""
 
-    access = Access(read=ANY_LOGIN, change="s3.change_accesskey")
+    access = Access(read=ANY_LOGIN, change="s3.change_accesskey", members=_own_keys)
     queryset = AccessKey.objects.all()
     serializer_class = AccessKeySerializer
     lookup_field = "access_key_id"
     lookup_value_regex = "[^/]+"
     filterset_fields = ["owner", "is_enabled"]
 
+    def get_queryset(self) -> QuerySet[AccessKey]:
+        user = self.request.user
+        return super().get_queryset() if user.is_staff else personal_keys.keys_of(user)
+
     @operation(body=NewAccessKeySerializer, answer=CreatedAccessKeySerializer, status=201)
     def create(self, request: Request, data: Data) -> Response:
         """Create a key, with a random id and secret unless they are given."""
         author = author_of(request)
+        if not request.user.is_staff:
+            if data.keys() & {"access_key_id", "secret_key"}:
+                raise members.NotForMember("Members get a random ID and secret. Leave both out.")
+            team = data["owner"] if "owner" in request.data else ""
+            data["owner"] = personal_keys.owner_of_new_key(request.user, team)
         is_enabled, ends_at = data.pop("is_enabled"), data.pop("ends_at", None)
         key, secret = access_keys.create_access_key(**data, author=author)
         if ends_at is not None:
@@ -108,7 +133,7 @@ class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[A
         if not is_enabled:
             access_keys.disable_access_key(key, author=author)
         key.refresh_from_db()
-        return _response_with_secret(key, secret)
+        return _response_with_secret(request, key, secret)
 
     @operation(body=ChangeAccessKeySerializer, answer=AccessKeySerializer)
     def partial_update(self, request: Request, data: Data, access_key_id: str) -> object:
@@ -130,11 +155,16 @@ class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[A
     def rotate(self, request: Request, data: Data, access_key_id: str) -> Response:
         """Create a new key for the same user; the old one ends after the overlap."""
         old, author = self.get_object(), author_of(request)
-        return _response_with_secret(*access_keys.rotate_access_key(old, **data, author=author))
+        if not request.user.is_staff:
+            personal_keys.owner_of_new_key(request.user, old.owner)
+        return _response_with_secret(
+            request, *access_keys.rotate_access_key(old, **data, author=author)
+        )
 
     def perform_destroy(self, instance: AccessKey) -> None:
         access_keys.delete_access_key(instance, author=author_of(self.request))
 
 
-def _response_with_secret(key: AccessKey, secret: str) -> Response:
-    return Response({**AccessKeySerializer(key).data, "secret_key": secret}, status=201)
+def _response_with_secret(request: Request, key: AccessKey, secret: str) -> Response:
+    details = new_key_details.for_rest(request, key.access_key_id, secret)
+    return Response({**AccessKeySerializer(key).data, "secret_key": secret, **details}, status=201)

@@ -12,6 +12,8 @@ from django.test import Client
 from rs3gw.django_settings import oidc_provider_settings
 from rs3gw.people.core.roles import Role
 from rs3gw.people.services import role_of
+from rs3gw.s3.accounts import users
+from rs3gw.s3.models import AccessKey
 from tests.servers import SignOnServer
 
 PEOPLE = (
@@ -127,3 +129,19 @@ def test_failed_sign_on_is_no_server_error(signed_on, answer):
     asked = asked_by(browser.post("/admin/account/sso/login/"))
     page = browser.get(asked["redirect_uri"], answer | {"state": asked["state"]}, follow=True)
     assert page.status_code in {200, 401}
+
+
+def test_teams_follow_the_groups_and_keys_end_with_the_last_one(signed_on, settings):
+    users.create_user(user_id="blue")
+    given = [("blue", "owner"), ("blue", "reader"), ("missing", "owner")]
+    settings.OIDC_TEAMS = [("guests", *team) for team in given]
+    browser, _ = log_in_via_provider("2")
+    teams = browser.get("/api/teams/").json()["results"]
+    assert teams == [{"account": "blue", "members": {"eve": "owner"}}]
+    assert browser.post("/api/access-keys/").status_code == 201
+
+    settings.OIDC_TEAMS = []
+    log_in_via_provider("2")
+
+    assert browser.get("/api/teams/").json()["results"] == []
+    assert not AccessKey.objects.exists()

@@ -1,0 +1,32 @@
+"""The access keys that members make for themselves; they belong to their memberships."""
+
+from typing import Any
+
+from django.db.models import QuerySet
+
+from rs3gw.people import members
+from rs3gw.s3.accounts import memberships
+from rs3gw.s3.accounts.access_keys import AccessKeyError
+from rs3gw.s3.models import AccessKey
+
+KEYS_MAX = 50
+
+
+def accounts_by_owner(person: Any) -> dict[str, str]:
+    return {memberships.user_id_of(person, name): name for name in members.accounts_of(person)}
+
+
+def keys_of(person: Any) -> QuerySet[AccessKey]:
+    return AccessKey.objects.filter(owner__in=accounts_by_owner(person))
+
+
+def owner_of_new_key(person: Any, account: str) -> str:
+    """Return the user for a member's next key; the account may be "" if they have only one."""
+    owners = [pair[0] for pair in accounts_by_owner(person).items() if account in ("", *pair)]
+    if not owners:
+        raise members.NotForMember("You can create keys only in your own teams.")
+    if len(owners) > 1:
+        raise AccessKeyError("You are in several teams. Name one of them as the key's owner.")
+    if keys_of(person).count() >= KEYS_MAX:
+        raise AccessKeyError(f"You have {KEYS_MAX} keys. Delete one first.")
+    return owners[0]

@@ -1,0 +1,1 @@
+"""Teams: accounts whose members look after their own keys and colleagues."""

@@ -1,0 +1,92 @@
+"""`/api/teams/`: teams and their members."""
+
+from django.urls import re_path
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.views import APIView
+
+from rs3gw.common.rest.api_access import Access
+from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.people.core.roles import TeamRole
+from rs3gw.storage.core.quotas import Quota
+from rs3gw.teams import services
+from rs3gw.teams.services import MANAGE_TEAMS, SEE_TEAMS
+from rs3gw.teams.team_rules import may_manage_teams, may_see_teams
+
+
+class TeamSerializer(Serializer):
+    """An account with the role of each member."""
+
+    account = serializers.CharField()
+    members = serializers.DictField(child=serializers.CharField())
+
+
+class TeamListSerializer(Serializer):
+    """The accounts that have members; for a member, their own."""
+
+    count = serializers.IntegerField()
+    results = TeamSerializer(many=True)
+
+
+class FirstPasswordSerializer(Serializer):
+    password = serializers.CharField(
+        default="",
+        max_length=4096,
+        trim_whitespace=False,
+        help_text="Creates the person. Leave it out for a member who has a login already.",
+    )
+
+
+class NewTeamSerializer(FirstPasswordSerializer):
+    """A new account, its quota and its first owner."""
+
+    account = serializers.CharField(max_length=64)
+    quota_bytes = serializers.IntegerField(default=0, min_value=0, max_value=2**62)
+    owner = serializers.CharField(default="", help_text="A username.")
+
+
+class MembershipSerializer(FirstPasswordSerializer):
+    """A member's role in a team."""
+
+    role = serializers.ChoiceField(list(TeamRole))
+
+
+class TeamsView(APIView):
+    """Teams."""
+
+    access = Access(read=SEE_TEAMS, change=MANAGE_TEAMS, members=may_see_teams)
+
+    @operation("teams_list", answer=TeamListSerializer)
+    def get(self, request: Request) -> Data:
+        """List teams with their members."""
+        teams = services.teams_seen_by(request.user)
+        return {"count": len(teams), "results": teams}
+
+    @operation("teams_create", body=NewTeamSerializer, answer=TeamSerializer, status=201)
+    def post(self, request: Request, data: Data) -> services.Team:
+        """Create an account with its quota and first owner."""
+        quota = Quota(data.pop("quota_bytes"), 0)
+        services.create_team(**data, quota=quota, by=request.user)
+        return services.Team(data["account"], {data["owner"]: "owner"} if data["owner"] else {})
+
+
+class MemberView(APIView):
+    """One member of a team."""
+
+    access = Access(change=MANAGE_TEAMS, members=may_manage_teams)
+
+    @operation("teams_member_update", body=MembershipSerializer, status=204)
+    def put(self, request: Request, data: Data, account: str, username: str) -> None:
+        """Add a member to a team, or change their role."""
+        services.put_member(account, username, **data, by=request.user)
+
+    @operation("teams_member_destroy", status=204)
+    def delete(self, request: Request, account: str, username: str) -> None:
+        """Remove a member from a team. Their keys and links end."""
+        services.remove_member(account, username, by=request.user)
+
+
+urlpatterns = [
+    re_path(r"^teams/?$", TeamsView.as_view()),
+    re_path(r"^teams/(?P<account>[^/]+)/members/(?P<username>[^/]+)/?$", MemberView.as_view()),
+]
