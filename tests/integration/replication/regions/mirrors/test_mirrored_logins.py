@@ -21,7 +21,7 @@ from replication.models import Lane, ReplicationRegion
 from replication.regions.sharing import share_agreements, share_comparison
 from rs3gw.common.crypto import secretbox
 from rs3gw.notifications import status, targets
-from rs3gw.people import services
+from rs3gw.people import members, services
 from rs3gw.people.one_time_codes import AuthenticateForm
 from rs3gw.s3.accounts import access_keys, groups_and_policies, sessions, users
 from rs3gw.shared_people.people_registers import publish_changes
@@ -36,6 +36,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.mirrors import fail_over
+from tests.team_members import PASSWORD, make_member
 
 TOTP_SECRET = "JBSWY3DPEHPK3PXP"
 
@@ -280,3 +281,24 @@ def test_sharing_logins_is_refused_until_all_members_are_upgraded(regions, monke
     monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
     with regions[0].entered(), pytest.raises(ControlError, match="Upgrade node-2"):
         share_agreements.share_with_region(ReplicationRegion.objects.get(), ["people"])
+
+
+def test_team_is_managed_at_the_standby_after_a_fail_over(mirrored):
+    us, eu = mirrored
+    with us.entered():
+        ada, bob = (services.make_token(make_member(name, blue="owner"))[1] for name in "AB")
+    key_id = us.rest("POST", "access-keys/", {}, token=bob).json()["access_key_id"]
+    exchange(us, eu)
+    assert eu.rest("GET", f"access-keys/{key_id}/", token=bob).status_code == 200
+    assert eu.rest("GET", "people/", token=bob).status_code == 403
+
+    with eu.entered():
+        fail_over(US, main=EU)
+    eu.rest("DELETE", "teams/blue/members/B", token=ada)
+    eu.rest("PUT", "teams/blue/members/C", {"role": "reader", "password": PASSWORD}, token=ada)
+    exchange(us, eu)
+
+    with us.entered():
+        assert access_keys.find_key(key_id) is None
+        assert members.accounts_of(logs_in("C", PASSWORD)) == {"blue": "reader"}
+        assert differences(EU) == {}
