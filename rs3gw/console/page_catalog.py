@@ -241,6 +241,7 @@ CHAPTERS = {
             "Schedules, and the last backup of each node.",
             keywords="back up snapshot",
         ),
+        Page("Schedule backups", "admin:backup-schedule", "To a folder or an S3 endpoint."),
         Page(
             "Objects that were on failed disks",
             "admin:lost-objects",

@@ -31,6 +31,7 @@ VALUES = st.recursive(
 )
 
 SOUND = {
+    "backups": ("default", {"destination": "/var/backups/rs3gw"}),
     "users": ("alice", {}),
     "access_keys": ("KEY", {}),
     "buckets": ("photos", {}),
