@@ -4,7 +4,7 @@ from django.urls import include, path
 
 from cluster.peer.serving import routes
 from rs3gw.alerts import mirror_channels
-from rs3gw.monitoring import task_list
+from rs3gw.monitoring import member_findings, task_list
 from rs3gw.notifications import queue_sync
 from rs3gw.s3.sts import issued_sessions
 from rs3gw.s3.tiers import members
@@ -31,6 +31,7 @@ urlpatterns = [
                 daily_usage.handle_usage_request,
                 member_figures.handle_figures_request,
                 task_list.handle_tasks_request,
+                member_findings.handle_findings_request,
             )
         ),
     ),

@@ -81,15 +81,16 @@ from replication.regions.rules import rule_draft
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
 from replication.regions.standby import held_changes, outgoing_settings
-from replication.regions.sync_status import region_watch, version_status
+from replication.regions.sync_status import region_watch, sync_report, version_status
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import body_checks, disk_moves, disk_reports, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers
 from rs3gw.common.background_tasks import clock_jumps
+from rs3gw.conditions.core.condition import Finding
 from rs3gw.console.checklist import dismissed_items
-from rs3gw.monitoring import prometheus_metrics, task_list
+from rs3gw.monitoring import member_findings, prometheus_metrics, task_list
 from rs3gw.notifications import (
     capture,
     delivery,
@@ -97,7 +98,6 @@ from rs3gw.notifications import (
     queue_sync,
     recovery,
     shared_targets,
-    status,
     targets,
 )
 from rs3gw.people import current_login, one_time_codes
@@ -168,6 +168,7 @@ def _connect_gossip() -> None:
         "regions": hooks.stored_section(
             version_status.gossip_section, version_status.save_from_gossip
         ),
+        member_findings.SECTION: (member_findings.gossip_section, member_findings.save_from_gossip),
         "links": (link_reports.gossip_report, link_reports.save_from_gossip),
         "stability": hooks.stored_section(eviction.gossip_section, eviction.merge_gossip_section),
         last_use.SECTION: hooks.stored_section(last_use.gossip_section, last_use.save_from_gossip),
@@ -215,6 +216,10 @@ def _connect_clock_recovery() -> None:
 
 
 def _connect_monitoring() -> None:
+    measuring.current_findings.connect(_worker_findings)
+    measuring.findings_in_memory.connect(_findings_in_memory)
+    member_findings.own_findings.connect(_own_findings)
+    sync_report.region_findings.connect(_region_findings)
     measuring.is_worker_down.connect(task_list.is_worker_down)
     region_watch.contact_changed.connect(_evaluate_alerts)
     prometheus_metrics.overview_metrics.connect(_overview_metrics)
@@ -234,6 +239,30 @@ def _overview_metrics() -> Iterable[Metric]:
     return overview_metrics.collect()
 
 
+def _worker_findings() -> Iterable[Finding]:
+    from rs3gw.console import worker_findings
+
+    return worker_findings.current()
+
+
+def _findings_in_memory() -> Iterable[Finding]:
+    from rs3gw.console import worker_findings
+
+    return worker_findings.in_memory()
+
+
+def _region_findings() -> list[Finding]:
+    from rs3gw.console import assessment
+
+    return assessment.assess().present_findings
+
+
+def _own_findings() -> Iterable[Finding]:
+    from rs3gw.console import assessment
+
+    return assessment.own_findings()
+
+
 def _connect_s3() -> None:
     s3_rules.current_rules.connect(arriving_changes.BucketRules)
     fetched_objects.apply_s3_defaults.connect(_apply_s3_defaults)
@@ -250,7 +279,6 @@ def _connect_notifications() -> None:
     notification_hooks.rules_saved.connect(recovery.on_rules_saved)
     notification_hooks.unscanned_rows.connect(recovery.unscanned_rows)
     notification_hooks.wake.connect(delivery.start_due_deliveries)
-    measuring.notification_measures.connect(status.alert_measures)
 
 
 def _connect_shared_settings() -> None:

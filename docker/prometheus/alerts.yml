@@ -286,3 +286,178 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses writes until other nodes have caught up."
           runbook: docs/alerts.md#rs3gwwritesrefused
+  - name: rs3gw-conditions
+    rules:
+# <!-- generated: condition_list prometheus -->
+
+# These read the findings, as the nodes' own alerts do.
+      - alert: Rs3gwWritesFail
+        expr: rs3gw_condition_value{id="writes_fail"} > 0
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot store writes."
+          runbook: docs/alerts.md#rs3gwwritesfail
+      - alert: Rs3gwWorkerDown
+        expr: max without (instance) (rs3gw_condition_value{id="worker_down"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The worker of {{ $labels.subject }} is down."
+          runbook: docs/alerts.md#rs3gwworkerdown
+      - alert: Rs3gwBucketRefused
+        expr: max without (instance) (rs3gw_condition_value{id="bucket_refused"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.subject }} refuses the changes of a bucket."
+          runbook: docs/alerts.md#rs3gwbucketrefused
+      - alert: Rs3gwWrongSeed
+        expr: rs3gw_condition_value{id="wrong_seed"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A seed node of {{ $labels.instance }} belongs to another cluster."
+          runbook: docs/alerts.md#rs3gwwrongseed
+      - alert: Rs3gwSettingsDiffer
+        expr: max without (instance) (rs3gw_condition_value{id="settings_differ"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nodes of this region have different settings for confirming writes."
+          runbook: docs/alerts.md#rs3gwsettingsdiffer
+      - alert: Rs3gwDataDiffers
+        expr: max without (instance) (rs3gw_condition_value{id="data_differs"}) > 0
+        for: 180m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last comparison with {{ $labels.subject }} left differences."
+          runbook: docs/alerts.md#rs3gwdatadiffers
+      - alert: Rs3gwCopyIncomplete
+        expr: max without (instance) (rs3gw_condition_value{id="remote_copy_incomplete"}) > 0
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: "Buckets of which another region lacks objects: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwcopyincomplete
+      - alert: Rs3gwClockBehind
+        expr: rs3gw_condition_value{id="clock_behind"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is behind its stored times."
+          runbook: docs/alerts.md#rs3gwclockbehind
+      - alert: Rs3gwTwoMainRegions
+        expr: max without (instance) (rs3gw_condition_value{id="two_main_regions"}) > 0
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "Two regions are the main region at once."
+          runbook: docs/alerts.md#rs3gwtwomainregions
+      - alert: Rs3gwStandbyCutOff
+        expr: max without (instance) (rs3gw_condition_value{id="standby_cut_off"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The main region's changes do not reach a standby."
+          runbook: docs/alerts.md#rs3gwstandbycutoff
+      - alert: Rs3gwFailoverUnfinished
+        expr: max without (instance) (rs3gw_condition_value{id="failover_unfinished"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The fail-over with {{ $labels.subject }} is not finished."
+          runbook: docs/alerts.md#rs3gwfailoverunfinished
+      - alert: Rs3gwWritesLost
+        expr: max without (instance) (rs3gw_condition_value{id="writes_lost"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Objects whose last change {{ $labels.subject }} has lost in a restore: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwwriteslost
+      - alert: Rs3gwMirrorCatchingUp
+        expr: max without (instance) (rs3gw_condition_value{id="mirror_catching_up"}) > 0
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.subject }} is still catching up with its mirror."
+          runbook: docs/alerts.md#rs3gwmirrorcatchingup
+      - alert: Rs3gwMirrorAccessDiffers
+        expr: max without (instance) (rs3gw_condition_value{id="mirror_access_differs"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Accounts, keys or people differ from those in {{ $labels.subject }}."
+          runbook: docs/alerts.md#rs3gwmirroraccessdiffers
+      - alert: Rs3gwMirrorTermsOld
+        expr: max without (instance) (rs3gw_condition_value{id="mirror_terms_old"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The backup had earlier terms of the mirror with {{ $labels.subject }}."
+          runbook: docs/alerts.md#rs3gwmirrortermsold
+      - alert: Rs3gwMirrorForgotten
+        expr: max without (instance) (rs3gw_condition_value{id="mirror_forgotten"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.subject }} does not know its mirror with this region."
+          runbook: docs/alerts.md#rs3gwmirrorforgotten
+      - alert: Rs3gwBucketRemovalHeld
+        expr: max without (instance) (rs3gw_condition_value{id="bucket_removal_held"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Buckets that the main region has deleted wait for approval: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwbucketremovalheld
+      - alert: Rs3gwWeakeningHeld
+        expr: max without (instance) (rs3gw_condition_value{id="weakening_held"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Buckets in which changes that weaken protection wait for approval: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwweakeningheld
+      - alert: Rs3gwUnknownFiles
+        expr: rs3gw_condition_value{id="unknown_files"} > 0
+        for: 60m
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.instance }} keeps files that its index does not know."
+          runbook: docs/alerts.md#rs3gwunknownfiles
+      - alert: Rs3gwRepairSlow
+        expr: rs3gw_condition_value{id="bodies_missing"} > 0
+        for: 360m
+        labels: { severity: warning }
+        annotations:
+          summary: "Objects that {{ $labels.instance }} still lacks: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwrepairslow
+      - alert: Rs3gwNodeRefusesWrites
+        expr: rs3gw_condition_value{id="node_refuses_writes"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes."
+          runbook: docs/alerts.md#rs3gwnoderefuseswrites
+      - alert: Rs3gwWritesOnlyInCopy
+        expr: max without (instance) (rs3gw_condition_value{id="writes_only_in_copy"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Writes that exist only in a copy: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwwritesonlyincopy
+      - alert: Rs3gwJobStuck
+        expr: max without (instance) (rs3gw_condition_value{id="job_stuck"}) > 0
+        for: 60m
+        labels: { severity: warning }
+        annotations:
+          summary: "A job keeps failing: {{ $labels.subject }}."
+          runbook: docs/alerts.md#rs3gwjobstuck
+      - alert: Rs3gwTestWriteFails
+        expr: max without (instance) (rs3gw_condition_value{id="canary_fails"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.subject }} did not store a test write."
+          runbook: docs/alerts.md#rs3gwtestwritefails
+
+# <!-- end -->

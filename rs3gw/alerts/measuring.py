@@ -1,30 +1,17 @@
-"""Collects the measures of alert rules, and stores their recent history."""
+"""Reads the values of alert rules from the findings, and stores their recent history."""
 
-from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from pathlib import Path
 
-from cryptography import x509
-from django.conf import settings
 from django.db import transaction
 from django.db.models import Q
 
-from cluster import certificates
-from cluster import selectors as cluster
-from cluster.core.node import NodeState
-from cluster.services import disk_space
-from replication.log.status import failures, link_samples, selectors
-from replication.models import DestinationKind, LinkState, StorageClass
-from replication.regions.failover import drills
 from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import ContactState
-from replication.repair.healing import body_health
-from replication.repair.healing.disk_reports import has_failed
 from rs3gw.alerts import mail
-from rs3gw.alerts.core.alert_rules import REGION_LOST_RULE, Rule
+from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import Key
 from rs3gw.alerts.core.firing_periods import GAP_SECONDS, Span
-from rs3gw.alerts.core.measures import MEASURES, Unit, round_down
+from rs3gw.alerts.core.measures import MEASURES, round_down
 from rs3gw.alerts.models import (
     ABOUT_CHARS_MAX,
     AlertChannel,
@@ -35,154 +22,64 @@ from rs3gw.alerts.models import (
     MessageState,
     Reading,
 )
-from rs3gw.common import clock, unchanged_files
-from rs3gw.common.background_tasks import task_states
-from rs3gw.common.background_tasks.task_states import TaskState
+from rs3gw.common import identity
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
-from rs3gw.storage import quota_usage
-from rs3gw.storage.core.disk_states import DiskState, DiskUse
-from rs3gw.storage.disks import disk_list
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
+from rs3gw.conditions.core.finding_lists import values_at
 
 RETENTION_SECONDS = 8 * 86_400
-EVENTS_READ_MAX = 10_000
 # This value grows by itself even if all is well, so it is stored only at the thresholds of rules.
-AGE_MEASURE = "scrub_age"
+AGE_MEASURE = declared.SCRUB_AGE.id
+MEASURES_IN_MEMORY = frozenset(
+    one.id
+    for one in (
+        declared.TASK_HANGS,
+        declared.TASK_FAILS,
+        declared.TASK_NOT_RUNNING,
+        declared.WRITES_FAIL,
+    )
+)
 AGE_STEP_SECONDS = 3600
-CERTIFICATE_WARNING_SECONDS = 14 * 86_400
-TASK_MEASURES: dict[str, str] = {
-    TaskState.HANGING: "task_hangs",
-    TaskState.FAILING: "task_fails",
-    TaskState.LATE: "task_not_running",
-    TaskState.STOPPED: "task_not_running",
-}
-notification_measures: Slot[[], Iterable[tuple[Key, float]]] = Slot()
+# All findings, and those that need no database.
+current_findings: Slot[[], Iterable[Finding]] = Slot()
+findings_in_memory: Slot[[], Iterable[Finding]] = Slot()
 # Asks the member of this name; False if it does not answer.
 is_worker_down: Slot[[str], bool] = Slot()
-_failing_classes = prepared(StorageClass.objects.exclude(problem="").values_list("name"))
 _enabled_channels = prepared(AlertChannel.objects.filter(is_enabled=True))
 _current_readings = cached_while_quiet(prepared(Reading.objects.filter(is_current=True)))
-_last_scrub_at = cached_while_quiet(body_health.last_scrub_at)
 _LIVE = LiveColumns(Reading, "until", subject=["measure", "about"])
 
 
 def measure_all() -> dict[Key, float]:
     """Return all values that are not 0, as they are now."""
-    values = _cached_database_values() | _measure_machine() | _measure_disks() | measure_tasks()
-    values |= {("region_lost", name): 1.0 for name in _lost_regions()}
+    return _values_of(current_findings()) | dict.fromkeys(_regions_believed_lost(), 1.0)
+
+
+def measure_in_memory() -> dict[Key, float]:
+    """Return the values of `MEASURES_IN_MEMORY` that are not 0."""
+    return _values_of(findings_in_memory())
+
+
+def _values_of(findings: Iterable[Finding]) -> dict[Key, float]:
+    values = values_at(identity.load().node_id, (one for one in findings if one.id in MEASURES))
     values = {key: round_down(MEASURES[key[0]], value) for key, value in values.items()}
     return {key: value for key, value in values.items() if value}
 
 
-def _measure_database() -> dict[Key, float]:
-    down = {node.node_id for node in cluster.registered_members() if node.state == NodeState.FAILED}
-    values = _measure_links(down) | _measure_node()
-    for measure, names in (
-        ("node_failed", down),
-        ("node_evicted", failures.evicted_nodes()),
-        (
-            "drill_failed",
-            [r for r, drill in drills.latest().items() if drill.state == drills.FAILED],
-        ),
-        ("class_fails", [name for (name,) in _failing_classes()]),
-        ("channel_fails", failing_channels()),
-    ):
-        values |= {(measure, name): 1.0 for name in names}
-    for quota in quota_usage.all_quotas():
-        values["quota_used", f"The {quota.kind} {quota.name}"] = 100 * quota.used_ratio
-    values.update(notification_measures())
-    return values
-
-
-def _are_lasting(values: Mapping[Key, float]) -> bool:
-    """Return whether values change only with a commit: nothing waits, and nothing has failed."""
-    units = {MEASURES[measure].unit for (measure, _), value in values.items() if value}
-    return units <= {Unit.COUNT, Unit.PERCENT}
-
-
-_cached_database_values = cached_while_quiet(_measure_database, is_lasting=_are_lasting)
-
-
-def _lost_regions() -> list[str]:
-    """Return the lost regions. A node that has just started believes an alert that still fires."""
-    contacts = region_watch.contacts()
-    lost = [name for name, one in contacts.items() if one.is_lost]
-    if unknown := [name for name, one in contacts.items() if one.state is ContactState.UNKNOWN]:
-        firing = AlertStanding.objects.filter(node="", about__in=unknown, ended_at=0)
-        rules = [*AlertRule.objects.filter(measure="region_lost").values_list("name", flat=True)]
-        lost += firing.filter(rule__in=[REGION_LOST_RULE, *rules]).values_list("about", flat=True)
-    return lost
-
-
-def _measure_disks() -> dict[Key, float]:
-    values = {}
-    for disk in disk_list.all_disks():
-        if has_failed(disk):
-            values["disk_failed", disk.path or disk.id] = 1.0
-        elif disk.use == DiskUse.IN_USE and disk.state != DiskState.OK:
-            values["disk_limited", disk.path] = 1.0
-    return values
-
-
-def _measure_links(down: Collection[str]) -> dict[Key, float]:
-    """Return the problems of links. For a node that is down, its own alert is enough."""
-    values: dict[Key, float] = defaultdict(float)
-    for status in selectors.lanes_overview(events_read_max=EVENTS_READ_MAX):
-        name = status.lane.destination
-        values["parked", name] += status.parked
-        if status.lane.destination_kind != DestinationKind.MEMBER or name not in down:
-            values["oldest_waiting", name] = max(values["oldest_waiting", name], status.lag_seconds)
-    for (kind, name, _), state in failures.breaker_states().items():
-        if state != LinkState.CLOSED and not (kind == DestinationKind.MEMBER and name in down):
-            values["left_alone", name] = 1.0
-    for name, count in failures.lanes_needing_resync().items():
-        values["lanes_given_up", name] = count
-    for late in link_samples.rules_missing_rpo(link_samples.last_sample()):
-        values["target_missed", late.rule] = late.waiting_seconds - late.target_seconds
-    return values
-
-
-def _measure_machine() -> dict[Key, float]:
-    """Return the values that change without a commit."""
-    scrubbed_at = _last_scrub_at()
-    ends = (certificates.expiry_seconds(), https_certificate_expiry())
-    values = {
-        "certificate_ends": any(
-            0 < end < clock.now() + CERTIFICATE_WARNING_SECONDS for end in ends
-        ),
-        "scrub_age": clock.now() - scrubbed_at if scrubbed_at else 0.0,
-        "disk_used": 100.0 * disk_space.fullest_fraction(),
-    }
-    return {(name, ""): float(value) for name, value in values.items()}
-
-
-def _measure_node() -> dict[Key, float]:
-    bodies = body_health.summary()
-    values = {
-        "no_quorum": not cluster.is_quorum_available(),
-        "held_deletes": failures.held_deletes(),
-        "open_conflicts": failures.open_conflicts().count,
-        "set_aside_writes": failures.set_aside_writes(),
-        "bodies_lost": bodies.lost + bodies.damaged + bodies.damaged_entries,
-        "placement_broken": len(bodies.violations),
-        "rebuild_withheld": bool(bodies.withheld),
-        "quarantined": failures.quarantined_count(),
-        "tombstones_held": bool(failures.tombstone_retention_reason()),
-    }
-    return {(name, ""): float(value) for name, value in values.items()}
-
-
-def measure_tasks() -> dict[Key, float]:
-    """Return the problems of background tasks."""
-    tasks = task_states.local_statuses()
-    # The scheduler runs this, so it is not stopped; it has only failed to report.
-    if task_states.is_scheduler_stopped(tasks):
-        return {}
-    return {
-        (TASK_MEASURES[one.state], one.name): 1.0 for one in tasks if one.state in TASK_MEASURES
-    }
+def _regions_believed_lost() -> list[Key]:
+    """A node that has just started believes an alert that still fires, until it has probed."""
+    lost, contacts = declared.REGION_LOST, region_watch.contacts()
+    unknown = [name for name, one in contacts.items() if one.state is ContactState.UNKNOWN]
+    if not unknown:
+        return []
+    own_rules = AlertRule.objects.filter(measure=lost.id).values_list("name", flat=True)
+    rules = [lost.alerts[0].name, *own_rules]
+    firing = AlertStanding.objects.filter(rule__in=rules, node="", about__in=unknown, ended_at=0)
+    return [(lost.id, name) for name in firing.values_list("about", flat=True)]
 
 
 def failing_channels() -> set[str]:
@@ -198,19 +95,6 @@ def failing_channels() -> set[str]:
         if channel.name in failing
         or (channel.kind == ChannelKind.MAIL and not mail.is_configured())
     }
-
-
-def https_certificate_expiry() -> float:
-    """Return when RS3GW_TLS_CERT expires, in seconds since 1970; 0 if there is none to read."""
-    if not settings.RS3GW_TLS_CERT:
-        return 0.0
-    try:
-        certificate = x509.load_pem_x509_certificate(
-            unchanged_files.read_bytes(Path(settings.RS3GW_TLS_CERT))
-        )
-    except (OSError, ValueError):
-        return 0.0
-    return certificate.not_valid_after_utc.timestamp()
 
 
 def store_readings(values: Mapping[Key, float], now: float, rules: Sequence[Rule] = ()) -> None:

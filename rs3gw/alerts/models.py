@@ -2,8 +2,8 @@
 
 from django.db import models
 
-from rs3gw.alerts.core.alert_rules import Severity
 from rs3gw.alerts.core.decisions import AlertState
+from rs3gw.conditions.core.condition import Severity
 
 NAME_CHARS_MAX = 63
 ABOUT_CHARS_MAX = 120

@@ -9,11 +9,11 @@ from django.db.models import Max
 from replication.log.status import link_samples
 from rs3gw.alerts import channel_list, measuring
 from rs3gw.alerts.core.alert_message import alert_text
-from rs3gw.alerts.core.alert_rules import DEFAULTS, TONES, Rule, make_rule
+from rs3gw.alerts.core.alert_rules import DEFAULTS, Rule, make_rule
 from rs3gw.alerts.core.channel_choice import Channel
 from rs3gw.alerts.core.decisions import AlertState
 from rs3gw.alerts.core.firing_periods import firing_episodes
-from rs3gw.alerts.core.measures import MEASURES, format_value
+from rs3gw.alerts.core.measures import MEASURES
 from rs3gw.alerts.errors import NoSuchAlert
 from rs3gw.alerts.models import (
     AlertChannel,
@@ -25,6 +25,7 @@ from rs3gw.alerts.models import (
 from rs3gw.common import clock, identity
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_duration
+from rs3gw.conditions.core.condition import TONES, format_value
 
 SAMPLE_AGE_MAX = timedelta(minutes=3)
 ENDED_SHOWN = 10

@@ -61,10 +61,9 @@ def _measure_and_evaluate() -> None:
 
 def _evaluate_last_values() -> None:
     """Alert about tasks while measuring fails or hangs; other values stay, so no alert ends."""
-    last, of_tasks = measuring.current_values(), measuring.TASK_MEASURES.values()
-    _evaluate(
-        {key: last[key] for key in last if key[0] not in of_tasks} | measuring.measure_tasks()
-    )
+    last = measuring.current_values()
+    kept = {key: last[key] for key in last if key[0] not in measuring.MEASURES_IN_MEMORY}
+    _evaluate(kept | measuring.measure_in_memory())
 
 
 def _evaluate(values: Mapping[Key, float]) -> None:

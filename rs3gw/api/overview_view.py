@@ -8,8 +8,8 @@ from replication.regions.sync_status.core.region_contact import ContactState
 from rs3gw.common import clock
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
-from rs3gw.console.assessment import LEVELS, Assessment, assess
-from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.conditions.core.condition import Finding
+from rs3gw.console.assessment import Assessment, assess
 from rs3gw.usage.region_figures import StorageFigures, storage_figures
 
 
@@ -20,6 +20,10 @@ def _string_list_field(help_text: str) -> serializers.ListField:
 class OverviewFindingSerializer(Serializer):
     """A problem, or a state worth knowing."""
 
+    id = serializers.CharField(help_text="The condition; it stays when sentences change.")
+    node = serializers.CharField(help_text="The node that has found it; may be empty.")
+    subjects = _string_list_field("The nodes, regions, disks or other things that it concerns.")
+    value = serializers.FloatField(help_text="A count, seconds or percent; 1 for a state.")
     level = serializers.CharField(help_text="ok, warning or critical.")
     headline = serializers.CharField()
     detail = serializers.CharField(help_text="What it means, and what to do.")
@@ -50,7 +54,7 @@ StorageSerializer = serializer_of(
 
 
 class OverviewSerializer(OverviewFindingSerializer):
-    """The state of the region as this node sees it."""
+    """The state of the region. Its `id` is that of the worst finding, or `all_clear`."""
 
     findings = OverviewFindingSerializer(many=True, help_text="The worst first; empty for none.")
     buckets_without_remote_copy = _string_list_field("Buckets that would be lost with this region.")
@@ -75,10 +79,9 @@ class OverviewView(APIView):
     def get(self, request: Request) -> Data:
         """Return what the overview page shows: whether data is at risk, and why."""
         state = assess()
-        findings = [one for one in (state.headline, *state.findings) if one.tone != "ok"]
         return {
             **_serialize_finding(state.headline),
-            "findings": list(map(_serialize_finding, findings)),
+            "findings": list(map(_serialize_finding, state.all_findings)),
             "buckets_without_remote_copy": state.copies.without_copy,
             "buckets_with_partial_copy": sorted([*state.copies.partial, *state.copies.under_way]),
             "buckets_needing_no_copy": state.copies.not_needed,
@@ -94,7 +97,8 @@ class OverviewView(APIView):
 
 
 def _serialize_finding(finding: Finding) -> Data:
-    return {"level": LEVELS[finding.tone], "headline": finding.headline, "detail": finding.detail}
+    names = ("id", "node", "subjects", "value", "level", "headline", "detail")
+    return {name: getattr(finding, name) for name in names}
 
 
 def _serialize_region(name: str, state: Assessment) -> Data:

@@ -27,6 +27,7 @@ M = TypeVar("M", bound=Model)
 TIMEOUT_SECONDS = 0.3
 FRESH_SECONDS = 0.5
 COPY_SECONDS = 20.0
+_NO_TABLE = ":"
 
 
 def copy_from_other_processes() -> None:
@@ -46,6 +47,18 @@ def start_copying() -> None:
             clock.sleep(COPY_SECONDS)
 
     threading.Thread(target=run, name="live-columns", daemon=True).start()
+
+
+def keep_value(name: str, value: object) -> None:
+    """Keep a JSON value that belongs to no row. It ends with the node's last process."""
+    published_values.publish(_NO_TABLE + name, value)
+
+
+def find_value(name: str, *, asks_others: bool = True) -> Any:
+    """Return what any process of this node last gave to `keep_value`; None for nothing."""
+    if asks_others:
+        _recent_copy.get()
+    return published_values.find(_NO_TABLE + name)
 
 
 class LiveColumns(Generic[M]):
@@ -116,7 +129,10 @@ def write_all() -> None:
     """Write the values that this process keeps; call it before the process ends."""
     try:
         with transaction.atomic():
-            for name, (_, (version, values)) in published_values.copy_all().items():
+            for name, (_, kept) in published_values.copy_all().items():
+                if name.startswith(_NO_TABLE):
+                    continue
+                version, values = kept
                 model = apps.get_model(name.partition(":")[0])
                 rows = model._default_manager.filter(**_from_json(model, version))
                 rows.update(**_from_json(model, values))

@@ -1,29 +1,26 @@
-"""Judges the state of the region, once for the overview page, REST and the metrics.
+"""Judges the state of the region, once for the overview, REST, metrics, `rs3gw sync` and alerts.
 
 Its cost does not grow with the number of waiting changes: there may be very many.
 """
 
-import re
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
-from urllib.parse import urlencode
 
 from django.conf import settings
 
-from cluster import certificates
 from cluster import selectors as cluster
 from cluster.core import region_wide_settings
 from cluster.services import foreign_seeds, join_tokens, worker_signs
-from replication.core.failure_causes import Cause
 from replication.log.core.backpressure import decide_backpressure
 from replication.log.sending import throttling
 from replication.log.status import failures, link_reports, link_samples, rpo_targets
 from replication.log.status import selectors as replication
 from replication.log.status.link_reports import LinkReport
 from replication.log.writes import bucket_consistency, member_backlog
-from replication.models import RefusedBucket, ReplicationRegion
+from replication.models import ReplicationRegion
 from replication.regions.sync_status import canaries, region_watch, remote_copies, topology
+from replication.regions.sync_status.canaries import LinkSyncStatus
 from replication.regions.sync_status.region_watch import WatchReport
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.alerts import selectors as alerts
@@ -31,26 +28,26 @@ from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskStatus
 from rs3gw.common.units import format_duration
-from rs3gw.common.web.buttons import Button, retry_parked
+from rs3gw.common.web.buttons import Button
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import TONES_WORST_FIRST, Finding
+from rs3gw.conditions.core.finding_lists import is_covered, values_at, worst_first
 from rs3gw.console import refusals, region_findings, running_work
 from rs3gw.console.core.headline_and_findings import (
-    TONES_WORST_FIRST,
-    Finding,
     ProblemSignals,
     format_past_time,
-    format_waiting_count,
     list_problems,
     overview_headline,
 )
+from rs3gw.console.link_findings import backlog_findings
+from rs3gw.console.machine_findings import machine_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.console.task_findings import task_findings
-from rs3gw.console.warning_findings import risk_findings, unconfirmed_node_finding
+from rs3gw.console.warning_findings import risk_findings
+from rs3gw.monitoring import member_findings
 from rs3gw.monitoring.core.state_facts import LinkFacts, NodeFacts
 from rs3gw.monitoring.link_and_node_states import link_facts, node_facts, reported_links
 
-LEVELS = {"bad": "critical", "warn": "warning", "info": "ok", "ok": "ok"}
-PARKED_GROUPS_MAX = 5
-REASON_CHARS_MAX = 200
 # If more changes wait, their number is the one recorded a minute ago.
 EVENTS_READ_MAX = 10_000
 # A running worker records history every minute; one that starts needs a moment.
@@ -60,12 +57,10 @@ _started_at = clock.monotonic()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Assessment:
-    """The headline, the other findings with the worst first, and the facts behind them."""
+class Facts:
+    """What this node's database and worker say about nodes, links, regions and jobs."""
 
     at: datetime
-    headline: Finding
-    findings: Sequence[Finding]
     nodes: Sequence[NodeFacts]
     links: Sequence[LinkFacts]
     regions: Sequence[ReplicationRegion]
@@ -74,10 +69,7 @@ class Assessment:
     copies: RemoteCopies
     jobs: Sequence[JobSummary]
     signals: ProblemSignals
-
-    @property
-    def level(self) -> str:
-        return LEVELS[self.headline.tone]
+    sync: Sequence[LinkSyncStatus]
 
     @property
     def age_seconds(self) -> float:
@@ -88,10 +80,70 @@ class Assessment:
         return round(max(ages), 1)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Assessment(Facts):
+    """The headline, the other findings with the worst first, and what they rest on.
+
+    Attributes:
+        present_findings: Without alerts, which outlast their cause by a minute.
+        values: By condition and subject, as this node's alerts read them.
+    """
+
+    headline: Finding
+    findings: Sequence[Finding]
+    present_findings: Sequence[Finding]
+    values: Mapping[tuple[str, str], float]
+
+    @property
+    def level(self) -> str:
+        return self.headline.level
+
+    @property
+    def all_findings(self) -> list[Finding]:
+        return [one for one in (self.headline, *self.findings) if one.tone != "ok"]
+
+
 def assess() -> Assessment:
-    tasks, now = task_states.local_statuses(), clock.utcnow()
+    """Return the verdict of the region: what this node and the other members find now."""
+    node = identity.load().node_id
+    facts, found = _examine_node()
+    found += member_findings.news(found)
+    present = worst_first(found)
+    problems = worst_first([*present, *_alert_findings(present, facts.links)])
+    all_clear = region_findings.all_clear_finding(
+        facts.copies, facts.links, has_regions=bool(facts.regions)
+    )
+    headline = overview_headline(problems, facts.nodes, facts.links, all_clear).found_by(node)
+    return Assessment(
+        headline=headline,
+        findings=[one for one in problems if one != headline],
+        present_findings=present,
+        values=values_at(node, found),
+        **{field.name: getattr(facts, field.name) for field in fields(Facts)},
+    )
+
+
+def own_findings() -> list[Finding]:
+    """Return what this node finds now, for another member."""
+    return _examine_node()[1]
+
+
+def _examine_node() -> tuple[Facts, list[Finding]]:
+    tasks, node = task_states.local_statuses(), identity.load().node_id
+    facts = read_facts(tasks, region_watch.contact_report(tasks))
+    facts = replace(facts, copies=_with_received_buckets(facts.copies, facts.watch))
+    reports_stopped = _expects_worker() and facts.signals.idle_since is None
+    found = [
+        *stored_findings(facts),
+        *machine_findings(),
+        *task_findings(tasks, reports_stopped=reports_stopped),
+    ]
+    return facts, [one.found_by(node) for one in found]
+
+
+def read_facts(tasks: Sequence[TaskStatus], watch: WatchReport) -> Facts:
     nodes = node_facts(cluster.members(), evicted=failures.evicted_nodes())
-    reports, watch = link_reports.recent_reports(), region_watch.contact_report(tasks)
+    reports = link_reports.recent_reports()
     lanes = replication.lanes_overview(events_read_max=EVENTS_READ_MAX)
     signals = _collect_signals(tasks)
     links = _with_targets_and_limits(link_facts(lanes, reported_links(reports, nodes)))
@@ -99,43 +151,38 @@ def assess() -> Assessment:
         _with_reachability(link, nodes, watch, signals)
         for link in _with_rule_bandwidth_limit(links)
     ]
-    links.sort(key=_worst_first)
-    regions, jobs = list(ReplicationRegion.objects.all()), running_work.unfinished_jobs()
-    copies = _remote_copy_summary(watch)
-    warnings = [
-        *(region_findings.missing_copy_findings(copies) if regions else ()),
-        *risk_findings(links, jobs),
-        *region_findings.reachability_findings(
-            watch, reports, has_worker=signals.idle_since is None
-        ),
-        *region_findings.sync_check_findings(canaries.link_statuses(lanes, tasks), links, signals),
-    ]
-    signals = replace(
-        signals,
-        risks=warnings,
-        alerts=_alert_findings(warnings, links),
-        lost_regions=region_findings.lost_region_findings(watch, links, now),
-        all_clear=region_findings.all_clear_finding(copies, links, has_regions=bool(regions)),
-    )
-    headline = unconfirmed_node_finding() or overview_headline(nodes, links, signals, now)
-    return Assessment(
-        at=now,
-        headline=headline,
-        findings=[one for one in list_problems(nodes, links, signals, now) if one != headline],
+    return Facts(
+        at=clock.utcnow(),
         nodes=nodes,
-        links=links,
-        regions=regions,
+        links=sorted(links, key=_worst_first),
+        regions=list(ReplicationRegion.objects.all()),
         reports=reports,
         watch=watch,
-        copies=copies,
-        jobs=jobs,
+        copies=remote_copies.summary(),
+        jobs=running_work.unfinished_jobs(),
         signals=signals,
+        sync=canaries.link_statuses(lanes, tasks),
     )
 
 
-def _remote_copy_summary(watch: WatchReport) -> RemoteCopies:
+def stored_findings(facts: Facts) -> list[Finding]:
+    """Return the findings that begin with a commit, or with a change of contact to a region."""
+    links, signals, watch = facts.links, facts.signals, facts.watch
+    has_worker = signals.idle_since is None
+    return [
+        *region_findings.lost_region_findings(watch, links, facts.at),
+        *backlog_findings(facts.nodes, links),
+        *list_problems(facts.nodes, links, signals, facts.at),
+        *refusals.incoming_refusal_findings(),
+        *(region_findings.missing_copy_findings(facts.copies) if facts.regions else ()),
+        *risk_findings(links, facts.jobs),
+        *region_findings.reachability_findings(watch, facts.reports, has_worker=has_worker),
+        *region_findings.sync_check_findings(facts.sync, links, signals),
+    ]
+
+
+def _with_received_buckets(copies: RemoteCopies, watch: WatchReport) -> RemoteCopies:
     """A bucket that was made here can be the destination of another region's rule, too."""
-    copies = remote_copies.summary()
     received = topology.received_buckets(watch.contacts) if copies.missing else set()
     return (
         copies if received.isdisjoint(copies.missing) else remote_copies.summary(received=received)
@@ -198,15 +245,18 @@ def _with_rule_bandwidth_limit(links: list[LinkFacts]) -> list[LinkFacts]:
     return [limited if link is slowest else link for link in links]
 
 
+def _expects_worker() -> bool:
+    start_seconds: float = WORKER_START_TIMEOUTS * settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS
+    return shared_state.has_supervisor() and clock.monotonic() - _started_at > start_seconds
+
+
 def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
     conflicts, sample = failures.open_conflicts(), link_samples.last_sample()
     uptime = timedelta(seconds=clock.monotonic() - _started_at)
     is_idle = sample is not None and min(uptime, clock.utcnow() - sample.at) > IDLE_AFTER
-    start_time = WORKER_START_TIMEOUTS * timedelta(seconds=settings.RS3GW_HEARTBEAT_TIMEOUT_SECONDS)
-    expects_worker = shared_state.has_supervisor() and uptime > start_time
     # An unconfirmed node records no samples.
     is_down = (
-        (is_idle or expects_worker)
+        (is_idle or _expects_worker())
         and node_confirmation.is_confirmed()
         and task_states.is_scheduler_stopped(tasks)
     )
@@ -216,7 +266,6 @@ def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
         is_refusing=needs_quorum and not cluster.is_quorum_available(),
         idle_since=worked_at if is_down else None,
         without_worker=worker_signs.members_without_worker(),
-        tasks=list(task_findings(tasks, reports_stopped=expects_worker and not is_down)),
         quarantined=failures.quarantined_count(),
         held_deletes=failures.held_deletes(),
         conflicts=conflicts.count,
@@ -226,71 +275,29 @@ def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
         differs_from=failures.divergent_peer(),
         newcomers=join_tokens.waiting_count(),
         wrong_seed=next(iter(foreign_seeds.seed_warnings()), ""),
-        certificate=certificates.expiry_warning(),
         differing_settings=region_wide_settings.describe(cluster.differing_settings()),
-        late_rule=_late_rule_text(link_samples.rules_missing_rpo(sample)),
-        parked=_refusal_findings(),
-        refusals=list(refusals.incoming_refusal_findings()),
     )
 
 
-def _refusal_findings() -> list[Finding]:
-    """Return the findings about this region's buckets and changes that destinations refuse."""
-    buckets = list(RefusedBucket.objects.all())
-    explained = {("region", one.region, Cause.NOT_ALLOWED.value) for one in buckets}
-    parked = [
-        one
-        for one in failures.parked_failures()
-        if (one.kind, one.destination, one.cause) not in explained
-    ]
-    return [
-        *refusals.outgoing_refusal_findings(buckets),
-        *map(_parked_finding, parked[:PARKED_GROUPS_MAX]),
-    ]
-
-
-def _parked_finding(failure: failures.Failure) -> Finding:
-    """Return the finding about changes that a destination refuses for one cause."""
-    names = {"kind": failure.kind, "destination": failure.destination, "cause": failure.cause}
-    since = format_past_time(failure.since, clock.utcnow())
-    reason = f" It says “{failure.said[:REASON_CHARS_MAX]}”." if failure.said else ""
-    waiting = format_waiting_count(failure.count, "change")
-    detail = f"{waiting} since {since}.{reason} {failure.advice.fix}"
-    retry = retry_parked("Retry", ":".join(names.values()))
-    show = Button("Show them", "admin:events", query=f"?{urlencode({**names, 'state': 'parked'})}")
-    return Finding("bad", failure.title, detail, [retry, show])
-
-
-def _alert_findings(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> list[Finding]:
-    """Return alerts that nothing else on the overview shows; muted ones were seen already."""
-    this_node, now = {"", identity.load().node_id}, clock.utcnow()
-    headlines = {re.sub(r"\d+ %", "", finding.headline) for finding in shown}
-    paused = {("oldest_waiting", link.destination) for link in links if link.pause}
-    return [
-        Finding(
-            tone=alert.tone,
-            headline=alert.text,
-            detail=f"Alert “{alert.rule.title}”, since {format_past_time(alert.since, now)}.",
-            buttons=[Button("Open alerts", "admin:alerts")],
+def _alert_findings(shown: Sequence[Finding], links: Sequence[LinkFacts]) -> Iterator[Finding]:
+    """Yield alerts that no finding stands for; muted ones were seen already."""
+    heard = {"", identity.load().node_id, *member_findings.reporting_nodes()}
+    paused = {(declared.OLDEST_WAITING.id, link.destination) for link in links if link.pause}
+    for alert in alerts.firing_alerts():
+        condition, state = alert.rule.measure_spec, alert.state
+        is_known = state.node in heard and not condition.waits_for_alert
+        if alert.is_muted or is_known or (condition.id, state.about) in paused:
+            continue
+        finding = condition.finding(
+            alert.text,
+            f"Alert “{alert.rule.title}”, since {format_past_time(alert.since, clock.utcnow())}.",
+            [Button("Open alerts", "admin:alerts")],
+            about=state.about,
+            value=state.value,
         )
-        for alert in alerts.firing_alerts()
-        if not alert.is_muted
-        and re.sub(r"\d+ %", "", alert.text) not in headlines
-        and (alert.rule.measure, alert.state.about) not in paused
-        and not (alert.rule.measure_spec.is_on_overview and alert.state.node in this_node)
-    ]
-
-
-def _late_rule_text(late: Sequence[rpo_targets.MissedTarget]) -> str:
-    """Describe the rule that misses its RPO target most, "" if none does."""
-    if not late:
-        return ""
-    worst = late[0]
-    others = f" {len(late) - 1} more are late too." if len(late) > 1 else ""
-    return (
-        f"{worst.rule}: a change has waited for {format_duration(worst.waiting_seconds)}. The "
-        f"target is {format_duration(worst.target_seconds)}.{others}"
-    )
+        finding = replace(finding, tone=alert.tone, node=state.node)
+        if not is_covered(finding, shown):
+            yield finding
 
 
 def _backpressure_text() -> str:

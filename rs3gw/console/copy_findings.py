@@ -5,7 +5,8 @@ from urllib.parse import urlencode
 from replication.regions.failover import bucket_copies
 from rs3gw.common.cache import Expiring
 from rs3gw.common.web.buttons import Button
-from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
 
 FRESH_SECONDS = 5.0
 BUCKETS_NAMED_MAX = 3
@@ -35,4 +36,6 @@ def unreturned_write_findings() -> list[Finding]:
         )
         for one in named
     ]
-    return [Finding("warn", headline, detail, buttons)]
+    return [
+        declared.WRITES_ONLY_IN_COPY.finding(headline, advice=detail, buttons=buttons, value=total)
+    ]

@@ -1,6 +1,7 @@
 """The overview's findings about the disks of all nodes."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from django.conf import settings
 
@@ -12,7 +13,8 @@ from replication.repair.healing.disk_reports import DATA_DIRECTORY_FULL, SHARED,
 from rs3gw.common import identity
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
-from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
 from rs3gw.storage import unknown_files
 
 _STATES = {
@@ -46,26 +48,35 @@ def disk_findings() -> Iterator[Finding]:
     for node_id, problems in disk_reports.problems_by_node().items():
         for problem in problems:
             node = None if node_id == own else cluster.member(node_id)
-            yield Finding(*_describe(node_id, problem), disks_button(node, "Open disks"))
+            finding = _disk_finding(node_id, problem).found_by(node_id)
+            yield replace(finding, buttons=disks_button(node, "Open disks"))
+
+
+def unknown_file_findings() -> Iterator[Finding]:
     if unknown_files.waiting().filter(may_be_interrupted=False).exists():
-        yield Finding(
-            "warn",
-            f"{own} keeps files that its index does not know",
-            "They may be the only copies of lost objects, and stay until you delete them.",
-            [Button("Open unknown files", "admin:unknown_files")],
+        yield declared.UNKNOWN_FILES.finding(
+            buttons=[Button("Open unknown files", "admin:unknown_files")]
         )
 
 
-def _describe(node_id: str, disk: DiskProblem) -> tuple[str, str, str]:
+def _disk_finding(node_id: str, disk: DiskProblem) -> Finding:
+    path = disk["path"]
     if disk["kind"] == SHARED:
-        detail = f"{disk['path']} fail and fill together. Check that each disk is mounted."
-        return "warn", f"Disks of {node_id} are on one file system", detail
+        return declared.DISKS_SHARED.finding(detail=f"{path} fail and fill together.", about=path)
     if disk["kind"] == DATA_DIRECTORY_FULL:
-        detail = "It holds the index and small objects. Delete objects, or enlarge it."
-        return "bad", f"The data directory of {node_id} is more than 90 % full", detail
-    headline = f"The disk {disk['path']} of {node_id} {_STATES.get(disk['kind'], 'has failed')}"
+        return declared.DISK_USED.finding(
+            f"The data directory of {node_id} is more than {declared.DISK_FULL_PERCENT:.0f} % full",
+            advice="It holds the index and small objects. Delete objects, or enlarge it.",
+            value=declared.DISK_FULL_PERCENT,
+        )
+    headline = f"The disk {path} of {node_id} {_STATES.get(disk['kind'], 'has failed')}"
     if not disk["has_failed"]:
-        return "warn", headline, f"{disk['problem']} New objects go to the other disks."
+        return declared.DISK_LIMITED.finding(headline, disk["problem"], about=path)
+    tone, headline, advice = _describe_failure(headline, disk)
+    return declared.DISK_FAILED.finding(headline, advice=advice, about=path, tone=tone)
+
+
+def _describe_failure(headline: str, disk: DiskProblem) -> tuple[str, str, str]:
     count = disk["objects_at_risk"]
     if not count:
         return "warn", headline, f"{disk['problem']} No object lacks a copy because of it."

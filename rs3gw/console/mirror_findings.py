@@ -9,7 +9,8 @@ from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.mirrors.region_catch_up import LOST_BUCKETS_MAX, LOST_COUNT_MAX
 from replication.regions.mirrors.returning_regions import refill_advice
 from rs3gw.common.web.buttons import Button
-from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
 
 OPEN_MIRRORS = Button("Open mirrors", "admin:mirrors")
 
@@ -23,21 +24,17 @@ def incomplete_mirror_findings() -> Iterator[Finding]:
             case Kind.BEHIND_THERE:
                 yield from _catch_up_findings(notice, behind=region, ahead=own)
             case Kind.DIFFERENT:
-                headline = f"Accounts, keys or people differ from those in {region}"
                 detail = f"Sending them again did not help. Run: rs3gw mirror compare {region}"
-                yield Finding("warn", headline, detail, [OPEN_MIRRORS])
-            case Kind.OLDER_TERMS:
-                headline = f"The backup had earlier terms of the mirror with {region}"
-                detail = (
-                    "Buckets that were added since are missing here. Run `rs3gw mirror invite` "
-                    "with the present terms at the origin, and the command that it prints in the "
-                    "other region."
+                yield declared.MIRROR_ACCESS_DIFFERS.finding(
+                    advice=detail, buttons=[OPEN_MIRRORS], about=region
                 )
-                yield Finding("bad", headline, detail, [OPEN_MIRRORS])
+            case Kind.OLDER_TERMS:
+                yield declared.MIRROR_TERMS_OLD.finding(buttons=[OPEN_MIRRORS], about=region)
             case Kind.UNKNOWN_THERE:
-                headline = f"{region} does not know its mirror with this region"
                 detail = f"It may have lost its data. {refill_advice(behind=region, ahead=own)}"
-                yield Finding("bad", headline, detail, [OPEN_MIRRORS])
+                yield declared.MIRROR_FORGOTTEN.finding(
+                    advice=detail, buttons=[OPEN_MIRRORS], about=region
+                )
 
 
 def _catch_up_findings(notice: Notice, *, behind: str, ahead: str) -> Iterator[Finding]:
@@ -52,9 +49,11 @@ def _catch_up_findings(notice: Notice, *, behind: str, ahead: str) -> Iterator[F
             f"They were written or deleted after the backup from which {behind} was restored."
             f"{where} Upgrade all nodes of both regions; {ahead} then sends them back."
         )
-        yield Finding("warn", headline, detail, [OPEN_MIRRORS])
+        yield declared.WRITES_LOST.finding(
+            headline, advice=detail, buttons=[OPEN_MIRRORS], about=behind, value=notice.count
+        )
     if not notice.is_sent:
-        detail = f"{ahead} sends what it lacks. Until that is done, its copies may be incomplete."
-        yield Finding(
-            "warn", f"{behind} {notice.cause}, and is catching up", detail, [OPEN_MIRRORS]
+        detail = f"{ahead} sends what it lacks."
+        yield declared.MIRROR_CATCHING_UP.finding(
+            f"{behind} {notice.cause}, and is catching up", detail, [OPEN_MIRRORS], about=behind
         )

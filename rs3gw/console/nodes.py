@@ -39,13 +39,13 @@ from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
+from rs3gw.conditions.core import declared
 from rs3gw.console.disk_findings import disks_button, failed_disk_counts
 from rs3gw.console.tiles import Tile
 from rs3gw.monitoring.core.state_facts import NodeFacts
 from rs3gw.monitoring.link_and_node_states import node_facts
 from rs3gw.storage.selectors import total_usage
 
-LOW_SPACE_PERCENT = 10
 # Shares are shown in whole percent; one shard of eight is enough for that.
 SHARD_SAMPLE_STEP = 8
 PERMISSIONS = dict.fromkeys(Step, "cluster.change_node") | {
@@ -96,7 +96,7 @@ class Disk:
 
     @property
     def is_nearly_full(self) -> bool:
-        return self.used_percent > 100 - LOW_SPACE_PERCENT
+        return self.used_percent > declared.DISK_FULL_PERCENT
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,11 +1,11 @@
-"""The overview's level and its facts about other regions, as Prometheus metrics."""
+"""The overview's level, its findings and its facts about other regions, as Prometheus metrics."""
 
 from collections.abc import Iterator
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from replication.regions.sync_status.core.region_contact import ContactState
-from rs3gw.console.assessment import assess
+from rs3gw.console.assessment import Assessment, assess
 
 LEVEL_VALUES = {"ok": 0, "warning": 1, "critical": 2}
 
@@ -37,3 +37,23 @@ def collect() -> Iterator[Metric]:
         if is_answering or contact.is_lost:
             reachable.add_metric([name], float(is_answering))
     yield reachable
+    yield from _condition_metrics(state)
+
+
+def _condition_metrics(state: Assessment) -> Iterator[Metric]:
+    levels = GaugeMetricFamily(
+        "rs3gw_condition_level",
+        "Level of each condition that the overview lists: 0 ok, 1 warning, 2 critical.",
+        labels=["id"],
+    )
+    for name, level in {one.id: one.level for one in reversed(state.all_findings)}.items():
+        levels.add_metric([name], LEVEL_VALUES[level])
+    yield levels
+    values = GaugeMetricFamily(
+        "rs3gw_condition_value",
+        "Value of each condition of this node or its region, as alerts read it; absent if 0.",
+        labels=["id", "subject"],
+    )
+    for key, value in state.values.items():
+        values.add_metric(key, value)
+    yield values

@@ -7,7 +7,8 @@ from replication.models import RefusedBucket
 from replication.regions.agreed import mirror_terms
 from replication.regions.openings import selectors
 from rs3gw.common.web.buttons import Button, changelist_button
-from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
 from rs3gw.console.mirror_findings import OPEN_MIRRORS
 
 SHOWN_MAX = 5
@@ -16,16 +17,23 @@ SHOWN_MAX = 5
 def outgoing_refusal_findings(rows: Sequence[RefusedBucket]) -> list[Finding]:
     """Return the buckets of this region that another one refuses."""
     findings = [
-        Finding(
-            "bad",
+        declared.BUCKET_REFUSED.finding(
             f"{row.region} refuses the changes of {row.bucket}",
-            row.reason,
-            [_refused_bucket_button(row)],
+            advice=row.reason,
+            buttons=[_refused_bucket_button(row)],
+            about=row.region,
         )
         for row in rows[:SHOWN_MAX]
     ]
     if (more := len(rows) - SHOWN_MAX) > 0:
-        findings.append(Finding("bad", f"Other refused buckets: {more:,}", "", [_rules_button("")]))
+        findings.append(
+            declared.BUCKET_REFUSED.finding(
+                f"Other refused buckets: {more:,}",
+                advice="",
+                buttons=[_rules_button("")],
+                about=[row.region for row in rows[SHOWN_MAX:]],
+            )
+        )
     return findings
 
 
@@ -55,8 +63,15 @@ def incoming_refusal_findings() -> Iterator[Finding]:
         buttons = [open_bucket, show] if one.can_be_opened else [show]
         if one.is_name_taken:
             buttons = [OPEN_MIRRORS]
-        yield Finding("warn", one.title, one.fix, buttons)
+        yield declared.CHANGES_REFUSED.finding(
+            one.title, advice=one.fix, buttons=buttons, about=one.region
+        )
     if (more := len(problems) - SHOWN_MAX) > 0:
         regions = changelist_button("Open regions", "replication_replicationregion")
         headline = f"Other refusals of changes from paired regions: {more:,}"
-        yield Finding("warn", headline, "The page of each region lists them.", [regions])
+        yield declared.CHANGES_REFUSED.finding(
+            headline,
+            advice="The page of each region lists them.",
+            buttons=[regions],
+            about=[one.region for one in problems[SHOWN_MAX:]],
+        )

@@ -19,8 +19,9 @@ from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.common import clock
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button, changelist_button
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
 from rs3gw.console.core.headline_and_findings import (
-    Finding,
     ProblemSignals,
     abbreviated_list,
     format_change_count,
@@ -63,7 +64,12 @@ def lost_region_findings(
     if len(lost) > 1:
         headline = f"No contact with {len(lost)} regions: {', '.join(lost)}"
         detail = "Check this region's own network first."
-        findings.insert(0, Finding("bad", headline, detail, [OPEN_FAILOVER]))
+        findings.insert(
+            0,
+            declared.REGION_LOST.finding(
+                headline, advice=detail, buttons=[OPEN_FAILOVER], about=lost
+            ),
+        )
     return findings
 
 
@@ -74,14 +80,18 @@ def _lost_region_finding(
     if contact.state is not ContactState.SILENT:
         detail = f"The contact last worked at {since}. {_ADVICE[contact.state]}"
         buttons = [_open_region_button(name), OPEN_FAILOVER]
-        return Finding("bad", f"{name} {contact.problem}", detail, buttons)
+        return declared.REGION_LOST.finding(
+            f"{name} {contact.problem}", advice=detail, buttons=buttons, about=name
+        )
     waiting = sum(link.waiting for link in links if link.key == ("region", name))
     tail = f": {format_waiting_count(waiting, 'change')} for it" if waiting else ""
     advice, buttons = _failover_advice(name)
     if mirror_terms.active_mirror_with(name):
         advice += " If it was built again, refill it: run rs3gw mirror invite here."
     detail = f"{advice} Last attempt: {contact.error}"
-    return Finding("bad", f"{name} has not answered since {since}{tail}", detail, buttons)
+    return declared.REGION_LOST.finding(
+        f"{name} has not answered since {since}{tail}", advice=detail, buttons=buttons, about=name
+    )
 
 
 def _failover_advice(name: str) -> tuple[str, list[Button]]:
@@ -133,32 +143,28 @@ def reachability_findings(
     if watch.is_stale:
         if others and has_worker:
             headline = f"The state of {abbreviated_list(list(others))} is unknown"
-            detail = f"It was {last_check_text(watch)}. If this lasts, restart this node's worker."
-            yield Finding("warn", headline, detail)
+            detail = f"It was {last_check_text(watch)}."
+            yield declared.REGION_UNCHECKED.finding(headline, detail, about=others)
         return
     by_name = {report.name: report for report in reports if report.kind == "region"}
     for name, contact in others.items():
         if watch.is_awaited(name):
-            yield Finding("warn", f"Waiting for the first answer of {name}")
+            yield declared.REGION_UNCHECKED.finding(
+                f"Waiting for the first answer of {name}", advice="", about=name
+            )
         if contact.has_paused:
-            detail = "Its changes wait there until an admin there resumes it."
-            yield Finding("info", f"{name} has paused replication to this region", detail)
+            yield declared.REGION_HAS_PAUSED.finding(about=name)
         elif name in by_name:
             yield from _incoming_link_findings(by_name[name], watch)
         # What the gate refuses has a finding of its own.
         if contact.has_parked_changes and not _has_refusal_finding(name):
-            detail = f"The overview of {name} shows why, for example a clock that is ahead."
-            yield Finding("warn", f"Changes of {name} are stuck and missing here", detail)
+            yield declared.REGION_CHANGES_STUCK.finding(about=name)
         if contact.has_objects_at_risk:
-            detail = (
-                "A disk there has failed or objects are damaged, so some may be unreadable there. "
-                f"The overview of {name} lists them, and shows the repair."
-            )
-            yield Finding("warn", f"{name} has lost copies of some objects", detail)
+            yield declared.REGION_LOST_COPIES.finding(about=name)
         if contact.nodes_up < contact.nodes:
             headline = f"{name} has {contact.nodes_up} of {contact.nodes} nodes up"
-            yield Finding(
-                "info", headline, "The region still answers.", [_open_region_button(name)]
+            yield declared.REGION_NODES_DOWN.finding(
+                headline, buttons=[_open_region_button(name)], about=name
             )
 
 
@@ -171,12 +177,11 @@ def _incoming_link_findings(report: LinkReport, watch: WatchReport) -> Iterator[
         link = remote_link_facts(report, reported, watch)
         is_late = link.state in (LinkState.FAILING, LinkState.HELD, LinkState.BEHIND)
         if is_late and link.waiting and link.destination == settings.RS3GW_REGION:
-            yield Finding(
-                "warn",
+            yield declared.BEHIND_REGION.finding(
                 f"This region is {link.lag_text} behind {report.name}: "
                 f"{format_change_count(link.waiting)} waiting there",
-                f"Reported {format_duration(report.age_seconds)} ago. The overview of "
-                f"{report.name} shows why.",
+                f"Reported {format_duration(report.age_seconds)} ago.",
+                about=report.name,
             )
 
 
@@ -191,37 +196,33 @@ def sync_check_findings(
         if evidence.canary_error and (status.kind, name) in working:
             age = format_duration(evidence.canary_age_seconds or 0.0)
             detail = f"Last attempt, {age} ago: {evidence.canary_error[:ERROR_CHARS_MAX]}"
-            yield Finding("warn", f"{name} did not store a test write", detail)
+            yield declared.CANARY_FAILS.finding(advice=detail, about=name)
         if evidence.differs and name != signals.differs_from:
             age = format_duration(evidence.compared_age_seconds or 0.0)
             model = "replication_copyjob" if status.kind == "region" else "replication_comparison"
-            yield Finding(
-                "warn",
-                f"The last comparison with {name} left differences",
-                f"It ended {age} ago, and lists the keys with the reasons.",
-                [changelist_button("Open comparisons", model)],
+            yield declared.DATA_DIFFERS.finding(
+                advice=f"It ended {age} ago, and lists the keys with the reasons.",
+                buttons=[changelist_button("Open comparisons", model)],
+                about=name,
             )
 
 
 def missing_copy_findings(copies: RemoteCopies) -> Iterator[Finding]:
     if copies.missing:
-        detail = (
-            f"Lost if this region is lost: {abbreviated_list(copies.missing)}. Add a rule or a "
-            "mirror, or mark a bucket “needs no copy” on its page."
+        detail = f"Lost if this region is lost: {abbreviated_list(copies.missing)}."
+        yield declared.NO_REMOTE_COPY.finding(
+            copies.describe_missing(), detail, [ADD_RULE, OPEN_BUCKETS], value=len(copies.missing)
         )
-        yield Finding("warn", copies.describe_missing(), detail, [ADD_RULE, OPEN_BUCKETS])
     if copies.lacking:
         headline = f"The other region lacks objects of {abbreviated_list(copies.lacking)}"
-        detail = (
-            "Its overview shows the repair of unreadable objects. "
-            "`rs3gw compare --region NAME --repair` "
-            "sends missing ones, or says why it cannot. To fill a deleted copy again, pause and "
-            "resume its rule."
+        yield declared.REMOTE_COPY_INCOMPLETE.finding(
+            headline, buttons=[OPEN_WORK], value=len(copies.lacking)
         )
-        yield Finding("warn", headline, detail, [OPEN_WORK])
     if copies.under_way:
         headline = f"Existing objects are still being copied: {abbreviated_list(copies.under_way)}"
-        yield Finding("info", headline, "Until then, their copies are incomplete.", [OPEN_WORK])
+        yield declared.FIRST_COPY_RUNNING.finding(
+            headline, buttons=[OPEN_WORK], value=len(copies.under_way)
+        )
 
 
 def all_clear_finding(
@@ -230,15 +231,19 @@ def all_clear_finding(
     """Return the headline for a region without problems; its text is "" if the links say it all."""
     if not has_regions:
         detail = f"There is no other region: {copies.describe_missing()}." if copies.missing else ""
-        return Finding("ok", "", detail)
+        return declared.ALL_CLEAR.finding(advice=detail)
     left_out = {"Copied only in part": copies.partial, "Marked “needs no copy”": copies.not_needed}
     detail = " ".join(f"{why}: {abbreviated_list(one)}." for why, one in left_out.items() if one)
     if copies.partial:
-        return Finding("ok", "All that the rules select has been copied", detail)
+        return declared.ALL_CLEAR.finding(
+            "All that the rules select has been copied", advice=detail
+        )
     if copies.not_needed:
-        return Finding("ok", "Every bucket that needs a copy has one in another region", detail)
+        return declared.ALL_CLEAR.finding(
+            "Every bucket that needs a copy has one in another region", advice=detail
+        )
     if any(link.kind == "region" for link in links):
-        return Finding("ok", "")
+        return declared.ALL_CLEAR.finding()
     if not copies.total:
-        return Finding("ok", "There are no buckets to copy yet")
-    return Finding("ok", "Every bucket has a copy in another region")
+        return declared.ALL_CLEAR.finding("There are no buckets to copy yet")
+    return declared.ALL_CLEAR.finding("Every bucket has a copy in another region")

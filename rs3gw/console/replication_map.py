@@ -13,7 +13,8 @@ from replication.regions.sync_status.core.region_contact import ContactState
 from replication.regions.sync_status.region_watch import WatchReport
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes, format_duration, format_rate
-from rs3gw.console.core.headline_and_findings import TONES_WORST_FIRST, format_change_count
+from rs3gw.conditions.core.condition import TONES_WORST_FIRST
+from rs3gw.console.core.headline_and_findings import format_change_count
 from rs3gw.console.core.map_drawing import (
     RING_MAX,
     Matrix,

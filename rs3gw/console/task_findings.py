@@ -6,29 +6,35 @@ from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskState, TaskStatus
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.buttons import Button
-from rs3gw.console.core.headline_and_findings import Finding
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
 
 OPEN_TASKS = Button("Open tasks", "admin:tasks", permission="cluster.view_node")
-# The headline for one task and for several, and what to do.
+# The condition of each state, and the headline for one task and for several.
 TEXTS = {
-    TaskState.HANGING: ("hangs", "hang", "Check disk, database and network; restart the worker."),
-    TaskState.FAILING: ("keeps failing", "keep failing", "The log has the details."),
-    TaskState.LATE: ("is overdue", "are overdue", "Restart the worker."),
-    TaskState.STOPPED: ("does not run", "do not run", "Start rs3gw worker on this node."),
+    TaskState.HANGING: (declared.TASK_HANGS, "hangs", "hang"),
+    TaskState.FAILING: (declared.TASK_FAILS, "keeps failing", "keep failing"),
+    TaskState.LATE: (declared.TASK_NOT_RUNNING, "is overdue", "are overdue"),
+    TaskState.STOPPED: (declared.TASK_NOT_RUNNING, "does not run", "do not run"),
 }
 
 
 def task_findings(tasks: Sequence[TaskStatus], *, reports_stopped: bool) -> Iterator[Finding]:
     """Yield one finding for each kind of problem."""
-    for state, (singular, plural, advice) in TEXTS.items():
+    for state, (condition, singular, plural) in TEXTS.items():
         affected = [task for task in tasks if task.state == state]
         if not affected or (state is TaskState.STOPPED and not reports_stopped):
             continue
         headline = f"{len(affected)} background tasks {plural}"
         if len(affected) == 1:
             headline = f"The background task {affected[0].name} {singular}"
-        detail = f"{_describe_task_problem(affected)} {advice}"
-        yield Finding("warn", headline, detail, [OPEN_TASKS])
+        yield condition.finding(
+            headline,
+            _describe_task_problem(affected),
+            [OPEN_TASKS],
+            about=[task.name for task in affected],
+            advice="Start rs3gw worker on this node." if state is TaskState.STOPPED else None,
+        )
 
 
 def _describe_task_problem(affected: Sequence[TaskStatus]) -> str:

@@ -7,7 +7,8 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from replication.core.pause import Pause
-from replication.models import BucketReplicationConfig
+from replication.log.status import failures
+from replication.models import BucketReplicationConfig, StorageClass
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.expiry import expiry_waits
 from replication.regions.failover import (
@@ -23,26 +24,34 @@ from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
 from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
-from rs3gw.common import clock, node_confirmation
-from rs3gw.common.units import format_bytes, format_exact_duration
+from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
 from rs3gw.console import nodes
 from rs3gw.console.clock_findings import clock_findings
 from rs3gw.console.copy_findings import unreturned_write_findings
-from rs3gw.console.core.headline_and_findings import Finding, abbreviated_list, format_change_count
-from rs3gw.console.disk_findings import disk_findings, other_regions_text
+from rs3gw.console.core.headline_and_findings import abbreviated_list, format_change_count
+from rs3gw.console.disk_findings import other_regions_text, unknown_file_findings
 from rs3gw.console.mirror_findings import incomplete_mirror_findings
 from rs3gw.console.running_work import JobSummary
 from rs3gw.monitoring.core.state_facts import LinkFacts
+from rs3gw.notifications import status as notification_status
 from rs3gw.storage import quota_usage
 
 OPEN_WORK = Button("Open running work", "admin:work")
 MIRROR_PERMISSION = "replication.change_replicationregion"
-QUOTA_LOW, QUOTA_FULL = 0.8, 0.95
 
 
 def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> list[Finding]:
-    stuck = [Finding("warn", job.title, job.problem, [OPEN_WORK]) for job in jobs if job.problem]
+    """Return what the database says; an idle worker asks again only after a commit."""
+    stuck = [
+        declared.JOB_STUCK.finding(
+            job.title, advice=job.problem, buttons=[OPEN_WORK], about=job.title
+        )
+        for job in jobs
+        if job.problem
+    ]
     return [
         *clock_findings(),
         *_pause_findings(links),
@@ -50,28 +59,16 @@ def risk_findings(links: Sequence[LinkFacts], jobs: Sequence[JobSummary]) -> lis
         *_mirror_offer_findings(),
         *incomplete_mirror_findings(),
         *_held_change_findings(),
-        *disk_findings(),
+        *unknown_file_findings(),
         *_redundancy_findings(),
-        *_disk_and_quota_findings(),
-        *_certificate_findings(),
+        *_quota_findings(),
+        *_set_aside_findings(),
+        *_readings(),
         *_quorum_findings(),
         *unreturned_write_findings(),
         *_lifecycle_findings(),
         *stuck,
     ]
-
-
-def unconfirmed_node_finding() -> Finding | None:
-    """Return the headline of a restored or copied node, which explains its other findings."""
-    mark = node_confirmation.unconfirmed_mark()
-    if mark is None:
-        return None
-    return Finding(
-        "bad",
-        "Replication and background work are off until this node is confirmed",
-        mark.obstacle or "Confirm it only if it replaces the original for good.",
-        [Button("Show what would start", "admin:confirmation")],
-    )
 
 
 def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
@@ -84,13 +81,14 @@ def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
         headline = f"Replication to {abbreviated_list(names)} is paused: {backlog} waiting"
         resume, query = resume_regions(*names), f"?regions={'+'.join(names)}"
         edit = Button("Change the pause", "admin:pause", query=query, permission=resume.permission)
-        yield Finding("info", headline, f"{pause} No change is lost.", [resume, edit])
+        yield declared.REGION_PAUSED.finding(headline, str(pause), [resume, edit], about=names)
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=True)
     if names := list(rules.values_list("name", flat=True)):
         query = "?is_paused__exact=1"
         button = changelist_button("Open rules", "replication_bucketreplicationconfig", query)
-        detail = "Their changes wait until somebody resumes them."
-        yield Finding("info", f"Paused rules: {abbreviated_list(names)}", detail, [button])
+        yield declared.RULES_PAUSED.finding(
+            f"Paused rules: {abbreviated_list(names)}", buttons=[button], value=len(names)
+        )
 
 
 def _failover_findings() -> Iterator[Finding]:
@@ -98,24 +96,33 @@ def _failover_findings() -> Iterator[Finding]:
     for region, drill in drills.latest().items():
         if drill.state == drills.FAILED:
             headline = f"The fail-over drill with {region} failed"
-            yield Finding("warn", headline, drill.problem, [button])
+            yield declared.DRILL_FAILED.finding(
+                headline, advice=drill.problem, buttons=[button], about=region
+            )
     for conflict in mirror_reports.split_brain_warnings():
-        yield Finding("bad", "Two regions are the main region at once", conflict, [button])
+        yield declared.TWO_MAIN_REGIONS.finding(advice=conflict, buttons=[button])
     for note in other_standbys.relay_notes():
-        yield Finding("warn" if note.is_problem else "info", note.headline, note.detail, [button])
+        condition = declared.STANDBY_CUT_OFF if note.is_problem else declared.OTHER_STANDBY_IS_MAIN
+        yield condition.finding(note.headline, advice=note.detail, buttons=[button])
     for region, by_bucket in main_sites.decisions_by_region().items():
         real = [one for name, one in sorted(by_bucket.items()) if not name.startswith(DRILL_PREFIX)]
         if unfinished := [one for one in real if one.is_under_way or one.phase is Phase.SWITCHED]:
             headline = f"The fail-over to {unfinished[0].main} is not finished"
-            yield Finding(
-                "warn", headline, takeover_plan.describe_status(unfinished[0], region), [button]
+            yield declared.FAILOVER_UNFINISHED.finding(
+                headline,
+                advice=takeover_plan.describe_status(unfinished[0], region),
+                buttons=[button],
+                about=region,
             )
         elif held := [
             one.bucket for one in real if one.current_main == region and not one.is_of_mirror
         ]:
-            detail = f"Their main region is {region}. Reads are still answered here."
-            yield Finding(
-                "info", f"This region refuses writes to {abbreviated_list(held)}", detail, [button]
+            detail = f"Their main region is {region}."
+            yield declared.WRITES_HELD.finding(
+                f"This region refuses writes to {abbreviated_list(held)}",
+                detail,
+                [button],
+                about=region,
             )
 
 
@@ -127,8 +134,10 @@ def _lifecycle_findings() -> Iterator[Finding]:
             f"At their last run, changes of {peers} may not have arrived here. Expired objects "
             f"stay until they have, for {limit} at most."
         )
-        yield Finding(
-            "info", f"Lifecycle rules wait in {abbreviated_list(sorted(waits))}", detail, []
+        yield declared.LIFECYCLE_WAITS.finding(
+            f"Lifecycle rules wait in {abbreviated_list(sorted(waits))}",
+            advice=detail,
+            value=len(waits),
         )
 
 
@@ -141,7 +150,12 @@ def _mirror_offer_findings() -> Iterator[Finding]:
                 headline, where = f"{region} offers {subject}", "here"
             else:
                 headline, where = f"{region} has yet to accept {subject}", "there"
-            yield Finding("info", headline, f"An admin {where} must accept the offer.", [button])
+            yield declared.MIRROR_OFFERED.finding(
+                headline,
+                advice=f"An admin {where} must accept the offer.",
+                buttons=[button],
+                about=region,
+            )
 
 
 def _held_change_findings() -> Iterator[Finding]:
@@ -150,12 +164,11 @@ def _held_change_findings() -> Iterator[Finding]:
     if names := [one.bucket for one in waiting if one.kind == held_changes.DELETION]:
         count = "1 bucket was" if len(names) == 1 else f"{len(names):,} buckets were"
         headline = f"{count} deleted in {regions}: {abbreviated_list(names)}"
-        detail = "The copies stay here until an admin approves their removal."
-        yield Finding("warn", headline, detail, [button])
+        yield declared.BUCKET_REMOVAL_HELD.finding(headline, buttons=[button], value=len(names))
     if names := sorted({one.bucket for one in waiting if one.kind != held_changes.DELETION}):
         headline = f"Changes that weaken protection wait for approval: {abbreviated_list(names)}"
         detail = f"They come from {regions}, and have no effect here until then."
-        yield Finding("warn", headline, detail, [button])
+        yield declared.WEAKENING_HELD.finding(headline, detail, [button], value=len(names))
 
 
 def _redundancy_findings() -> Iterator[Finding]:
@@ -163,17 +176,27 @@ def _redundancy_findings() -> Iterator[Finding]:
     if lost := summary.lost + summary.damaged + summary.damaged_entries:
         model = "replication_healingitem" if summary.lost else "replication_damagedbody"
         button = changelist_button("Show them", model)
-        detail = (
-            "Start the nodes that are down. If no node is down, restore the objects from a backup."
-        )
+        detail = declared.BODIES_LOST.advice
         if elsewhere:
             detail = f"{elsewhere} For the others, start the nodes that are down, or use a backup."
-        yield Finding("bad", f"Objects without a readable copy: {lost:,}", detail, [button])
+        yield declared.BODIES_LOST.finding(
+            f"Objects without a readable copy: {lost:,}",
+            advice=detail,
+            buttons=[button],
+            value=lost,
+        )
     if summary.violations:
-        detail = f"{' '.join(summary.violations)} Add a node."
-        yield Finding("warn", "Objects have less redundancy than configured", detail, [OPEN_NODES])
+        detail = " ".join(summary.violations)
+        yield declared.PLACEMENT_BROKEN.finding(
+            "Objects have less redundancy than configured",
+            detail,
+            [OPEN_NODES],
+            value=len(summary.violations),
+        )
     if summary.withheld:
-        yield Finding("warn", "Lost copies are not being rebuilt", summary.withheld, [OPEN_NODES])
+        yield declared.REBUILD_WITHHELD.finding(
+            "Lost copies are not being rebuilt", advice=summary.withheld, buttons=[OPEN_NODES]
+        )
     if (missing := summary.missing.bodies - summary.lost) > 0:
         detail = (
             "This node is fetching the objects from other nodes. Until then they have one copy "
@@ -182,44 +205,44 @@ def _redundancy_findings() -> Iterator[Finding]:
         if elsewhere and cluster.quorum_size() <= 1:
             detail = f"They are unreadable here. {elsewhere}"
         headline = f"Objects that this node still lacks: {missing:,}"
-        yield Finding("warn", headline, detail, [OPEN_WORK])
+        yield declared.BODIES_MISSING.finding(
+            headline, advice=detail, buttons=[OPEN_WORK], value=missing
+        )
 
 
 def _quorum_findings() -> Iterator[Finding]:
     if closed := cluster.write_refusal_reason():
-        yield Finding("bad", "This node refuses writes", closed, [OPEN_NODES])
+        yield declared.NODE_REFUSES_WRITES.finding(
+            "This node refuses writes", advice=closed, buttons=[OPEN_NODES]
+        )
     if nodes.quorum_tile().tone == "warn":
         tone = "info" if settings.RS3GW_REPLICATION_MODE == "async" else "warn"
-        detail = (
-            "If another node fails, there is no majority and quorum writes stop. Add or start a "
-            "node."
-        )
-        yield Finding(tone, "No further node may fail", detail, [OPEN_NODES])
+        yield declared.NO_SPARE_NODE.finding(buttons=[OPEN_NODES], tone=tone)
 
 
-def _disk_and_quota_findings() -> Iterator[Finding]:
-    for node in cluster.registered_members():
-        if (disk := nodes.node_disk_space(node)) and disk.is_nearly_full:
-            headline = f"The disk of {node.node_id} is {disk.used_percent} % full"
-            detail = f"{format_bytes(disk.free_bytes)} are free. Delete objects, or add a node."
-            yield Finding("bad", headline, detail, [OPEN_NODES])
+def _quota_findings() -> Iterator[Finding]:
     for usage in sorted(quota_usage.all_quotas(), key=lambda usage: -usage.used_ratio):
-        if usage.used_ratio >= QUOTA_LOW:
-            page = "buckets" if usage.kind == "bucket" else "access"
-            yield Finding(
-                "bad" if usage.used_ratio >= QUOTA_FULL else "warn",
-                f"The {usage.kind} {usage.name} uses {int(100 * usage.used_ratio)} % of its quota",
-                "Writes over the quota are refused. Raise the quota, or delete objects.",
-                [Button(f"Open {usage.kind}s", f"admin:{page}")],
-            )
-
-
-def _certificate_findings() -> Iterator[Finding]:
-    ends_at = measuring.https_certificate_expiry()
-    if 0 < ends_at < clock.now() + measuring.CERTIFICATE_WARNING_SECONDS:
-        day = clock.from_ms(int(ends_at * 1000))
-        detail = (
-            f"Clients will reject the certificate after {day:%d %B %Y}. Replace "
-            f"{settings.RS3GW_TLS_CERT}."
+        page = "buckets" if usage.kind == "bucket" else "access"
+        yield declared.QUOTA_USED.finding(
+            buttons=[Button(f"Open {usage.kind}s", f"admin:{page}")],
+            about=f"The {usage.kind} {usage.name}",
+            value=int(100 * usage.used_ratio),
+            tone=usage.tone,
         )
-        yield Finding("bad", "This node's HTTPS certificate must be renewed", detail)
+
+
+def _set_aside_findings() -> Iterator[Finding]:
+    if count := failures.set_aside_writes():
+        button = changelist_button("Decide", "storage_conflictrecord", "?state__exact=open")
+        yield declared.SET_ASIDE_WRITES.finding(buttons=[button], value=count)
+
+
+def _readings() -> Iterator[Finding]:
+    """Yield what the overview shows only when it has lasted long enough for an alert."""
+    yield declared.NO_QUORUM.reading(not cluster.is_quorum_available())
+    yield declared.TOMBSTONES_HELD.reading(bool(failures.tombstone_retention_reason()))
+    for name in StorageClass.objects.exclude(problem="").values_list("name", flat=True):
+        yield declared.CLASS_FAILS.reading(about=name)
+    for name in measuring.failing_channels():
+        yield declared.CHANNEL_FAILS.reading(about=name)
+    yield from notification_status.readings()

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from rs3gw.common import clock, hlc
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
 from rs3gw.notifications import queue
 from rs3gw.notifications.core.event_filters import parse_rules
 from rs3gw.notifications.core.target_settings import kind_from_url
@@ -92,13 +94,14 @@ def all_target_statuses() -> list[TargetStatus]:
     return [_status(target, buckets.get(target.name, [])) for target in targets]
 
 
-def alert_measures() -> Iterator[tuple[tuple[str, str], float]]:
+def readings() -> Iterator[Finding]:
     """Yield the values that alert rules watch."""
     for target in NotificationTarget.objects.all():
         state, name = target_status(target), target.name
-        yield ("notification_fails", name), bool(state.error)
-        yield ("notification_lag", name), state.lag_seconds
-        yield ("notification_drops", name), clock.now() < target.dropped_at + DROP_ALERT_SECONDS
+        yield declared.NOTIFICATION_FAILS.reading(bool(state.error), about=name)
+        yield declared.NOTIFICATION_LAG.reading(state.lag_seconds, about=name)
+        if clock.now() < target.dropped_at + DROP_ALERT_SECONDS:
+            yield declared.NOTIFICATION_DROPS.reading(about=name)
 
 
 def metrics() -> Iterator[Metric]:

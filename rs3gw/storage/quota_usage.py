@@ -8,6 +8,7 @@ from typing import Literal
 from django.db.models import Sum
 
 from rs3gw.common.slots import Slot
+from rs3gw.conditions.core import declared
 from rs3gw.storage.core.quotas import Amount, Quota, parse_quota
 from rs3gw.storage.models import BucketUsage, UploadPart
 from rs3gw.storage.selectors import SERVED_STATES
@@ -31,7 +32,7 @@ class QuotaUsage:
 
     @property
     def tone(self) -> str:
-        return "bad" if self.used_ratio >= 0.95 else "warn" if self.used_ratio >= 0.8 else "ok"
+        return declared.QUOTA_USED.tone_at(100 * self.used_ratio)
 
 
 def all_quotas() -> list[QuotaUsage]:

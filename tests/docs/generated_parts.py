@@ -1,7 +1,8 @@
 """Fills the marked parts of the manual.
 
 The text between `<!-- generated: NAME ARGUMENT -->` and `<!-- end -->` is what
-`render(ARGUMENT)` in `tests/docs/NAME.py` returns. The argument is optional.
+`render(ARGUMENT)` in `tests/docs/NAME.py` returns. The argument is optional. In the rules for
+Prometheus, both lines are comments.
 """
 
 import importlib
@@ -10,8 +11,11 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 MANUAL = Path(__file__).resolve().parents[2] / "docs"
+PROMETHEUS_RULES = MANUAL.parent / "docker" / "prometheus" / "alerts.yml"
 BEGIN = "<!-- generated:"
-PART = re.compile(rf"^({BEGIN} (\w+)(?: (.+))? -->)\n(?s:.*?)^(<!-- end -->)$", re.MULTILINE)
+PART = re.compile(
+    rf"^((?:# )?{BEGIN} (\w+)(?: (.+))? -->)\n(?s:.*?)^((?:# )?<!-- end -->)$", re.MULTILINE
+)
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -34,10 +38,10 @@ def _fill(part: re.Match[str]) -> str:
 def stale_pages(manual: Path = MANUAL) -> dict[Path, str]:
     """Return the right text of each page that differs from the code."""
     stale = {}
-    for page in sorted(manual.rglob("*.md")):
+    for page in (*sorted(manual.rglob("*.md")), PROMETHEUS_RULES):
         text = page.read_text(encoding="utf-8")
         filled, count = PART.subn(_fill, text)
-        if count != sum(line.startswith(BEGIN) for line in text.splitlines()):
+        if count != sum(line.removeprefix("# ").startswith(BEGIN) for line in text.splitlines()):
             raise ValueError(f"{page}: close each generated part with a line `<!-- end -->`.")
         if filled != text:
             stale[page] = filled

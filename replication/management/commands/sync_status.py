@@ -3,7 +3,7 @@
 from dataclasses import asdict
 from typing import Any
 
-from replication.regions.sync_status import canaries
+from replication.regions.sync_status import sync_report
 from rs3gw.common.management_command import ReportCommand
 
 
@@ -14,7 +14,7 @@ class Command(ReportCommand):
     )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        links = canaries.link_statuses_after_grace()
+        links = sync_report.links()
         lines = []
         for link in links:
             status = "in sync" if link.truth.is_in_sync else "not in sync"

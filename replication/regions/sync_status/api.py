@@ -4,7 +4,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from replication.regions.sync_status import canaries, topology
+from replication.regions.sync_status import sync_report, topology
 from replication.regions.sync_status.core.in_sync import Evidence
 from replication.regions.sync_status.core.rule_loops import Place
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -34,6 +34,9 @@ class LinkTruthSerializer(Serializer):
         source="truth.notes",
         help_text="Checks that have not run yet, or are overdue.",
     )
+    conditions = serializers.ListField(
+        child=serializers.CharField(), help_text="The ids of the findings about it."
+    )
     evidence = EvidenceSerializer()
 
 
@@ -52,7 +55,7 @@ class SyncView(APIView):
 
         Changes that were made just now get up to 4 seconds to arrive.
         """
-        return {"links": canaries.link_statuses_after_grace()}
+        return {"links": sync_report.links()}
 
 
 PlaceSerializer = serializer_of(Place)

@@ -73,6 +73,7 @@ class LinkSyncStatus:
     destination: str
     evidence: Evidence
     truth: SyncVerdict
+    conditions: tuple[str, ...] = ()
 
 
 def send_canaries(*, is_scheduled: bool = False) -> int:

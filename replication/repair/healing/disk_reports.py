@@ -17,6 +17,7 @@ from replication.repair.healing import body_requests, disk_jobs, lost_objects
 from replication.repair.healing.disk_moves import PASSES_WITHOUT_PAUSE
 from rs3gw.common import identity, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.conditions.core import declared
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, sharing_file_system, space_of
 from rs3gw.storage.disks import body_locations, disk_list
 
@@ -25,7 +26,7 @@ SECTION = "disk-problems"
 # A disk with more bodies gets an estimate of its objects: counting them would take long.
 EXACT_COUNT_MAX = 2000
 PROBLEMS_MAX = 64
-NEARLY_FULL_FRACTION = 0.9
+NEARLY_FULL_FRACTION = declared.DISK_FULL_PERCENT / 100
 REFILL_CANCELLED = "The repair was cancelled. The next check of all copies restores them."
 SHARED = "shared"
 DATA_DIRECTORY_FULL = "data_directory_full"

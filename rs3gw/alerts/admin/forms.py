@@ -6,12 +6,13 @@ from typing import Any
 from django import forms
 
 from rs3gw.alerts import mail, selectors
-from rs3gw.alerts.core.alert_rules import Rule, Severity, make_rule
-from rs3gw.alerts.core.measures import MEASURES, Unit
+from rs3gw.alerts.core.alert_rules import Rule, make_rule
+from rs3gw.alerts.core.measures import MEASURES
 from rs3gw.alerts.errors import AlertError
 from rs3gw.common import typed_values
 from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.form_fields import CountField, DurationField, NumberField
+from rs3gw.conditions.core.condition import Severity, Unit
 
 MUTE_DURATIONS = (
     (3600, "1 hour"),
@@ -35,7 +36,7 @@ class RuleForm(forms.Form):
     )
     title = forms.CharField(max_length=120, help_text="Shown on pages and in messages.")
     measure = forms.ChoiceField(
-        label="What is watched", choices=[(m.name, m.title) for m in MEASURES.values()]
+        label="What is watched", choices=[(m.id, m.label) for m in MEASURES.values()]
     )
     threshold = AmountField(label="Fires above", help_text="A number, a percentage or a duration.")
     clears_at = AmountField(

@@ -15,7 +15,6 @@ from django.views.decorators.http import require_POST, require_safe
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.admin.forms import MUTE_DURATIONS, RuleForm, add_error
 from rs3gw.alerts.core.alert_rules import Rule
-from rs3gw.alerts.core.measures import format_value
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
@@ -23,6 +22,7 @@ from rs3gw.common.units import format_duration
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, redirect_back, respond
 from rs3gw.common.web.undo import Undo, show_success
+from rs3gw.conditions.core.condition import format_value
 
 CHANGE_PERMISSION = "alerts.change_alertrule"
 EPISODES_SHOWN = 8

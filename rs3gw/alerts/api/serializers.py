@@ -6,12 +6,12 @@ from typing import Any
 from rest_framework import serializers
 
 from rs3gw.alerts import mail
-from rs3gw.alerts.core.alert_rules import Severity
 from rs3gw.alerts.core.measures import MEASURES
 from rs3gw.alerts.models import ChannelKind
 from rs3gw.alerts.selectors import Period, RuleState
 from rs3gw.alerts.services import MUTE_SECONDS_DEFAULT, MUTE_SECONDS_MAX
 from rs3gw.common.rest.api_operations import serializer_of
+from rs3gw.conditions.core.condition import Severity
 
 
 class AlertRuleSerializer(serializers.Serializer[Any]):

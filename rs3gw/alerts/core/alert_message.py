@@ -8,7 +8,6 @@ from typing import Any
 
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import AlertState, Notification, Transition
-from rs3gw.alerts.core.measures import format_value
 
 # A message that could not be delivered for this long expires.
 RETRY_PERIOD_SECONDS = 86_400.0
@@ -23,8 +22,7 @@ _PREFIXES = {
 
 
 def alert_text(rule: Rule, state: AlertState) -> str:
-    value = format_value(rule.measure_spec.unit, state.value)
-    return rule.measure_spec.sentence.format(node=state.node, about=state.about, value=value)
+    return rule.measure_spec.describe(node=state.node, about=state.about, value=state.value)
 
 
 def build_message(rule: Rule, step: Transition, origin: Mapping[str, str]) -> dict[str, Any]:

@@ -5,7 +5,8 @@ Mutes are not part of the configuration.
 
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.api.serializers import AlertRuleSerializer
-from rs3gw.alerts.core.alert_rules import Rule, Severity, make_rule, validate_rule
+from rs3gw.alerts.core.alert_rules import Rule, make_rule, validate_rule
+from rs3gw.conditions.core.condition import Severity
 from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, rest_defaults

@@ -1,7 +1,4 @@
-"""Problems that need an operator, the most harmful first, and the headline of the overview.
-
-Harm to data comes before slowness, and what only needs an approval comes last.
-"""
+"""Problems that need an operator, the most harmful first, and the headline of the overview."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -16,9 +13,11 @@ from rs3gw.common.web.buttons import (
     link_action_button,
     retry_parked,
 )
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
+from rs3gw.conditions.core.finding_lists import worst_first
 from rs3gw.monitoring.core.state_facts import LinkFacts, LinkState, NodeFacts
 
-TONES_WORST_FIRST = ("bad", "warn", "info", "ok")
 NAMES_SHOWN = 5
 SLOW_STATES = (
     LinkState.FAILING,
@@ -27,16 +26,6 @@ SLOW_STATES = (
     LinkState.PAUSED,
     LinkState.PARTLY_PAUSED,
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    """A problem or a state; `detail` says what to do, and the most useful button comes first."""
-
-    tone: str
-    headline: str
-    detail: str = ""
-    buttons: Sequence[Button] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,14 +39,7 @@ class ProblemSignals:
         degraded: Synchronous buckets that accept writes without a node that is down.
         differs_from: Node whose index differs from this node's.
         newcomers: New nodes that wait for approval.
-        late_rule: The rule that misses its RPO target most.
-        parked: Changes that a destination refuses, by destination and cause.
-        refusals: Changes of other regions that this one refuses.
-        tasks: Background tasks that hang, fail or do not run.
-        risks: Warnings of other pages.
-        lost_regions: Paired regions that do not answer.
         without_worker: Members that send no heartbeats, with the seconds since their last.
-        all_clear: The headline if nothing is wrong or waits, unless the links say it all.
     """
 
     is_refusing: bool = False
@@ -71,49 +53,35 @@ class ProblemSignals:
     differs_from: str = ""
     newcomers: int = 0
     wrong_seed: str = ""
-    certificate: str = ""
     differing_settings: str = ""
-    late_rule: str = ""
-    parked: Sequence[Finding] = ()
-    refusals: Sequence[Finding] = ()
-    tasks: Sequence[Finding] = ()
-    alerts: Sequence[Finding] = ()
-    risks: Sequence[Finding] = ()
-    lost_regions: Sequence[Finding] = ()
     without_worker: Mapping[str, float] = field(default_factory=dict)
-    all_clear: Finding = Finding("ok", "")
 
 
 def list_problems(
     nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
 ) -> list[Finding]:
-    """Return all problems that need an operator, the most harmful first."""
-    findings = [
-        *signals.lost_regions,
-        *_node_findings(nodes, links, signals, now),
-        *signals.parked,
-        *_replication_findings(links, signals),
-        *_settings_findings(signals),
-        *signals.tasks,
-        *_attention_findings(signals, now),
-        *signals.refusals,
-        *_link_findings(nodes, links),
-        *signals.risks,
-        *signals.alerts,
-    ]
-    return sorted(findings, key=lambda finding: TONES_WORST_FIRST.index(finding.tone))
+    """Return the problems of nodes, links and signals, the most harmful first."""
+    return worst_first(
+        [
+            *_node_findings(nodes, links, signals, now),
+            *_replication_findings(links, signals),
+            *_settings_findings(signals),
+            *_attention_findings(signals, now),
+            *_link_findings(nodes, links),
+        ]
+    )
 
 
 def overview_headline(
-    nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
+    problems: Sequence[Finding],
+    nodes: Sequence[NodeFacts],
+    links: Sequence[LinkFacts],
+    all_clear: Finding,
 ) -> Finding:
     """Return the headline of the overview: the worst problem, or that there is none."""
-    for finding in (*signals.lost_regions, *_node_findings(nodes, links, signals, now)):
-        return finding
     if refusing := [link for link in links if link.parked and not link.node]:
-        return _parked_changes_finding(refusing)
-    problems = list_problems(nodes, links, signals, now)
-    return problems[0] if problems else _healthy_finding(nodes, links, signals.all_clear)
+        problems = worst_first([_parked_changes_finding(refusing), *problems])
+    return problems[0] if problems else _healthy_finding(nodes, links, all_clear)
 
 
 def _node_findings(
@@ -123,34 +91,33 @@ def _node_findings(
     if signals.is_refusing:
         counted = sum(node.counts for node in nodes)
         answering = sum(node.counts and node.is_up and not node.is_suspect for node in nodes)
-        yield Finding(
-            "bad",
+        yield declared.NO_QUORUM.finding(
             "Too few nodes answer: this node refuses writes",
-            f"{answering} of {counted} registered nodes can be reached. Reads still "
-            "work from local data. Start a node that is down, or remove one that is lost.",
+            f"{answering} of {counted} registered nodes can be reached.",
             [OPEN_NODES],
         )
     if signals.idle_since is not None:
         since = format_past_time(signals.idle_since, now)
         headline = f"Replication stopped: the worker has been down since {since}"
-        yield Finding("bad", headline, "Start rs3gw worker on this node. Waiting changes are kept.")
+        yield declared.WORKER_DOWN.finding(
+            headline,
+            advice="Start rs3gw worker on this node. Waiting changes are kept.",
+            about=[node.node_id for node in nodes if node.is_self],
+        )
     if evicted := sorted(node.node_id for node in nodes if node.is_evicted):
-        yield Finding(
-            "bad",
+        yield declared.NODE_EVICTED.finding(
             f"{', '.join(evicted)} was down for too long and must join again",
-            "Other nodes no longer keep changes for it. It joins again by itself when it is "
-            "started. If it is lost, remove it.",
-            [changelist_button("Open evictions", "replication_eviction")],
+            buttons=[changelist_button("Open evictions", "replication_eviction")],
+            about=evicted,
         )
     if down:
         yield _nodes_down_finding(down, links, now)
     for name, age_seconds in signals.without_worker.items():
-        yield Finding(
-            "bad",
+        yield declared.WORKER_DOWN.finding(
             f"{name} has sent no heartbeat for {format_duration(age_seconds)}",
-            "It answers, so its worker is down or cannot reach this node. Writes that it accepts "
-            "may not be copied. Start rs3gw worker there.",
+            "It answers, so its worker is down or cannot reach this node.",
             [Button("Open node", "admin:nodes", query=f"#{quote(name)}")],
+            about=name,
         )
 
 
@@ -170,17 +137,15 @@ def _nodes_down_finding(
         headline = f"{len(down)} nodes do not answer: {', '.join(sorted(names))}"
         tail = f"; up to {format_waiting_count(waiting, 'change')} for them" if waiting else ""
         button = OPEN_NODES
-    detail = "Waiting changes are kept, and sent when the node is back."
-    return Finding("bad", headline + tail, detail, [button])
+    return declared.NODE_FAILED.finding(headline + tail, buttons=[button], about=sorted(names))
 
 
 def _replication_findings(links: Sequence[LinkFacts], signals: ProblemSignals) -> Iterator[Finding]:
     if signals.held_deletes:
-        yield Finding(
-            "bad",
+        yield declared.HELD_DELETES.finding(
             f"{signals.held_deletes:,} deletes from another region wait for your decision",
-            "They are unusually many. If nobody meant to delete so much, undo them.",
-            [changelist_button("Decide", "replication_deletehold", "?state__exact=held")],
+            buttons=[changelist_button("Decide", "replication_deletehold", "?state__exact=held")],
+            value=signals.held_deletes,
         )
     yield from (_blocked_link_finding(link) for link in links if link.blocked)
     for link in links:
@@ -189,68 +154,64 @@ def _replication_findings(links: Sequence[LinkFacts], signals: ProblemSignals) -
                 f"{link.destination} refuses {format_change_count(link.parked)} from {link.node}"
             )
             detail = f"The admin of {link.node} shows the reasons and can send them again."
-            yield Finding("bad", headline, detail, link.buttons)
+            yield declared.PARKED.finding(
+                headline,
+                advice=detail,
+                buttons=link.buttons,
+                about=link.destination,
+                value=link.parked,
+            ).found_by(link.node)
     if signals.degraded:
         more = " and others" if len(signals.degraded) > 3 else ""
-        yield Finding(
-            "bad",
-            "Synchronous buckets accept writes without waiting for a node that is down",
-            f"{', '.join(signals.degraded[:3])}{more}: a new object is on one node only until it "
-            "has been copied.",
-            [OPEN_NODES],
+        yield declared.SYNC_DEGRADED.finding(
+            detail=f"{', '.join(signals.degraded[:3])}{more}: a new object is on one node "
+            "only until it has been copied.",
+            buttons=[OPEN_NODES],
         )
 
 
 def _settings_findings(signals: ProblemSignals) -> Iterator[Finding]:
     if signals.wrong_seed:
-        yield Finding("bad", "A seed node belongs to another cluster", signals.wrong_seed)
-    if signals.certificate:
-        yield Finding("bad", "This node's certificate must be renewed", signals.certificate)
-    if signals.differing_settings:
-        yield Finding(
-            "bad",
-            "Nodes of this region have different settings for confirming writes",
-            f"{signals.differing_settings} Objects written through a node with the weaker "
-            "setting are on fewer disks. Give all nodes the same value and restart them.",
+        yield declared.WRONG_SEED.finding(
+            "A seed node belongs to another cluster", advice=signals.wrong_seed
         )
-    if signals.late_rule:
-        rules = changelist_button("Open rules", "replication_bucketreplicationconfig")
-        yield Finding("bad", "A rule misses its RPO target", signals.late_rule, [rules])
+    if signals.differing_settings:
+        yield declared.SETTINGS_DIFFER.finding(detail=signals.differing_settings)
 
 
 def _attention_findings(signals: ProblemSignals, now: datetime) -> Iterator[Finding]:
     if signals.quarantined:
-        yield Finding(
-            "warn",
+        yield declared.QUARANTINED.finding(
             f"{format_waiting_count(signals.quarantined, 'object')} in quarantine "
             "for your decision",
             "This node still had them after it was down for a long time, and no other node has a "
             "record of them.",
             [changelist_button("Decide", "replication_quarantinedversion")],
+            value=signals.quarantined,
         )
     if signals.conflicts:
         age_seconds = (now - (signals.conflicts_since or now)).total_seconds()
         query = "?state__exact=open"
-        yield Finding(
-            "warn",
+        yield declared.OPEN_CONFLICTS.finding(
             f"{format_waiting_count(signals.conflicts, 'conflict')} for your decision",
             "Meanwhile every node serves the same version. The oldest is "
             f"{format_duration(max(0.0, age_seconds))} old.",
             [changelist_button("Decide", "storage_conflictrecord", query)],
+            value=signals.conflicts,
         )
     if signals.differs_from:
-        yield Finding(
-            "warn",
+        yield declared.DATA_DIFFERS.finding(
             f"This node and {signals.differs_from} have different data",
-            "The last comparison lists the keys with the reasons, and can repair them.",
-            [changelist_button("Open comparisons", "replication_comparison")],
+            buttons=[changelist_button("Open comparisons", "replication_comparison")],
+            about=signals.differs_from,
         )
     if signals.pressure:
-        yield Finding("warn", "Other nodes are behind", signals.pressure)
+        yield declared.BACKPRESSURE.finding(detail=signals.pressure)
     if signals.newcomers:
         headline = f"{format_waiting_count(signals.newcomers, 'new node')} for approval"
-        detail = "Compare the fingerprints, then approve or refuse the node."
-        yield Finding("info", headline, detail, [Button("Decide", "admin:nodes")])
+        yield declared.NODES_AWAIT_APPROVAL.finding(
+            headline, buttons=[Button("Decide", "admin:nodes")], value=signals.newcomers
+        )
 
 
 def _blocked_link_finding(link: LinkFacts) -> Finding:
@@ -259,17 +220,20 @@ def _blocked_link_finding(link: LinkFacts) -> Finding:
     if link.kind == "region":
         button = changelist_button("Update region", "replication_replicationregion", query)
     headline = f"Nothing is sent to {link.destination} until you act"
-    return Finding("bad", headline, link.blocked, [button])
+    return declared.LEFT_ALONE.finding(
+        headline, advice=link.blocked, buttons=[button], about=link.destination
+    )
 
 
 def _parked_changes_finding(links: Sequence[LinkFacts]) -> Finding:
     parked = sum(link.parked for link in links)
-    return Finding(
-        "bad",
+    return declared.PARKED.finding(
         f"{format_change_count(parked)} cannot be delivered and "
         f"{'needs' if parked == 1 else 'need'} you",
-        f"Refused by {', '.join(link.destination for link in links)}.",
-        [retry_parked("Retry all", "all"), Button("Show them", "admin:events")],
+        advice=f"Refused by {', '.join(link.destination for link in links)}.",
+        buttons=[retry_parked("Retry all", "all"), Button("Show them", "admin:events")],
+        about=[link.destination for link in links],
+        value=parked,
     )
 
 
@@ -289,7 +253,7 @@ def _link_findings(nodes: Sequence[NodeFacts], links: Sequence[LinkFacts]) -> It
         finding = _slow_link_finding(link)
         if link.node:
             detail = f"{link.node} reports this about its own link. {finding.detail}".strip()
-            finding = replace(finding, detail=detail, buttons=link.buttons)
+            finding = replace(finding, detail=detail, buttons=link.buttons, node=link.node)
         yield finding
 
 
@@ -300,17 +264,24 @@ def _slow_link_finding(link: LinkFacts) -> Finding:
     if link.state in (LinkState.PAUSED, LinkState.PARTLY_PAUSED):
         backlog = f"{waiting}{size} waiting" if link.waiting else "no changes are waiting yet"
         headline = f"The link to {name} is {str(link.state).lower()}: {backlog}"
-        detail = (
-            f"{link.pause or ''} No change is lost: resume the link to send the waiting changes."
+        return declared.LINK_PAUSED.finding(
+            headline, str(link.pause or ""), [link.resume_button, show], about=name
         )
-        return Finding("info", headline, detail.lstrip(), [link.resume_button, show])
     if link.state is LinkState.HELD:
         headline = f"The link to {name} waits for your decision: {waiting} behind it"
-        return Finding("warn", headline, link.error, [link.resume_button, show])
+        return declared.LINK_HELD.finding(
+            headline, advice=link.error, buttons=[link.resume_button, show], about=name
+        )
     headline = f"{name} is {format_duration(link.lag_seconds)} behind: {waiting}{size} waiting"
     if link.state is LinkState.FAILING:
         retry = link_action_button("Try now", "retry", *link.key)
-        return Finding("bad", headline, f"Last attempt: {link.error}", [retry, show])
+        return declared.OLDEST_WAITING.finding(
+            headline,
+            advice=f"Last attempt: {link.error}",
+            buttons=[retry, show],
+            about=name,
+            value=link.lag_seconds,
+        )
     lift = Button(
         "Lift limit for 1 hour",
         "admin:limit",
@@ -319,8 +290,13 @@ def _slow_link_finding(link: LinkFacts) -> Finding:
         value=link.limit_name,
         permission="replication.change_bandwidthlimit",
     )
-    return Finding(
-        "warn", headline, _time_left_text(link), [lift, show] if link.is_at_limit else [show]
+    return declared.OLDEST_WAITING.finding(
+        headline,
+        advice=_time_left_text(link),
+        buttons=[lift, show] if link.is_at_limit else [show],
+        about=name,
+        value=link.lag_seconds,
+        tone="warn",
     )
 
 
@@ -343,7 +319,7 @@ def _healthy_finding(
         return all_clear
     if not links:
         detail = "Objects are stored on this node only. Add nodes or a region to keep copies."
-        return Finding("ok", "This is a standalone node", detail)
+        return declared.ALL_CLEAR.finding("This is a standalone node", advice=detail)
     where = "every node"
     if any(link.kind == "region" for link in links):
         where = "every node and region" if len(nodes) > 1 else "every region"

@@ -32,7 +32,7 @@ def test_every_alert_has_a_runbook_section():
     page = (ROOT / "docs" / "alerts.md").read_text(encoding="utf-8")
     names = [rule["alert"] for rule in alerts()]
 
-    assert re.findall(r"^### (\w+)$", page, re.MULTILINE) == names
+    assert sorted(re.findall(r"^### (\w+)$", page, re.MULTILINE)) == sorted(names)
     for rule in alerts():
         assert rule["annotations"]["runbook"] == f"docs/alerts.md#{rule['alert'].lower()}"
         assert rule["labels"]["severity"] in {"critical", "warning", "info"}

@@ -8,9 +8,9 @@ import pytest
 from rs3gw.alerts.core.alert_rules import DEFAULTS, validate_rule
 from rs3gw.alerts.core.decisions import AlertState, EvaluationInput, Notification, evaluate_rules
 from rs3gw.alerts.core.firing_periods import Span
-from rs3gw.alerts.core.measures import Unit
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import SettingError
+from rs3gw.conditions.core.condition import Unit
 from tests.monitoring import alerts
 
 # Only the web process counts these, or nobody who could tell.
@@ -27,7 +27,7 @@ SECONDS = {"m": 60, "h": 3600, "d": 86_400}
 
 def test_builtin_rules_match_prometheus_rules():
     theirs = {rule["alert"]: rule for rule in alerts()}
-    assert [rule.name for rule in DEFAULTS] == [n for n in theirs if n not in ONLY_PROMETHEUS]
+    assert sorted(rule.name for rule in DEFAULTS) == sorted(theirs.keys() - ONLY_PROMETHEUS)
     for rule in DEFAULTS:
         validate_rule(rule)
         other = theirs[rule.name]

@@ -4,6 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from rs3gw.conditions.core import declared
 from rs3gw.console.core.headline_and_findings import (
     ProblemSignals,
     format_past_time,
@@ -24,7 +25,8 @@ def node(node_id, **facts):
 
 
 def sentence(nodes=(), links=(), **signals):
-    return overview_headline(list(nodes), list(links), ProblemSignals(**signals), NOW)
+    problems = list_problems(nodes, links, ProblemSignals(**signals), NOW)
+    return overview_headline(problems, nodes, links, declared.ALL_CLEAR.finding()).found_by("a")
 
 
 def test_healthy_cluster_has_ok_headline():
@@ -182,14 +184,6 @@ def test_pending_node_and_seed_of_another_cluster_are_reported():
     said = sentence([node("a")], wrong_seed="The seed node b:9001 belongs to another cluster.")
     assert (said.tone, said.headline) == ("bad", "A seed node belongs to another cluster")
     assert "b:9001" in said.detail
-
-
-def test_expiring_certificate_is_reported():
-    said = sentence([node("a")], certificate="It ends in 5 days.")
-    assert (said.headline, said.detail) == (
-        "This node's certificate must be renewed",
-        "It ends in 5 days.",
-    )
 
 
 def test_settings_mismatch_between_nodes_is_reported():

@@ -173,4 +173,4 @@ def test_nothing_moves_while_the_other_nodes_contradict(machine, photos, vote):
 def test_overview_warns_of_changes_that_are_stuck_in_another_region(regions):
     contact = Contact(state=ContactState.ANSWERING, has_parked_changes=True)
     [finding] = reachability_findings(WatchReport({WEST: contact}), [], has_worker=True)
-    assert (finding.tone, "stuck" in finding.headline) == ("warn", True)
+    assert (finding.tone, finding.id) == ("warn", "region_changes_stuck")

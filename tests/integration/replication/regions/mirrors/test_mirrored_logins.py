@@ -222,7 +222,7 @@ def test_login_changes_after_failover_reach_origin_and_third_region(mirrored, ne
             assert registers.read("session_end", "user/app")
             sealed = targets.get("hook").sealed_token
             assert secretbox.unseal(sealed, purpose="notification-target") == b"bearer"
-            assert not any(value for _, value in status.alert_measures())
+            assert not any(one.value for one in status.readings())
     with us.entered():
         assert not differences(EU) and not differences(AP)
         targets.delete("hook", author="")

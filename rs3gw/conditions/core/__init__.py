@@ -1,0 +1,1 @@
+"""Conditions, their findings, and how those of several nodes become one list."""

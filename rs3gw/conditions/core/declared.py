@@ -1,0 +1,874 @@
+"""Everything that can be wrong. Of two findings with one tone, the one declared first leads.
+
+Harm to data comes before slowness. `docs/internals/development.md` says how to add a condition.
+"""
+
+from rs3gw.conditions.core.condition import DAY_SECONDS, Alert, Condition, Severity, Subject, Unit
+
+_MINUTE, _HOUR, _DAY = 60.0, 3600.0, float(DAY_SECONDS)
+_CRITICAL = Severity.CRITICAL
+DISK_FULL_PERCENT = 90.0
+
+NODE_UNCONFIRMED = Condition(
+    id="node_unconfirmed",
+    tone="bad",
+    sentence="Replication and background work are off until this node is confirmed",
+    advice="Confirm it only if it replaces the original for good.",
+    why_no_alert="An unconfirmed node sends nothing. Prometheus raises Rs3gwNodeUnconfirmed.",
+)
+WRITES_FAIL = Condition(
+    id="writes_fail",
+    tone="bad",
+    sentence="{node} cannot store writes",
+    advice="Check the data directory's free space and inodes, the kernel's log and the database. "
+    "This ends by itself when a write succeeds.",
+    alerts=[Alert("Rs3gwWritesFail", "Writes keep failing", _CRITICAL, for_seconds=0.0)],
+)
+REGION_LOST = Condition(
+    id="region_lost",
+    tone="bad",
+    sentence="Contact with the region {about} is lost",
+    advice="Check the region, and the network in both directions. If it is lost, fail over.",
+    title="Paired regions that do not answer, or cannot reach this one",
+    subject=Subject.REGION,
+    is_of_region=True,
+    stops_sync=True,
+    alerts=[Alert("Rs3gwRegionLost", "A region does not answer", _CRITICAL, for_seconds=0.0)],
+)
+NO_QUORUM = Condition(
+    id="no_quorum",
+    tone="bad",
+    sentence="{node} cannot reach a majority of the nodes",
+    advice="Reads still work from local data. Start a node that is down, or remove one that is "
+    "lost.",
+    title="A majority of the nodes is unreachable",
+    waits_for_alert=True,
+    alerts=[
+        Alert("Rs3gwNoQuorum", "A node cannot reach a majority", _CRITICAL, for_seconds=_MINUTE)
+    ],
+)
+NODE_EVICTED = Condition(
+    id="node_evicted",
+    tone="bad",
+    sentence="{about} was down for too long and must join again",
+    advice="Other nodes no longer keep changes for it. It joins again by itself when it is "
+    "started. If it is lost, remove it.",
+    title="Nodes that were down for too long",
+    subject=Subject.NODE,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwNodeEvicted", "A node must join again")],
+)
+NODE_FAILED = Condition(
+    id="node_failed",
+    tone="bad",
+    sentence="{about} does not answer",
+    advice="Waiting changes are kept, and sent when the node is back.",
+    title="Nodes of the region that do not answer",
+    subject=Subject.NODE,
+    is_of_region=True,
+    changes_with_time=True,
+    alerts=[Alert("Rs3gwNodeFailed", "A node has failed", _CRITICAL, for_seconds=_MINUTE)],
+)
+WORKER_DOWN = Condition(
+    id="worker_down",
+    tone="bad",
+    sentence="The worker of {about} is down",
+    advice="Writes that it accepts may not be copied. Start rs3gw worker there.",
+    subject=Subject.NODE,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwWorkerDown", "A node's worker is down", _CRITICAL, for_seconds=_MINUTE)],
+)
+PARKED = Condition(
+    id="parked",
+    tone="bad",
+    sentence="{about} refuses changes from {node}: {value}",
+    advice="Fix the cause that Events shows on that node, then retry the changes.",
+    title="Changes that a destination refuses",
+    subject=Subject.DESTINATION,
+    unit=Unit.COUNT,
+    stops_sync=True,
+    alerts=[Alert("Rs3gwEventsParked", "A destination refuses changes")],
+)
+BUCKET_REFUSED = Condition(
+    id="bucket_refused",
+    tone="bad",
+    sentence="{about} refuses the changes of a bucket",
+    advice="Let an admin of that region open the bucket, or change the rule.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    stops_sync=True,
+    alerts=[Alert("Rs3gwBucketRefused", "A region refuses a bucket")],
+)
+HELD_DELETES = Condition(
+    id="held_deletes",
+    tone="bad",
+    sentence="Deletes from another region wait for approval: {value}",
+    advice="They are unusually many. If nobody meant to delete so much, undo them.",
+    title="Deletes from other regions that wait for approval",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwDeletesHeld", "Deletes wait for approval", _CRITICAL, for_seconds=_MINUTE)],
+)
+LEFT_ALONE = Condition(
+    id="left_alone",
+    tone="bad",
+    sentence="{node} has stopped sending to {about}",
+    advice="Links on that node shows the cause, and when the next probe is.",
+    title="Sending to a failing destination has stopped",
+    subject=Subject.DESTINATION,
+    waits_for_alert=True,
+    stops_sync=True,
+    changes_with_time=True,
+    alerts=[Alert("Rs3gwPeerLeftAlone", "Sending to a destination has stopped")],
+)
+SYNC_DEGRADED = Condition(
+    id="sync_degraded",
+    tone="bad",
+    sentence="Synchronous buckets accept writes without waiting for a node that is down",
+    advice="Start that node, or remove it.",
+    is_of_region=True,
+    changes_with_time=True,
+    why_no_alert="Rs3gwNodeFailed fires for the node.",
+)
+WRONG_SEED = Condition(
+    id="wrong_seed",
+    tone="bad",
+    sentence="A seed node of {node} belongs to another cluster",
+    advice="Correct RS3GW_CLUSTER_SEED_NODES on that node.",
+    alerts=[Alert("Rs3gwWrongSeed", "A seed node belongs to another cluster")],
+)
+CERTIFICATE_ENDS = Condition(
+    id="certificate_ends",
+    tone="bad",
+    sentence="A certificate of {node} expires in 14 days or less",
+    advice="Replace the certificate.",
+    title="A certificate expires in 14 days or less",
+    alerts=[Alert("Rs3gwCertificateEnds", "A certificate expires soon")],
+)
+SETTINGS_DIFFER = Condition(
+    id="settings_differ",
+    tone="bad",
+    sentence="Nodes of this region have different settings for confirming writes",
+    advice="Objects written through a node with the weaker setting are on fewer disks. Give all "
+    "nodes the same value and restart them.",
+    is_of_region=True,
+    alerts=[
+        Alert("Rs3gwSettingsDiffer", "Nodes confirm writes differently", for_seconds=30 * _MINUTE)
+    ],
+)
+TARGET_MISSED = Condition(
+    id="target_missed",
+    tone="bad",
+    sentence="The rule {about} misses its RPO target on {node} by {value}",
+    advice="Check the link and its bandwidth limits.",
+    title="Time by which a rule misses its RPO target",
+    subject=Subject.RULE,
+    unit=Unit.SECONDS,
+    alerts=[
+        Alert("Rs3gwTargetMissed", "A rule misses its RPO target", _CRITICAL, for_seconds=_MINUTE)
+    ],
+)
+TASK_HANGS = Condition(
+    id="task_hangs",
+    tone="warn",
+    sentence="The background task {about} hangs on {node}",
+    advice="Check disk, database and network; restart the worker.",
+    title="Background tasks that hang",
+    subject=Subject.TASK,
+    alerts=[Alert("Rs3gwTaskHangs", "A background task hangs", for_seconds=_MINUTE)],
+)
+TASK_FAILS = Condition(
+    id="task_fails",
+    tone="warn",
+    sentence="The background task {about} keeps failing on {node}",
+    advice="The log has the details.",
+    title="Background tasks that keep failing",
+    subject=Subject.TASK,
+    alerts=[Alert("Rs3gwTaskFails", "A background task keeps failing", for_seconds=2 * _MINUTE)],
+)
+TASK_NOT_RUNNING = Condition(
+    id="task_not_running",
+    tone="warn",
+    sentence="The background task {about} does not run on {node}",
+    advice="Restart the worker.",
+    title="Background tasks that do not run",
+    subject=Subject.TASK,
+    alerts=[
+        Alert("Rs3gwTaskNotRunning", "A background task does not run", for_seconds=2 * _MINUTE)
+    ],
+)
+QUARANTINED = Condition(
+    id="quarantined",
+    tone="warn",
+    sentence="Objects wait in the quarantine of {node}: {value}",
+    advice="Accept or discard them.",
+    title="Objects that wait in quarantine for a decision",
+    unit=Unit.COUNT,
+    alerts=[Alert("Rs3gwQuarantine", "Objects in quarantine")],
+)
+OPEN_CONFLICTS = Condition(
+    id="open_conflicts",
+    tone="warn",
+    sentence="Conflicts wait for a decision: {value}",
+    advice="Choose a version under Conflicts.",
+    title="Conflicts that wait for a decision",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwConflictsWait", "Conflicts wait for a decision", for_seconds=15 * _MINUTE)],
+)
+SET_ASIDE_WRITES = Condition(
+    id="set_aside_writes",
+    tone="warn",
+    sentence="Conflicts on {node} in which a confirmed write was set aside: {value}",
+    advice="A program relies on a write that readers do not get. Decide under Conflicts.",
+    title="Conflicts of conditional writes, or of an expiry with tags or locks",
+    unit=Unit.COUNT,
+    alerts=[
+        Alert(
+            "Rs3gwConflictHidesWrite",
+            "A conflict hides a confirmed write",
+            _CRITICAL,
+            for_seconds=0.0,
+        )
+    ],
+)
+DATA_DIFFERS = Condition(
+    id="data_differs",
+    tone="warn",
+    sentence="The last comparison with {about} left differences",
+    advice="The last comparison lists the keys with the reasons, and can repair them.",
+    subject=Subject.DESTINATION,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwDataDiffers", "A comparison left differences", for_seconds=3 * _HOUR)],
+)
+BACKPRESSURE = Condition(
+    id="backpressure",
+    tone="warn",
+    sentence="Other nodes are behind",
+    advice="Check the links to the other nodes.",
+    changes_with_time=True,
+    why_no_alert="Rs3gwReplicationLate or Rs3gwNodeFailed fires for the node that is behind.",
+)
+NODES_AWAIT_APPROVAL = Condition(
+    id="nodes_await_approval",
+    tone="info",
+    sentence="New nodes wait for approval: {value}",
+    advice="Compare the fingerprints, then approve or refuse the node.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+)
+CHANGES_REFUSED = Condition(
+    id="changes_refused",
+    tone="warn",
+    sentence="This region refuses changes of {about}",
+    advice="Open the bucket to that region, or let its admin change the rule.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    why_no_alert="The sending region raises Rs3gwBucketRefused or Rs3gwEventsParked. Refusing "
+    "may be what this one wants.",
+)
+LINK_HELD = Condition(
+    id="link_held",
+    tone="warn",
+    sentence="The link to {about} waits for your decision",
+    advice="Fix the cause, then resume the link.",
+    subject=Subject.DESTINATION,
+    stops_sync=True,
+    why_no_alert="Rs3gwEventsParked, Rs3gwLanesGivenUp or Rs3gwReplicationLate fires for its "
+    "changes.",
+)
+OLDEST_WAITING = Condition(
+    id="oldest_waiting",
+    tone="bad",
+    sentence="A change has waited on {node} for {value} to reach {about}",
+    advice="Check whether the link fails, is paused, or is at a bandwidth limit.",
+    title="Age of the oldest change that waits for a node or region",
+    subject=Subject.DESTINATION,
+    unit=Unit.SECONDS,
+    waits_for_alert=True,
+    stops_sync=True,
+    alerts=[Alert("Rs3gwReplicationLate", "Changes arrive late", threshold=60.0, clears_at=30.0)],
+)
+LINK_PAUSED = Condition(
+    id="link_paused",
+    tone="info",
+    sentence="The link to {about} is paused",
+    advice="No change is lost: resume the link to send the waiting changes.",
+    subject=Subject.DESTINATION,
+)
+LANES_GIVEN_UP = Condition(
+    id="lanes_given_up",
+    tone="warn",
+    sentence="{about} was down for too long and needs a new copy from {node}",
+    advice="Make the region reachable. A job then copies what it missed.",
+    title="Lanes to regions that need a new copy",
+    subject=Subject.REGION,
+    unit=Unit.COUNT,
+    waits_for_alert=True,
+    alerts=[Alert("Rs3gwLanesGivenUp", "A region needs a new copy", for_seconds=10 * _MINUTE)],
+)
+NO_REMOTE_COPY = Condition(
+    id="no_remote_copy",
+    tone="warn",
+    sentence="Buckets without a copy in another region: {value}",
+    advice="Add a rule or a mirror, or mark a bucket “needs no copy” on its page.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    why_no_alert="Nothing has failed: which buckets are copied is a choice.",
+)
+REMOTE_COPY_INCOMPLETE = Condition(
+    id="remote_copy_incomplete",
+    tone="warn",
+    sentence="Buckets of which another region lacks objects: {value}",
+    advice="Its overview shows the repair of unreadable objects. `rs3gw compare --region NAME "
+    "--repair` sends missing ones, or says why it cannot. To fill a deleted copy again, pause "
+    "and resume its rule.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwCopyIncomplete", "Another region lacks objects", for_seconds=_HOUR)],
+)
+FIRST_COPY_RUNNING = Condition(
+    id="first_copy_running",
+    tone="info",
+    sentence="Buckets whose existing objects are still being copied: {value}",
+    advice="Until then, their copies are incomplete.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+)
+CLOCK_BEHIND = Condition(
+    id="clock_behind",
+    tone="bad",
+    sentence="The clock of {node} is behind its stored times",
+    advice="Set the clock. If it is right, run `rs3gw clock --confirm` on that node.",
+    changes_with_time=True,
+    alerts=[Alert("Rs3gwClockBehind", "A clock was set back", _CRITICAL, for_seconds=_MINUTE)],
+)
+REGION_PAUSED = Condition(
+    id="region_paused",
+    tone="info",
+    sentence="Replication to {about} is paused",
+    advice="No change is lost.",
+    subject=Subject.REGION,
+    is_of_region=True,
+)
+RULES_PAUSED = Condition(
+    id="rules_paused",
+    tone="info",
+    sentence="Paused rules: {value}",
+    advice="Their changes wait until somebody resumes them.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+)
+DRILL_FAILED = Condition(
+    id="drill_failed",
+    tone="warn",
+    sentence="The last fail-over drill with {about} failed",
+    advice="Fix the cause, and run the drill again.",
+    title="The last fail-over drill failed",
+    subject=Subject.REGION,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwDrillFailed", "A fail-over drill failed", for_seconds=_MINUTE)],
+)
+TWO_MAIN_REGIONS = Condition(
+    id="two_main_regions",
+    tone="bad",
+    sentence="Two regions are the main region at once",
+    advice="Send all clients to one of them, then take over from the other. The overview has the "
+    "command.",
+    is_of_region=True,
+    alerts=[
+        Alert("Rs3gwTwoMainRegions", "Two regions are the main region", _CRITICAL, for_seconds=0.0)
+    ],
+)
+STANDBY_CUT_OFF = Condition(
+    id="standby_cut_off",
+    tone="warn",
+    sentence="The main region's changes do not reach a standby",
+    advice="Bring back the region that passes the changes on, or mirror the main region to that "
+    "standby.",
+    is_of_region=True,
+    alerts=[Alert("Rs3gwStandbyCutOff", "A standby does not follow the main region")],
+)
+OTHER_STANDBY_IS_MAIN = Condition(
+    id="other_standby_is_main",
+    tone="info",
+    sentence="Another standby is the main region",
+    advice="Send writes there.",
+    is_of_region=True,
+)
+FAILOVER_UNFINISHED = Condition(
+    id="failover_unfinished",
+    tone="warn",
+    sentence="The fail-over with {about} is not finished",
+    advice="Fail-over in the admin shows what it waits for.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    changes_with_time=True,
+    alerts=[
+        Alert("Rs3gwFailoverUnfinished", "A fail-over is not finished", for_seconds=30 * _MINUTE)
+    ],
+)
+WRITES_HELD = Condition(
+    id="writes_held",
+    tone="info",
+    sentence="This region refuses writes to buckets whose main region is {about}",
+    advice="Reads are still answered here.",
+    subject=Subject.REGION,
+    is_of_region=True,
+)
+MIRROR_OFFERED = Condition(
+    id="mirror_offered",
+    tone="info",
+    sentence="A mirror with {about} is not accepted yet",
+    advice="An admin of the invited region must accept the offer.",
+    subject=Subject.REGION,
+    is_of_region=True,
+)
+WRITES_LOST = Condition(
+    id="writes_lost",
+    tone="warn",
+    sentence="Objects whose last change {about} has lost in a restore: {value}",
+    advice="Upgrade all nodes of both regions; the other region then sends the changes back.",
+    subject=Subject.REGION,
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[
+        Alert(
+            "Rs3gwWritesLost", "A restored region has lost writes", _CRITICAL, for_seconds=_MINUTE
+        )
+    ],
+)
+MIRROR_CATCHING_UP = Condition(
+    id="mirror_catching_up",
+    tone="warn",
+    sentence="{about} is still catching up with its mirror",
+    advice="Until that is done, its copies may be incomplete.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwMirrorCatchingUp", "A mirror takes long to catch up", for_seconds=_HOUR)],
+)
+MIRROR_ACCESS_DIFFERS = Condition(
+    id="mirror_access_differs",
+    tone="warn",
+    sentence="Accounts, keys or people differ from those in {about}",
+    advice="Run `rs3gw mirror compare` to see the differences.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    alerts=[
+        Alert(
+            "Rs3gwMirrorAccessDiffers",
+            "Accounts, keys or people differ in a mirror",
+            for_seconds=15 * _MINUTE,
+        )
+    ],
+)
+MIRROR_TERMS_OLD = Condition(
+    id="mirror_terms_old",
+    tone="bad",
+    sentence="The backup had earlier terms of the mirror with {about}",
+    advice="Buckets that were added since are missing here. Run `rs3gw mirror invite` with the "
+    "present terms at the origin, and the command that it prints in the other region.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    stops_sync=True,
+    alerts=[
+        Alert(
+            "Rs3gwMirrorTermsOld",
+            "A restored region has old terms of its mirror",
+            _CRITICAL,
+            for_seconds=_MINUTE,
+        )
+    ],
+)
+MIRROR_FORGOTTEN = Condition(
+    id="mirror_forgotten",
+    tone="bad",
+    sentence="{about} does not know its mirror with this region",
+    advice="It may have lost its data. To refill it, run `rs3gw mirror invite` here.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    stops_sync=True,
+    alerts=[
+        Alert(
+            "Rs3gwMirrorForgotten",
+            "A region has forgotten its mirror",
+            _CRITICAL,
+            for_seconds=_MINUTE,
+        )
+    ],
+)
+BUCKET_REMOVAL_HELD = Condition(
+    id="bucket_removal_held",
+    tone="warn",
+    sentence="Buckets that the main region has deleted wait for approval: {value}",
+    advice="The copies stay here until an admin approves their removal.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[
+        Alert("Rs3gwBucketRemovalHeld", "Deleted buckets wait for approval", for_seconds=_MINUTE)
+    ],
+)
+WEAKENING_HELD = Condition(
+    id="weakening_held",
+    tone="warn",
+    sentence="Buckets in which changes that weaken protection wait for approval: {value}",
+    advice="Ask whether they were intended, then approve or refuse them.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[
+        Alert(
+            "Rs3gwWeakeningHeld",
+            "Weaker protection waits for approval",
+            _CRITICAL,
+            for_seconds=_MINUTE,
+        )
+    ],
+)
+DISK_FAILED = Condition(
+    id="disk_failed",
+    tone="bad",
+    sentence="The disk {about} of {node} has failed",
+    advice="Mount the disk again, or replace it.",
+    title="Disks that have failed",
+    subject=Subject.DISK,
+    alerts=[
+        Alert(
+            "Rs3gwDiskFailed", "A disk has failed", _CRITICAL, for_seconds=0.0, repeat_seconds=_DAY
+        )
+    ],
+)
+DISK_LIMITED = Condition(
+    id="disk_limited",
+    tone="warn",
+    sentence="The disk {about} of {node} is full or slow",
+    advice="New objects go to the other disks.",
+    title="Disks that are full or slow",
+    subject=Subject.DISK,
+    alerts=[Alert("Rs3gwDiskLimited", "A disk is full or slow")],
+)
+DISKS_SHARED = Condition(
+    id="disks_shared",
+    tone="warn",
+    sentence="Disks of {node} are on one file system",
+    advice="Check that each disk is mounted.",
+    subject=Subject.DISK,
+    why_no_alert="It is how the node was set up. A disk that loses its mount later raises "
+    "Rs3gwDiskFailed.",
+)
+UNKNOWN_FILES = Condition(
+    id="unknown_files",
+    tone="warn",
+    sentence="{node} keeps files that its index does not know",
+    advice="They may be the only copies of lost objects, and stay until you delete them.",
+    alerts=[
+        Alert("Rs3gwUnknownFiles", "A node keeps unknown files", Severity.INFO, for_seconds=_HOUR)
+    ],
+)
+BODIES_LOST = Condition(
+    id="bodies_lost",
+    tone="bad",
+    sentence="{node} found no readable copy of objects: {value}",
+    advice="Start the nodes that are down. If no node is down, restore the objects from a backup.",
+    title="Objects without a readable copy",
+    unit=Unit.COUNT,
+    alerts=[
+        Alert("Rs3gwBodiesLost", "Objects without a readable copy", _CRITICAL, for_seconds=_HOUR)
+    ],
+)
+PLACEMENT_BROKEN = Condition(
+    id="placement_broken",
+    tone="warn",
+    sentence="Objects have too few copies, or copies in the same zone",
+    advice="Add a node.",
+    title="Placement requirements that cannot be met",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwPlacementBroken", "Too few copies of objects", for_seconds=30 * _MINUTE)],
+)
+REBUILD_WITHHELD = Condition(
+    id="rebuild_withheld",
+    tone="warn",
+    sentence="{node} does not rebuild the copies of failed nodes",
+    advice="Check the network. If the nodes are gone, remove them.",
+    title="Rebuilding copies of failed nodes is on hold",
+    changes_with_time=True,
+    alerts=[Alert("Rs3gwRebuildWithheld", "Lost copies are not rebuilt", for_seconds=30 * _MINUTE)],
+)
+BODIES_MISSING = Condition(
+    id="bodies_missing",
+    tone="warn",
+    sentence="Objects that {node} still lacks: {value}",
+    advice="Running work on that node shows the repair.",
+    unit=Unit.COUNT,
+    alerts=[Alert("Rs3gwRepairSlow", "A node has lacked objects for hours", for_seconds=6 * _HOUR)],
+)
+DISK_USED = Condition(
+    id="disk_used",
+    tone="bad",
+    sentence="The disk of {node} is {value} full",
+    advice="Delete objects, or add a node.",
+    title="Used disk space",
+    unit=Unit.PERCENT,
+    waits_for_alert=True,
+    alerts=[
+        Alert(
+            "Rs3gwDiskFull",
+            "A disk is nearly full",
+            _CRITICAL,
+            threshold=DISK_FULL_PERCENT,
+            clears_at=85.0,
+        )
+    ],
+)
+QUOTA_USED = Condition(
+    id="quota_used",
+    tone="bad",
+    sentence="{about} uses {value} of its quota",
+    advice="Writes over the quota are refused. Raise the quota, or delete objects.",
+    title="Part of the quota of a bucket or account that is in use",
+    subject=Subject.QUOTA,
+    unit=Unit.PERCENT,
+    is_of_region=True,
+    waits_for_alert=True,
+    alerts=[
+        Alert("Rs3gwQuotaLow", "A quota is nearly used up", threshold=80.0, clears_at=78.0),
+        Alert(
+            "Rs3gwQuotaFull",
+            "A quota is used up",
+            _CRITICAL,
+            threshold=95.0,
+            clears_at=93.0,
+            repeat_seconds=_DAY,
+        ),
+    ],
+)
+NODE_REFUSES_WRITES = Condition(
+    id="node_refuses_writes",
+    tone="bad",
+    sentence="{node} refuses writes",
+    advice="The overview says what the node waits for.",
+    changes_with_time=True,
+    alerts=[Alert("Rs3gwNodeRefusesWrites", "A node refuses writes", for_seconds=15 * _MINUTE)],
+)
+NO_SPARE_NODE = Condition(
+    id="no_spare_node",
+    tone="warn",
+    sentence="No further node may fail",
+    advice="If another node fails, there is no majority and quorum writes stop. Add or start a "
+    "node.",
+    is_of_region=True,
+    why_no_alert="Rs3gwNodeFailed fires if a node is down. Otherwise it is the size that was "
+    "chosen for the region.",
+)
+WRITES_ONLY_IN_COPY = Condition(
+    id="writes_only_in_copy",
+    tone="warn",
+    sentence="Writes that exist only in a copy: {value}",
+    advice="Point the clients at the source, or add a rule in this direction.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwWritesOnlyInCopy", "Clients write to a copy", for_seconds=15 * _MINUTE)],
+)
+LIFECYCLE_WAITS = Condition(
+    id="lifecycle_waits",
+    tone="info",
+    sentence="Buckets whose lifecycle rules wait: {value}",
+    advice="Expired objects stay until the changes of other nodes and regions have arrived.",
+    unit=Unit.COUNT,
+)
+JOB_STUCK = Condition(
+    id="job_stuck",
+    tone="warn",
+    sentence="A job keeps failing: {about}",
+    advice="Running work shows the error. Fix its cause, or cancel the job.",
+    subject=Subject.JOB,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwJobStuck", "A job keeps failing", for_seconds=_HOUR)],
+)
+REGION_UNCHECKED = Condition(
+    id="region_unchecked",
+    tone="warn",
+    sentence="The state of {about} is unknown",
+    advice="If this lasts, restart this node's worker.",
+    subject=Subject.REGION,
+    changes_with_time=True,
+    why_no_alert="It ends with the next probe. Otherwise Rs3gwRegionLost or an alert about the "
+    "task fires.",
+)
+REGION_HAS_PAUSED = Condition(
+    id="region_has_paused",
+    tone="info",
+    sentence="{about} has paused replication to this region",
+    advice="Its changes wait there until an admin there resumes it.",
+    subject=Subject.REGION,
+    is_of_region=True,
+)
+BEHIND_REGION = Condition(
+    id="behind_region",
+    tone="warn",
+    sentence="This region is behind {about}",
+    advice="The overview of that region shows why.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    changes_with_time=True,
+    why_no_alert="The sending region raises Rs3gwReplicationLate.",
+)
+REGION_CHANGES_STUCK = Condition(
+    id="region_changes_stuck",
+    tone="warn",
+    sentence="Changes of {about} are stuck and missing here",
+    advice="The overview of that region shows why, for example a clock that is ahead.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    why_no_alert="The sending region raises Rs3gwEventsParked.",
+)
+REGION_LOST_COPIES = Condition(
+    id="region_lost_copies",
+    tone="warn",
+    sentence="{about} has lost copies of some objects",
+    advice="A disk there has failed or objects are damaged, so some may be unreadable there. The "
+    "overview of that region lists them, and shows the repair.",
+    subject=Subject.REGION,
+    is_of_region=True,
+    why_no_alert="That region raises Rs3gwDiskFailed or Rs3gwBodiesLost.",
+)
+REGION_NODES_DOWN = Condition(
+    id="region_nodes_down",
+    tone="info",
+    sentence="Some nodes of {about} are down",
+    advice="The region still answers.",
+    subject=Subject.REGION,
+    is_of_region=True,
+)
+CANARY_FAILS = Condition(
+    id="canary_fails",
+    tone="warn",
+    sentence="{about} did not store a test write",
+    advice="Check the disks and the log there.",
+    subject=Subject.DESTINATION,
+    is_of_region=True,
+    alerts=[
+        Alert(
+            "Rs3gwTestWriteFails",
+            "A destination does not store test writes",
+            for_seconds=10 * _MINUTE,
+        )
+    ],
+)
+CLASS_FAILS = Condition(
+    id="class_fails",
+    tone="warn",
+    sentence="{node} cannot move or delete objects in the storage class {about}",
+    advice="Storage classes in the admin says why.",
+    title="Storage classes in which objects cannot be moved or deleted",
+    subject=Subject.STORAGE_CLASS,
+    waits_for_alert=True,
+    alerts=[Alert("Rs3gwStorageClassFails", "A storage class is failing", for_seconds=2 * _HOUR)],
+)
+NOTIFICATION_FAILS = Condition(
+    id="notification_fails",
+    tone="warn",
+    sentence="The notification target {about} does not accept events",
+    advice="Notifications in the admin shows the error.",
+    title="Notification targets that do not accept events",
+    subject=Subject.TARGET,
+    is_of_region=True,
+    waits_for_alert=True,
+    changes_with_time=True,
+    alerts=[Alert("Rs3gwNotificationsFail", "A notification target is failing")],
+)
+NOTIFICATION_LAG = Condition(
+    id="notification_lag",
+    tone="warn",
+    sentence="An event has waited for {value} to reach the notification target {about}",
+    advice="Check whether the target fails, is paused, or is too slow.",
+    title="Age of the oldest event that waits for a notification target",
+    subject=Subject.TARGET,
+    unit=Unit.SECONDS,
+    is_of_region=True,
+    waits_for_alert=True,
+    alerts=[
+        Alert(
+            "Rs3gwNotificationsLate",
+            "Notifications arrive late",
+            threshold=15 * _MINUTE,
+            clears_at=60.0,
+        )
+    ],
+)
+NOTIFICATION_DROPS = Condition(
+    id="notification_drops",
+    tone="bad",
+    sentence="Events for the notification target {about} were dropped",
+    advice="Repair the target, or raise its limits. The receiver must list the bucket to find "
+    "what it missed.",
+    title="Notification targets whose events were dropped in the last hour",
+    subject=Subject.TARGET,
+    is_of_region=True,
+    waits_for_alert=True,
+    changes_with_time=True,
+    alerts=[
+        Alert(
+            "Rs3gwNotificationsDropped",
+            "Notifications were dropped",
+            _CRITICAL,
+            for_seconds=_MINUTE,
+        )
+    ],
+)
+CHANNEL_FAILS = Condition(
+    id="channel_fails",
+    tone="warn",
+    sentence="{node} cannot send alerts to the channel {about}",
+    advice="Alerts on that node says why. Correct the channel or the mail server.",
+    title="Channels that do not accept alerts",
+    subject=Subject.CHANNEL,
+    waits_for_alert=True,
+    changes_with_time=True,
+    alerts=[Alert("Rs3gwChannelFails", "Alerts cannot be sent", for_seconds=_MINUTE)],
+)
+TOMBSTONES_HELD = Condition(
+    id="tombstones_held",
+    tone="info",
+    sentence="{node} has not cleaned up deletes for a long time",
+    advice="Start the node that is down, or remove it.",
+    title="Records of deletes that cannot be cleaned up",
+    waits_for_alert=True,
+    changes_with_time=True,
+    alerts=[
+        Alert(
+            "Rs3gwTombstonesHeld",
+            "Records of deletes are not cleaned up",
+            Severity.INFO,
+            for_seconds=_DAY,
+        )
+    ],
+)
+SCRUB_AGE = Condition(
+    id="scrub_age",
+    tone="info",
+    sentence="{node} last checked all of its stored data {value} ago",
+    advice="Run `rs3gw scrub --now` in a quiet hour.",
+    title="Time since the last complete check of stored data",
+    unit=Unit.SECONDS,
+    waits_for_alert=True,
+    alerts=[
+        Alert(
+            "Rs3gwScrubLate",
+            "The check of stored data is overdue",
+            Severity.INFO,
+            for_seconds=_HOUR,
+            threshold=30 * _DAY,
+            clears_at=30 * _DAY,
+        )
+    ],
+)
+ALL_CLEAR = Condition(
+    id="all_clear",
+    tone="ok",
+    sentence="Nothing is wrong",
+    advice="",
+    is_of_region=True,
+)
+
+CONDITIONS = {one.id: one for one in list(globals().values()) if isinstance(one, Condition)}

@@ -1,0 +1,86 @@
+"""Findings that begin and end without a commit. On an idle node, they must use no disk."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from cryptography import x509
+from django.conf import settings
+
+from cluster import certificates
+from cluster import selectors as cluster
+from cluster.services import disk_space
+from replication.repair.healing import body_health
+from rs3gw.common import clock, node_confirmation, unchanged_files
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.units import format_bytes
+from rs3gw.common.web.buttons import OPEN_NODES, Button
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding
+from rs3gw.console import nodes
+from rs3gw.console.disk_findings import disk_findings
+
+CERTIFICATE_WARNING_SECONDS = 14 * 86_400
+_last_scrub_at = cached_while_quiet(body_health.last_scrub_at)
+
+
+def machine_findings() -> list[Finding]:
+    return [
+        *_unconfirmed_findings(),
+        *disk_findings(),
+        *_space_findings(),
+        *_certificate_findings(),
+        *_scrub_readings(),
+    ]
+
+
+def _unconfirmed_findings() -> Iterator[Finding]:
+    if (mark := node_confirmation.unconfirmed_mark()) is not None:
+        button = Button("Show what would start", "admin:confirmation")
+        yield declared.NODE_UNCONFIRMED.finding(advice=mark.obstacle or None, buttons=[button])
+
+
+def _space_findings() -> Iterator[Finding]:
+    yield declared.DISK_USED.reading(100.0 * disk_space.fullest_fraction())
+    for node in cluster.registered_members():
+        if (disk := nodes.node_disk_space(node)) and disk.is_nearly_full:
+            yield declared.DISK_USED.finding(
+                detail=f"{format_bytes(disk.free_bytes)} are free.",
+                buttons=[OPEN_NODES],
+                value=disk.used_percent,
+            ).found_by(node.node_id)
+
+
+def _scrub_readings() -> Iterator[Finding]:
+    if scrubbed_at := _last_scrub_at():
+        yield declared.SCRUB_AGE.reading(clock.now() - scrubbed_at)
+
+
+def _certificate_findings() -> Iterator[Finding]:
+    soon = clock.now() + CERTIFICATE_WARNING_SECONDS
+    if warning := certificates.expiry_warning():
+        # The overview warns a week before the alert does.
+        yield declared.CERTIFICATE_ENDS.finding(
+            "This node's certificate must be renewed",
+            advice=warning,
+            value=certificates.expiry_seconds() < soon,
+        )
+    if 0 < (ends_at := https_certificate_expiry()) < soon:
+        day = clock.from_ms(int(ends_at * 1000))
+        yield declared.CERTIFICATE_ENDS.finding(
+            "This node's HTTPS certificate must be renewed",
+            f"Clients will reject the certificate after {day:%d %B %Y}.",
+            advice=f"Replace {settings.RS3GW_TLS_CERT}.",
+        )
+
+
+def https_certificate_expiry() -> float:
+    """Return when RS3GW_TLS_CERT expires, in seconds since 1970; 0 if there is none to read."""
+    if not settings.RS3GW_TLS_CERT:
+        return 0.0
+    try:
+        certificate = x509.load_pem_x509_certificate(
+            unchanged_files.read_bytes(Path(settings.RS3GW_TLS_CERT))
+        )
+    except (OSError, ValueError):
+        return 0.0
+    return certificate.not_valid_after_utc.timestamp()

@@ -1,0 +1,63 @@
+"""The assessment as the worker runs it for alerts and for the other members.
+
+It runs all the time, so it reads the database only if the answer can have changed.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from replication.regions.sync_status import region_watch
+from replication.regions.sync_status.core.region_contact import Contact
+from rs3gw.common import identity
+from rs3gw.common.background_tasks import task_states
+from rs3gw.common.background_tasks.task_states import TaskStatus
+from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Finding, Unit
+from rs3gw.console import assessment
+from rs3gw.console.machine_findings import machine_findings
+from rs3gw.console.task_findings import task_findings
+from rs3gw.monitoring import member_findings, task_list
+
+MEMBERS_ASKED_MAX = 3
+
+
+def current() -> list[Finding]:
+    """Return this node's findings, and what only other members find about the region."""
+    node, contacts = identity.load().node_id, tuple(region_watch.contacts().items())
+    found = [*_stored(contacts), *machine_findings(), *in_memory(), *_stopped_workers()]
+    found = [one.found_by(node) for one in found]
+    member_findings.announce(found)
+    return [*found, *member_findings.news(found, is_of_region=True)]
+
+
+def in_memory() -> list[Finding]:
+    """Return the findings that need no database."""
+    found = task_findings(_tasks(), reports_stopped=True)
+    return [one.found_by(identity.load().node_id) for one in found]
+
+
+def _tasks() -> list[TaskStatus]:
+    tasks = task_states.local_statuses()
+    # The scheduler runs this, so it is not stopped; it has only failed to report.
+    return [] if task_states.is_scheduler_stopped(tasks) else tasks
+
+
+def _read_stored(contacts: tuple[tuple[str, Contact], ...]) -> list[Finding]:
+    facts = assessment.read_facts([], region_watch.WatchReport(dict(contacts)))
+    # To be sure of these two takes a request, which the overview and `_stopped_workers` make.
+    unsure = (declared.NO_REMOTE_COPY, declared.WORKER_DOWN)
+    return [one for one in assessment.stored_findings(facts) if one.condition not in unsure]
+
+
+def _are_lasting(findings: Sequence[Finding]) -> bool:
+    present = (one.condition for one in findings if one.value)
+    return not any(one.changes_with_time or one.unit is Unit.SECONDS for one in present)
+
+
+_stored = cached_while_quiet(_read_stored, is_lasting=_are_lasting)
+
+
+def _stopped_workers() -> Iterator[Finding]:
+    for name in member_findings.silent_nodes()[:MEMBERS_ASKED_MAX]:
+        if task_list.is_worker_down(name):
+            yield declared.WORKER_DOWN.finding(about=name)
