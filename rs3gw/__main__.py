@@ -1,81 +1,53 @@
-"""The entry point of `rs3gw` and `manage.py`."""
+"""The entry point of `rs3gw` and `manage.py`. What it imports at the top works on any system."""
 
-import contextlib
-import gc
 import os
-import signal
 import sys
+from pathlib import Path
+from typing import NoReturn
 
+from rs3gw.common import terminal
 from rs3gw.common.build_info import commit, format_release
-from rs3gw.common.environment import folder_node, offline_commands, systemd_node
-from rs3gw.common.errors import Rs3gwError, SettingError
-from rs3gw.remote.operations import ALSO_LOCAL, is_remote_command
-from rs3gw.server.devcluster import demo_node
+from rs3gw.remote import catalog, help_page, routing
+
+NEEDS_LINUX = (
+    "rs3gw: A node needs Linux, so run it in the container (docs/guide/install.md) and manage it "
+    "from here with --url."
+)
 
 
 def main() -> None:
-    """Run a command for another node, or a management command of this one."""
-    if sys.argv[1:2] == ["setup"]:
-        from rs3gw.setup import command
-
-        sys.exit(command.main(sys.argv[2:]))
-    if not offline_commands.is_offline(sys.argv[1:]):
-        folder_node.use_node_settings(sys.argv[1])
-    is_demo_shell = demo_node.is_active()
-    demo_node.use_node_settings(sys.argv[1:])
-    if is_remote_command(sys.argv[1:], os.environ):
-        from rs3gw.remote.commands import run
-
-        run(sys.argv[1:])
-        return
-    if os.getpid() == 1:
-        # In a container the kernel drops signals that this process does not handle, and it takes
-        # seconds until the command handles them. So exit as the kernel would elsewhere.
-        signal.signal(signal.SIGTERM, lambda *_: os._exit(128 + signal.SIGTERM))
-    if sys.argv[1:] in (["version"], ["--version"]):
+    """Print help, or run a command on this machine's node or on another."""
+    # `manage.py` keeps Django's help, which lists Django's commands too.
+    has_own_help = Path(sys.argv[0]).name != "manage.py" or not _is_linux()
+    args = routing.in_usual_order(sys.argv[1:], moves_help=has_own_help)
+    if args in (["version"], ["--version"]):
         from rs3gw.version import VERSION
 
         print(format_release(VERSION, commit()))  # noqa: T201
-        return
-    # A trial `backup restore` in the demo's shell must not reach this machine's real node.
-    if not is_demo_shell:
-        systemd_node.use_node_settings(sys.argv[1] if len(sys.argv) > 1 else "help")
-    offline_commands.drop_settings(sys.argv[1:])
-    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
-    # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
-    gc.disable()
-    # REST framework imports this if it can, and psycopg with it: 9 MiB for fields that we lack.
-    sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
-    from django.core.management import execute_from_command_line
+    elif routing.needs_no_node(args, os.environ, has_own_help=has_own_help):
+        from rs3gw.remote import commands
 
-    from rs3gw.audit.command_recording import audit_command, system_user
+        commands.run(args or ["--help"], None)
+    elif _is_linux():
+        from rs3gw.server import command_start
 
-    # Django's `changepassword` asks for this name too.
-    os.environ.setdefault("LOGNAME", system_user())
-    try:
-        with audit_command(sys.argv[1:]):
-            execute_from_command_line(sys.argv)
-    except Rs3gwError as error:
-        if isinstance(error, SettingError):
-            _refuse_unknown_command(sys.argv[1])
-        hint = "\nTo manage a remote node, use --url." if sys.argv[1] in ALSO_LOCAL else ""
-        sys.exit(f"rs3gw: {error.message}{hint}")
-    if sys.argv[1:] in ([], ["help"], ["--help"]):
-        sys.stdout.write("\nFor a remote node: rs3gw --url https://node:9000 --help\n")
+        command_start.run_on_machine(args)
+    elif routing.uses_api(args, os.environ):
+        from rs3gw.remote import commands
+
+        commands.run(args, _refuse_without_linux)
+    elif args[0] in {*routing.COMMANDS, *catalog.FORMER_NAMES}:
+        _refuse_without_linux(args[0])
+    else:
+        sys.exit(terminal.wrap_error(help_page.no_such_command(args[0])))
 
 
-def _refuse_unknown_command(name: str) -> None:
-    """Exit if a command is misspelled, which matters more than a setting that it would need."""
-    import django
-    from django.core.management import ManagementUtility, get_commands
+def _is_linux() -> bool:
+    return sys.platform == "linux"
 
-    sys.argv[1:] = ["help"]
-    offline_commands.drop_settings(sys.argv[1:])
-    with contextlib.suppress(Rs3gwError):
-        django.setup()
-        if name not in get_commands():
-            ManagementUtility().fetch_command(name)
-    sys.argv[1:] = [name]
+
+def _refuse_without_linux(_command: str) -> NoReturn:
+    sys.exit(terminal.wrap_error(NEEDS_LINUX))
 
 
 if __name__ == "__main__":

@@ -31,12 +31,12 @@ def audit_command(arguments: Sequence[str]) -> Iterator[None]:
             yield
         finally:
             if changes or arguments[0] in ALWAYS_RECORDED:
-                _record_command(arguments, changes)
+                record_command(arguments[0], changes)
 
 
-def _record_command(arguments: Sequence[str], changes: list[audit_trail.Change]) -> None:
+def record_command(name: str, changes: list[audit_trail.Change]) -> None:
     from rs3gw.audit import services
 
     who = os.environ.get("SUDO_USER") or system_user()
     # Only the command's name: what follows it may be a secret.
-    services.record(services.Action(who=who, via="command", action=arguments[0], changes=changes))
+    services.record(services.Action(who=who, via="command", action=name, changes=changes))

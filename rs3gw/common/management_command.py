@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
@@ -9,7 +10,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from rs3gw.common import data_location
+from rs3gw.common import data_location, terminal
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.text_files import decode_text
 
@@ -37,14 +38,43 @@ def confirm(question: str) -> None:
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]:
-    """Yield the lines of a table with aligned columns."""
-    lines = [head, *rows]
-    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    for line in lines:
-        yield "  ".join(map(str.ljust, line, widths)).rstrip()
+    """Return the lines of a table with aligned columns, which fits a terminal."""
+    return terminal.table_for_reader(head, rows)
 
 
-class ReportCommand(BaseCommand):
+class NodeCommand(BaseCommand):
+    """A command whose help and output fit a terminal."""
+
+    suppressed_base_arguments = {
+        *("--version", "--verbosity", "--settings", "--pythonpath"),
+        *("--traceback", "--no-color", "--force-color", "--skip-checks"),
+    }
+
+    def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> CommandParser:
+        if prog_name == "manage.py":
+            self.suppressed_base_arguments = set()
+        elif (typed := subcommand.replace("_", "-")) in sys.orig_argv:
+            subcommand = typed
+        return super().create_parser(prog_name, subcommand, **kwargs)
+
+    def run_from_argv(self, argv: list[str]) -> None:
+        if terminal.is_terminal():
+            # argparse takes the width of its help from there, in the parsers of steps too.
+            os.environ["COLUMNS"] = str(terminal.width())
+        super().run_from_argv(argv)
+
+    def execute(self, *args: Any, **options: Any) -> Any:
+        # Django applies these styles only at a terminal.
+        self.stdout.style_func = None if options.get("json") else terminal.wrap
+        self.stderr.style_func = lambda text: self.style.ERROR(terminal.wrap(text))
+        return super().execute(*args, **options)
+
+    def keep_long_lines(self) -> None:
+        """Do not fit the output to a terminal: it is a document, or has paths to copy."""
+        self.stdout.style_func = None
+
+
+class ReportCommand(NodeCommand):
     """A command that prints text or JSON, and expected errors without a traceback."""
 
     # Only checks of settings: Django's own import every page, a third of a command's start.

@@ -1,6 +1,5 @@
 """Small files that only the node's own user may read, and that survive a loss of power."""
 
-import fcntl
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -18,7 +17,8 @@ def write_durably(target: Path, text: str, *, mode: int = 0o600) -> None:
         file.flush()
         os.fsync(file.fileno())
     temporary.replace(target)
-    sync_directory(target.parent)
+    if hasattr(os, "O_DIRECTORY"):
+        sync_directory(target.parent)
 
 
 def sync_directory(directory: Path | str) -> None:
@@ -33,6 +33,9 @@ def sync_directory(directory: Path | str) -> None:
 @contextmanager
 def locked_directory(directory: Path) -> Iterator[None]:
     """Lock out other threads and processes, without a file that another user could own."""
+    # `rs3gw login` also runs on Windows, which has neither this nor O_DIRECTORY.
+    import fcntl
+
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         # NFS cannot lock a directory.

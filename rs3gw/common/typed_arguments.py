@@ -1,7 +1,6 @@
-"""Options of management commands as people type them: `7d`, `20 MiB/s`, `--json` anywhere."""
+"""Options of management commands as people type them: `7d`, `20 MiB/s`."""
 
-from argparse import SUPPRESS, ArgumentParser, ArgumentTypeError
-from collections.abc import Iterable
+from argparse import ArgumentTypeError
 from dataclasses import dataclass
 
 from rs3gw.common.typed_fields import COUNT, Unit
@@ -20,10 +19,3 @@ class Number:
             return self.unit.whole_number(text) if self.is_whole else self.unit.number(text)
         except Unreadable as error:
             raise ArgumentTypeError(str(error)) from None
-
-
-def add_json_to_subcommands(parser: ArgumentParser, steps: Iterable[ArgumentParser]) -> None:
-    """Take `--json` before, after or without a subcommand."""
-    parser.add_argument("--json", action="store_true", help="print JSON")
-    for step in steps:
-        step.add_argument("--json", action="store_true", default=SUPPRESS, help="print JSON")

@@ -4,7 +4,7 @@ import json
 import ssl
 from collections.abc import Mapping
 from http.client import HTTPException, HTTPMessage
-from typing import IO, Any
+from typing import IO, Any, Protocol
 from urllib.error import HTTPError, URLError
 from urllib.parse import urlencode, urlsplit
 from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
@@ -15,6 +15,7 @@ from rs3gw.common.errors import Rs3gwError
 
 RESPONSE_BYTES_MAX = 2**28
 CHUNK_BYTES = 2**16
+ACCEPT = "application/json, */*;q=0.5"
 HINT = "Is this the address of the node's S3 port?"
 
 
@@ -24,6 +25,22 @@ class RemoteError(Rs3gwError):
     def __init__(self, message: str, *, code: str = "") -> None:
         super().__init__(message)
         self.code = code
+
+
+class Api(Protocol):
+    """The REST API of a node: over HTTP, or in this process."""
+
+    url: str
+
+    def send(
+        self,
+        method: str,
+        path: str,
+        *,
+        query: Mapping[str, Any] | None = None,
+        body: Any = None,
+        allows_bytes: bool = False,
+    ) -> Any: ...
 
 
 class _NoRedirects(HTTPRedirectHandler):
@@ -69,21 +86,19 @@ class Client:
         that is not JSON is returned as bytes.
         """
         target = f"{self.url}{path}" + (f"?{urlencode(query)}" if query else "")
-        headers = {"Accept": "application/json, */*;q=0.5", "User-Agent": "rs3gw"}
+        headers = {"Accept": ACCEPT, "User-Agent": "rs3gw"}
         if self._token:
             headers["Authorization"] = f"Token {self._token}"
         data = None
         if body is not None:
-            is_raw = isinstance(body, bytes)
-            data = body if is_raw else json.dumps(body).encode()
-            headers["Content-Type"] = "application/octet-stream" if is_raw else "application/json"
+            data, headers["Content-Type"] = encode_body(body)
         # S310: the constructor lets only http and https pass.
         request = Request(target, data, headers, method=method)  # noqa: S310
         try:
             text, is_json = self._read(request)
         except HTTPError as error:
             with error:
-                raise _error_from_response(error.code, error.read(CHUNK_BYTES)) from None
+                raise error_from_response(error.code, error.read(CHUNK_BYTES)) from None
         except TimeoutError:
             raise RemoteError(
                 f"{self.url} did not answer within {self._timeout_seconds:g} seconds. "
@@ -112,6 +127,13 @@ class Client:
         return bytes(text), is_json
 
 
+def encode_body(body: Any) -> tuple[bytes, str]:
+    """Return the bytes of a request, and their content type."""
+    if isinstance(body, bytes):
+        return body, "application/octet-stream"
+    return json.dumps(body).encode(), "application/json"
+
+
 def _tls_context(ca_file: str) -> ssl.SSLContext:
     if not ca_file:
         return trusted_authorities.client_ssl_context()
@@ -121,7 +143,7 @@ def _tls_context(ca_file: str) -> ssl.SSLContext:
         raise RemoteError(f"The CA file {ca_file} cannot be used: {error}") from None
 
 
-def _error_from_response(status: int, text: bytes) -> RemoteError:
+def error_from_response(status: int, text: bytes) -> RemoteError:
     try:
         problem = json.loads(text)
         lines = [problem["message"], *_field_errors(problem.get("fields") or {})]

@@ -1,4 +1,4 @@
-"""The commands for another node: each names a REST operation and the fields that it sends.
+"""The commands that are one request: each names a REST operation and the fields that it sends.
 
 They work without Django, so they cannot read the serializers. A test compares this table with the
 OpenAPI description instead.
@@ -70,6 +70,7 @@ _PAUSE = {
 }
 _GRANT = "/api/grants/{region}/{account}/"
 _MIRROR = "/api/mirrors/{region}"
+_JOIN_TOKENS, _ROTATION = "/api/cluster/join-tokens", "/api/cluster/secret"
 _CLASSES = "/api/storage-classes/"
 _CLASS = _CLASSES + "{name}/"
 
@@ -85,6 +86,21 @@ OPERATIONS: Sequence[Operation] = (
         columns="node_id state liveness version address last_seen",
         rows="nodes",
     ),
+    Operation(
+        "join-token list", "GET", _JOIN_TOKENS, "List the tokens and the nodes that wait.",
+        columns="token_id state node_id address fingerprint expires_at",
+        rows="tokens",
+    ),
+    *(
+        Operation(f"join-token {step}", "POST", f"{_JOIN_TOKENS}/{{token_id}}/{step}", text)
+        for step, text in (
+            ("approve", "Approve the node that asked to join with a token."),
+            ("refuse", "Refuse the node that asked to join with a token."),
+            ("revoke", "Revoke a token."),
+        )
+    ),
+    Operation("cluster-secret status", "GET", _ROTATION, "Show which secret each node uses."),
+    Operation("cluster-secret rotate", "POST", _ROTATION, "Switch all nodes to a new secret."),
     Operation(
         "disks", "GET", "/api/disks/", "List the disks of the node.",
         columns="id path use state free_bytes total_bytes objects_at_risk job_percent problem",
@@ -212,6 +228,16 @@ OPERATIONS: Sequence[Operation] = (
         switches="keeps_rules",
     ),
     Operation("regions", "GET", "/api/regions/", "List remote regions.", columns=_REGION),
+    Operation(
+        "regions invite", "POST", "/api/regions/invite",
+        "Print a token with which another region pairs with this one.",
+        takes="expires_seconds",
+    ),
+    Operation(
+        "regions pair", "POST", "/api/regions/pair",
+        "Pair with the region that made a token; - reads it from standard input.",
+        needs="token",
+    ),
     Operation("regions show", "GET", "/api/regions/{name}/", "Show a remote region."),
     Operation(
         "regions test", "POST", "/api/regions/{name}/test/", "Test the connection to a region.",
@@ -327,8 +353,10 @@ OPERATIONS: Sequence[Operation] = (
         "imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers.",
         columns="bucket region state phase percent differing last_error advice",
     ),
+    Operation("imports show", "GET", "/api/imports/{bucket}/", "Show an import, and what differs."),
     *_post_operations(
-        "imports", "/api/imports/{bucket}/", {"finish": "Copy the last changes and finish."}
+        "imports", "/api/imports/{bucket}/",
+        {"pause": "Pause an import.", "resume": "Resume an import.", "cancel": "Cancel an import."},
     ),
     *(
         Operation(
@@ -469,22 +497,3 @@ OPERATIONS: Sequence[Operation] = (
     Operation("tokens delete", "DELETE", "/api/tokens/{id}/", "Delete a token."),
 )
 # fmt: on
-
-COMPLETION_VARIABLE = "_RS3GW_COMPLETE"
-URL = "RS3GW_URL"
-OPTIONS = frozenset({"--url", "--token", "--token-file", "--ca-file", "--timeout", "--json"})
-WITHOUT_OPERATION = frozenset({"api", "completion", "config", "login", "routes"})
-# These are management commands too: without an address they run on this machine's node.
-ALSO_LOCAL = frozenset(
-    {"alerts", "config", "conflicts", "disks", "drill", "failover", "jobs", "mirror", "trace"}
-)
-COMMANDS = WITHOUT_OPERATION | {operation.command.split()[0] for operation in OPERATIONS}
-
-
-def is_remote_command(args: Sequence[str], environment: Mapping[str, str]) -> bool:
-    if COMPLETION_VARIABLE in environment or any(word.split("=")[0] == "--url" for word in args):
-        return True
-    first = args[0].split("=")[0] if args else ""
-    if environment.get(URL):
-        return first in COMMANDS | OPTIONS | {"--help"}
-    return first in (COMMANDS | OPTIONS) - ALSO_LOCAL

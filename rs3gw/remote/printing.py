@@ -1,4 +1,4 @@
-"""Prints responses of the REST API for people."""
+"""Prints responses as text. Programs read it from pipes, so released formats stay."""
 
 import json
 import textwrap
@@ -12,7 +12,7 @@ MARKS = {"create": "+", "change": "~", "delete": "-"}
 def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> Iterator[str]:
     """Return a head and a line for each row; a dot in a column selects a nested field."""
     head = [column.replace(".", " ").replace("_", " ").upper() for column in columns]
-    lines = [[format_cell(_field(row, column)) for column in columns] for row in rows]
+    lines = [[format_cell(field_at(row, column)) for column in columns] for row in rows]
     widths = [max(map(len, column)) for column in zip(head, *lines, strict=True)]
     for line in (head, *lines):
         yield "  ".join(map(str.ljust, line, widths)).rstrip()
@@ -133,6 +133,20 @@ def mirror_invitation(response: Mapping[str, Any]) -> Iterator[str]:
     yield format_cell(response["command"])
 
 
+def join_token(token: Mapping[str, Any]) -> Iterator[str]:
+    of_node = f" of {token['node_id']}" if token["node_id"] else ""
+    yield format_cell(f"The token {token['token_id']}{of_node} is {token['state']}.")
+
+
+def secret_rotation(progress: Mapping[str, Any]) -> Iterator[str]:
+    if not progress["newest"]:
+        yield "All nodes sign with the region's first secret."
+        return
+    yield from table(progress["members"], ("node_id", "has_newest", "signs_with"))
+    state = "finished" if progress["is_over"] else "under way"
+    yield format_cell(f"The switch to the secret {progress['newest']} is {state}.")
+
+
 def plan(response: Mapping[str, Any]) -> Iterator[str]:
     """Return what a configuration changes, object by object."""
     for change in response["changes"]:
@@ -165,7 +179,11 @@ def format_cell(value: Any) -> str:
     return text if text.isprintable() else json.dumps(text)
 
 
-def _field(row: Any, path: str) -> Any:
+def rows_in(response: Any, name: str) -> Any:
+    return response if isinstance(response, list) else response[name]
+
+
+def field_at(row: Any, path: str) -> Any:
     for name in path.split("."):
         row = row.get(name) if isinstance(row, Mapping) else None
     return row
@@ -185,6 +203,12 @@ BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "alerts add": new_channel,
     **dict.fromkeys(("checklist", "checklist dismiss", "checklist restore"), checklist),
     "trace": trace,
+    "regions invite": lambda made: [format_cell(made["token"])],
+    "regions pair": lambda region: [
+        f"Paired with {format_cell(region['name'])} at {format_cell(region['endpoints'])}."
+    ],
+    **{f"join-token {step}": join_token for step in ("approve", "refuse", "revoke")},
+    **{f"cluster-secret {step}": secret_rotation for step in ("status", "rotate")},
     "explain": explanation,
     "mirror": mirrors,
     "mirror compare": mirror_differences,

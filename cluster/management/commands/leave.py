@@ -5,40 +5,41 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
+from cluster.api.serializers import LeaveRunSerializer
 from cluster.models import LeaveRun, LeaveState
 from cluster.services import leaving
 from rs3gw.common import clock, identity
 from rs3gw.common.management_command import ReportCommand
+from rs3gw.remote import node_parsers
 
 POLL_SECONDS = 0.5
 WORKER_SECONDS = 10.0
 
 
 class Command(ReportCommand):
-    help = "Remove this node from its cluster. A node that you only stop stays a member."
+    help = node_parsers.help_of("leave")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        choice = parser.add_mutually_exclusive_group()
-        choice.add_argument(
-            "--no-wait", action="store_true", help="do not wait until the node has left"
-        )
-        choice.add_argument("--cancel", action="store_true", help="cancel a leave")
+        node_parsers.add_options(parser, "leave", {}, either=("no_wait", "cancel"))
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["cancel"]:
             if not leaving.cancel_leave():
                 raise CommandError("This node is not leaving.")
-            self.stdout.write("The leave was cancelled. The node stays in the cluster.")
+            self._report("The leave was cancelled. The node stays in the cluster.")
             return
         run = leaving.request_leave("rs3gw leave")
         if options["no_wait"]:
-            self.stdout.write(
+            self._report(
                 "The worker is removing this node from the cluster. See rs3gw cluster_status."
             )
             return
         self._wait(run)
         names = ", ".join(sorted(run.told)) or "none, there is no other node"
-        self.stdout.write(f"{identity.load().node_id} has left. Informed nodes: {names}.")
+        self._report(f"{identity.load().node_id} has left. Informed nodes: {names}.")
+
+    def _report(self, outcome: str) -> None:
+        self.show(LeaveRunSerializer(LeaveRun.objects.first()).data, [outcome])
 
     def _wait(self, run: LeaveRun) -> None:
         """Wait until the leave is over; carry it out here if no worker does."""
@@ -49,7 +50,7 @@ class Command(ReportCommand):
                 shown = text
                 self.progress(text)
             if run.state == LeaveState.WAITING and clock.monotonic() >= deadline:
-                self.stdout.write("No worker is running, so this command removes the node itself.")
+                self.progress("No worker is running, so this command removes the node itself.")
                 leaving.leave()
             else:
                 clock.sleep(POLL_SECONDS)

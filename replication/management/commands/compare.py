@@ -1,7 +1,6 @@
 """Compare this node's index with other nodes' or a bucket with its copy, and repair both."""
 
 import argparse
-from collections.abc import Iterator
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -9,31 +8,18 @@ from django.core.management.base import CommandError
 from replication.core.job_state import JobSpec
 from replication.jobs import controls, turns
 from replication.management.commands.jobs import as_json, wait_for_job
-from replication.models import Comparison, CopyJob, CopyKind, JobState
+from replication.models import Comparison, CopyKind, JobState
 from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.common import clock
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, table
-
-COLUMNS = ("PEER", "OUTCOME", "BUCKETS", "DIFFER", "IN FLIGHT", "REPAIRED", "CAUSES")
+from rs3gw.common.management_command import AUTHOR, ReportCommand
+from rs3gw.remote import node_parsers, shared_reports
 
 
 class Command(ReportCommand):
-    help = (
-        "Compare this node's index with that of one other node, or of all live nodes. With "
-        "--region, compare the objects that rules send to another region with their copies "
-        "there. The exit status is 1 if something differs and was not repaired."
-    )
+    help = node_parsers.help_of("compare")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("--peer", default="", help="compare only with this node")
-        parser.add_argument("--region", default="", help="compare with the copy in this region")
-        parser.add_argument("--all", action="store_true", help="compare with every node (default)")
-        parser.add_argument("--bucket", default="", help="only this bucket")
-        parser.add_argument(
-            "--repair", action="store_true", help="copy what is missing to each side"
-        )
-        parser.add_argument("--dry-run", action="store_true", help="repair nothing (default)")
-        add_json_option(parser)
+        node_parsers.add_options(parser, "compare", {})
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["repair"] and options["dry_run"]:
@@ -56,7 +42,8 @@ class Command(ReportCommand):
             turns.run_time_slice(run)
             # The worker may have been faster.
             wait_for_job(run)
-        self.show([_as_json(run) for run in runs], _peer_lines(runs))
+        reports = [_as_json(run) for run in runs]
+        self.show(reports, shared_reports.peer_comparisons(reports))
         return all(run.is_clean for run in runs)
 
     def _compare_with_region(self, options: dict[str, Any]) -> bool:
@@ -69,50 +56,14 @@ class Command(ReportCommand):
         )
         job = controls.start(order, "rs3gw compare", author=AUTHOR)
         wait_for_job(job)
-        self.show(as_json(job), _region_lines(job))
+        self.show(as_json(job), shared_reports.region_comparison(as_json(job)))
         return job.state == JobState.DONE and not job.left
-
-
-def _region_lines(job: CopyJob) -> Iterator[str]:
-    causes = f" ({_format_causes(job)})" if job.causes else ""
-    yield (
-        f"{job.state}: {job.done_objects} versions compared, {job.differing} keys differ{causes}, "
-        f"{job.repaired} repaired"
-    )
-    for example in job.sample:
-        yield f"{example['bucket']}/{example['key']}: {example['cause']}"
-    if job.last_error:
-        yield job.last_error
-
-
-def _peer_lines(runs: list[Comparison]) -> Iterator[str]:
-    yield from table(COLUMNS, map(_cells, runs))
-    for run in runs:
-        for example in run.sample:
-            yield f"{run.peer}: {example['bucket']}/{example['key']}: {example['cause']}"
-
-
-def _format_causes(job: Comparison | CopyJob) -> str:
-    return ", ".join(f"{cause} {count}" for cause, count in sorted(job.causes.items()))
 
 
 def _format_outcome(run: Comparison) -> str:
     if run.state != JobState.DONE:
         return f"{run.state}: {run.last_error}"
     return "equal" if run.is_equal else "repaired" if run.is_clean else "different"
-
-
-def _cells(run: Comparison) -> tuple[str, ...]:
-    control = [] if run.is_control_equal else ["registers"]
-    return (
-        run.peer,
-        _format_outcome(run),
-        str(run.total),
-        str(run.keys_differing),
-        str(run.keys_in_flight),
-        str(run.keys_repaired),
-        ", ".join(filter(None, [*control, _format_causes(run)])) or "-",
-    )
 
 
 def _as_json(run: Comparison) -> dict[str, object]:

@@ -10,53 +10,40 @@ from django.core.management.base import CommandError
 from replication.regions.conflicts import dismissals, resolving
 from replication.regions.conflicts.api import ConflictSerializer
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
-from rs3gw.common.typed_arguments import Number, add_json_to_subcommands
+from rs3gw.common.typed_arguments import Number
+from rs3gw.remote import node_parsers, terminal_views
 from rs3gw.storage.models import ConflictRecord, ConflictState
 from rs3gw.storage.selectors import get_bucket
 
 COLUMNS = ("CONFLICT", "STATE", "STRATEGY", "WRITTEN", "BUCKET", "KEY")
 VALUE_COLUMNS = ("WRITE", "SHOWN", "WRITTEN", "NODE", "REGION", "BYTES", "ETAG")
+READINGS: node_parsers.Readings = {
+    "limit": {"type": Number(), "default": 100},
+    "state": {"choices": ["", *ConflictState.values]},
+}
 
 
 class Command(ReportCommand):
-    help = "List concurrent writes of one key, show what differs, and decide which one stays."
+    help = node_parsers.help_of("conflicts")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        commands = parser.add_subparsers(dest="command")
-        listing = commands.add_parser("list", help="list conflicts, newest first")
-        listing.add_argument("--bucket", default="", help="only conflicts in this bucket")
-        listing.add_argument("--prefix", default="", help="only keys with this prefix")
-        listing.add_argument("--state", default="", choices=["", *ConflictState.values])
-        listing.add_argument("--limit", type=Number(), default=100, help="maximum number to list")
+        steps = node_parsers.add_steps(parser, "conflicts", READINGS)
         # Without a step, the command lists.
-        parser.set_defaults(**vars(listing.parse_args([])))
-        show = commands.add_parser("show", help="show all writes of one conflict")
-        show.add_argument("conflict", help="the conflict's name, or its first characters")
-        resolve = commands.add_parser("resolve", help="decide one conflict, or many in a bucket")
-        resolve.add_argument(
-            "conflict", nargs="?", default="", help="the conflict's name; or use --bucket"
-        )
-        resolve.add_argument("--keep", default="newest", help="a write, or a rule such as largest")
-        resolve.add_argument(
-            "--others-to", default="", help="an unused key under which to keep the other version"
-        )
-        resolve.add_argument(
-            "--bucket", default="", help="all conflicts in this bucket that wait for a decision"
-        )
-        resolve.add_argument("--prefix", default="", help="only keys with this prefix")
-        resolve.add_argument("--limit", type=Number(), default=100, help="maximum number to decide")
-        dismiss = commands.add_parser("dismiss", help="close a conflict whose key has changed")
-        dismiss.add_argument("conflict", help="the conflict's name, or its first characters")
-        add_json_to_subcommands(parser, (listing, show, resolve, dismiss))
+        parser.set_defaults(**vars(steps["list"].parse_args([])))
 
     def handle(self, *args: Any, **options: Any) -> None:
-        if options["command"] in (None, "list"):
+        if options["step"] in (None, "list"):
             self._list(options)
-        elif options["command"] == "show":
-            conflict = _as_json(record := _find(options["conflict"]))
-            self.show(conflict, _conflict_lines(record, conflict["writes"]))
-        elif options["command"] == "dismiss":
-            dismissals.dismiss(record := _find(options["conflict"]), author=AUTHOR)
+        elif options["step"] == "show":
+            conflict = _as_json(record := _find(options["identity"]))
+            self.show(
+                conflict,
+                terminal_views.or_piped(
+                    "conflicts show", conflict, _conflict_lines(record, conflict["writes"])
+                ),
+            )
+        elif options["step"] == "dismiss":
+            dismissals.dismiss(record := _find(options["identity"]), author=AUTHOR)
             self.show(_as_json(_find(record.identity)), ["Closed. The key stays as it is."])
         elif bool(options["conflict"]) == bool(options["bucket"]):
             raise CommandError("Name one conflict, or a bucket with --bucket.")
@@ -76,8 +63,10 @@ class Command(ReportCommand):
             (r.identity, r.state, r.strategy, _time(r.detected_at), r.bucket.name, r.key)
             for r in newest
         )
+        listed = [{**vars(record), "bucket": record.bucket.name} for record in newest]
+        lines = terminal_views.or_piped("conflicts", listed, table(COLUMNS, rows))
         # The JSON reads the writes of each conflict, which the table does not need.
-        self.show(list(map(_as_json, newest)) if self.is_json else None, table(COLUMNS, rows))
+        self.show(list(map(_as_json, newest)) if self.is_json else None, lines)
 
     def _resolve(self, options: dict[str, Any]) -> None:
         record = _find(options["conflict"])

@@ -11,33 +11,23 @@ from replication.repair.healing.disk_reports import DiskReport
 from replication.repair.healing.lost_objects import LostObject
 from rs3gw.common import data_owner
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
-from rs3gw.common.typed_arguments import Number, add_json_to_subcommands
+from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import RATE
 from rs3gw.common.units import format_bytes
+from rs3gw.remote import node_parsers, terminal_views
 from rs3gw.storage.disks import disk_changes
 
-DISK_HELP = "its path or ID"
+READINGS: node_parsers.Readings = {
+    "limit": {"type": Number(RATE), "default": 0},
+    "after": {"type": Number(), "default": 0},
+}
 
 
 class Command(ReportCommand):
-    help = "List the disks of this node, or add, drain, replace or remove one."
+    help = node_parsers.help_of("disks")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        steps = parser.add_subparsers(dest="step")
-        add = steps.add_parser("add", help="use a mounted disk, and move objects to it")
-        add.add_argument("path")
-        drain = steps.add_parser("drain", help="move all objects to the other disks")
-        drain.add_argument("disk", help=f"{DISK_HELP}, or `data` for the data directory")
-        replace = steps.add_parser("replace", help="use the empty folder in place of a disk")
-        replace.add_argument("disk", help=DISK_HELP)
-        replace.add_argument("--path", default="", help="where the new disk is, if elsewhere")
-        for step in (add, drain, replace):
-            step.add_argument("--limit", type=Number(RATE), default=0, help="such as 50MiB/s")
-        remove = steps.add_parser("remove", help="give up a drained or failed disk")
-        remove.add_argument("disk", help=DISK_HELP)
-        lost = steps.add_parser("lost", help="list the objects that were on failed disks")
-        lost.add_argument("--after", type=Number(), default=0, help="skip to this position")
-        add_json_to_subcommands(parser, [add, drain, replace, remove, lost])
+        node_parsers.add_steps(parser, "disks", READINGS)
 
     def handle(self, *args: Any, **options: Any) -> None:
         data_owner.switch_user()
@@ -49,19 +39,21 @@ class Command(ReportCommand):
             case "add":
                 self._show_job(disk_jobs.add(options["path"], **job))
             case "drain":
-                self._show_job(disk_jobs.drain(options["disk"], **job))
+                self._show_job(disk_jobs.drain(options["id"], **job))
             case "replace":
-                self._show_job(disk_jobs.replace(options["disk"], options["path"], **job))
+                self._show_job(disk_jobs.replace(options["id"], options["path"], **job))
             case "remove":
-                disk = disk_changes.named(options["disk"])
+                disk = disk_changes.named(options["id"])
                 disk_changes.remove(disk)
                 self.show({"removed": disk.id}, [f"Removed {disk.path or disk.id}."])
             case "lost":
                 lost = list(_all_lost_objects(int(options["after"])))
-                self.show({"results": list(map(asdict, lost))}, _lost_lines(lost))
+                found = {"results": list(map(asdict, lost))}
+                self.show(found, terminal_views.or_piped("disks lost", found, _lost_lines(lost)))
             case _:
                 disks = disk_reports.local_reports()
-                self.show({"results": list(map(asdict, disks))}, _disk_lines(disks))
+                found = {"results": list(map(asdict, disks))}
+                self.show(found, terminal_views.or_piped("disks", found, _disk_lines(disks)))
 
     def _show_job(self, job: HealingJob) -> None:
         text = f"Started: {job.get_kind_display()}. `rs3gw disks` shows the progress."

@@ -9,10 +9,11 @@ from django.core.management.base import CommandError
 
 from replication.regions.failover import drills, report_exchange
 from replication.regions.failover.drills import Drill
-from rs3gw.common import clock, typed_values
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, table
+from rs3gw.common import clock, terminal, typed_values
+from rs3gw.common.management_command import AUTHOR, ReportCommand, table
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SECONDS
+from rs3gw.remote import node_parsers, shared_reports, terminal_views
 
 MEASURES = {
     "rpo_seconds": "RPO, seconds",
@@ -26,34 +27,15 @@ MEASURES = {
 
 
 class Command(ReportCommand):
-    help = (
-        "Practise a fail-over and the switch back on a test bucket. The exit status is 1 if the "
-        "drill fails."
-    )
+    help = node_parsers.help_of("drill")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("action", nargs="?", choices=["list", "show", "stop", "schedule"])
-        parser.add_argument(
-            "value",
-            nargs="?",
-            help="for show: a drill's name; for schedule: an interval such as 7d, or 0 for never",
-        )
-        parser.add_argument(
-            "--other-region",
-            default="",
-            help="required if fail-over is agreed with several regions",
-        )
-        for target in ("rpo", "rto"):
-            parser.add_argument(
-                f"--{target}-seconds",
-                type=Number(SECONDS),
-                default=0,
-                help="for schedule: a drill fails if it exceeds this target, such as 5m",
-            )
-        add_json_option(parser)
+        target = {"type": Number(SECONDS), "default": 0}
+        node_parsers.add_options(parser, "drill", {"rpo_seconds": target, "rto_seconds": target})
+        parser.add_argument("value", nargs="?", help="The argument of show or schedule.")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        action, value, other = options["action"], options["value"], options["other_region"]
+        action, value, other = options["step"], options["value"], options["other_region"]
         targets = {name: options[name] for name in ("rpo_seconds", "rto_seconds")}
         if bool(value) != (action in ("show", "schedule")):
             raise CommandError(
@@ -87,7 +69,10 @@ class Command(ReportCommand):
     def _list(self, history: list[Drill]) -> None:
         names = ("name", "other_region", "state", "rpo_seconds", "rto_seconds", "problem")
         rows = ([f"{d.started_at:%Y-%m-%d %H:%M}", *(_cell(d, n) for n in names)] for d in history)
-        self.show([asdict(drill) for drill in history], table(("started", *names), rows))
+        found = [asdict(drill) for drill in history]
+        self.show(
+            found, terminal_views.or_piped("drill list", found, table(("started", *names), rows))
+        )
 
     def _report(self, name: str, *, waits: bool = False) -> Drill:
         shown = 0
@@ -105,7 +90,10 @@ class Command(ReportCommand):
             raise CommandError("There is no such drill. See: rs3gw drill list")
         head = (f"Drill with {drill.other_region}", f"{drill.state} {drill.problem}")
         rows = ((text, _cell(drill, measure)) for measure, text in MEASURES.items())
-        self.show(asdict(drill), table(head, rows))
+        report = asdict(drill)
+        self.show(
+            report, shared_reports.drill(report) if terminal.is_terminal() else table(head, rows)
+        )
         return drill
 
 

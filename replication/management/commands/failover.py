@@ -2,7 +2,6 @@
 
 import argparse
 import sys
-from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
@@ -16,53 +15,26 @@ from replication.regions.failover.core import (
     Decision,
 )
 from rs3gw.common import clock
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, confirm, table
+from rs3gw.common.management_command import AUTHOR, ReportCommand, confirm
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SECONDS
-from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.remote import node_parsers, shared_reports
 
-HEAD = (
-    "bucket",
-    "main region",
-    "missing here",
-    "writes at risk",
-    "estimated since",
-    "missing there",
-)
+READINGS: node_parsers.Readings = {
+    "buckets": {"type": lambda text: text.split(","), "default": []},
+    "hold_seconds": {"type": Number(SECONDS), "default": HOLD_SECONDS},
+}
 
 
 class Command(ReportCommand):
-    help = (
-        "Show the main region of each bucket and what a fail-over would lose, or start a fail-over."
-    )
+    help = node_parsers.help_of("failover")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("action", nargs="?", choices=["promote", *operator_steps.STEPS])
-        parser.add_argument("region", nargs="?", help="the new main region: this node's region")
-        parser.add_argument(
-            "--other-region",
-            default="",
-            help="required if fail-over is agreed with several regions",
-        )
-        parser.add_argument(
-            "--buckets", type=lambda text: text.split(","), default=[], help="only these: a,b"
-        )
-        parser.add_argument(
-            "--force",
-            action="store_true",
-            help="switch immediately and accept that writes may be lost",
-        )
-        parser.add_argument(
-            "--hold-seconds",
-            type=Number(SECONDS),
-            default=HOLD_SECONDS,
-            help="longest time to refuse writes",
-        )
-        parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-        add_json_option(parser)
+        node_parsers.add_options(parser, "failover", READINGS)
+        parser.add_argument("region", nargs="?", help="For promote: this node's region.")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        other, action = report_exchange.require_partner(options["other_region"]), options["action"]
+        other, action = report_exchange.require_partner(options["other_region"]), options["step"]
         if action == "promote":
             self._promote(other, options)
         elif options["region"] or options["force"] or (action and options["buckets"]):
@@ -70,7 +42,9 @@ class Command(ReportCommand):
         elif action:
             operator_steps.STEPS[action](other, author=AUTHOR)
         current = takeover_plan.build_plan(other, options["buckets"], asks=not action)
-        self.show(asdict(current), [] if action == "promote" else _lines(current))
+        self.show(
+            asdict(current), [] if action == "promote" else shared_reports.failover(asdict(current))
+        )
 
     def _promote(self, other: str, options: dict[str, Any]) -> None:
         region, buckets, force = options["region"], options["buckets"], options["force"]
@@ -78,7 +52,7 @@ class Command(ReportCommand):
             raise CommandError("Name the new main region: rs3gw failover promote REGION")
         operator_steps.require_local_region(region)
         preview = takeover_plan.build_plan(other, buckets)
-        self.progress(*_lines(preview))
+        self.progress(*shared_reports.failover(asdict(preview)))
         rows = operator_steps.check_promotion(preview, buckets, force=force)
         shown = buckets if preview.mirror else [row.bucket for row in rows]
         if not options["yes"]:
@@ -103,37 +77,3 @@ class Command(ReportCommand):
                 return
             clock.sleep(0.5)
         raise CommandError("The fail-over makes no progress. Check that the workers are running.")
-
-
-def _lines(state: takeover_plan.FailoverPlan) -> Iterator[str]:
-    rows = (
-        (
-            _row_label(state, row),
-            row.main_site or "none",
-            f"{row.missing_changes:,} ({format_bytes(row.missing_bytes)})",
-            format_duration(row.seconds_at_risk) if row.seconds_at_risk else "none",
-            "-" if state.is_reachable else f"{row.estimated_changes:,}",
-            f"{row.unsent_changes:,}",
-        )
-        for row in state.units
-    )
-    yield from table(HEAD, rows)
-    for row in state.units:
-        notes = [
-            row.status if row.decision or row.is_mirrored else "",
-            row.unfit,
-            row.blocker,
-            *row.notes,
-        ]
-        if row.conflicts:
-            notes.append(f"Conflicts since the fail-over: {row.conflicts}. See rs3gw conflicts.")
-        notes += [" ".join([str(one), *map(repr, one.sample)]) for one in row.differences]
-        yield from (f"{_row_label(state, row)}: {note}" for note in notes if note)
-    yield "\n".join(filter(None, [*state.conflicts, *state.notes, state.problem, state.loss]))
-
-
-def _row_label(state: takeover_plan.FailoverPlan, row: takeover_plan.FailoverBucket) -> str:
-    if row is not state.mirror:
-        return row.bucket
-    count = len(state.buckets) - len(state.outside)
-    return f"mirror ({count:,} bucket{'' if count == 1 else 's'})"

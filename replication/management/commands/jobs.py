@@ -10,8 +10,8 @@ from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, HealingJob, Job, JobState
 from rs3gw.common import clock
 from rs3gw.common.management_command import AUTHOR, ReportCommand, table
-from rs3gw.common.typed_arguments import add_json_to_subcommands
 from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.remote import node_parsers, terminal_views
 
 COLUMNS = ("JOB", "STATE", "DONE", "LEFT", "SENT", "DIFFER", "UNSETTLED", "PROBLEM")
 STEPS = {"pause": controls.pause, "resume": controls.resume, "cancel": controls.cancel}
@@ -26,27 +26,16 @@ JSON_FIELDS = (
 
 
 class Command(ReportCommand):
-    help = (
-        "Show the jobs that copy and compare buckets between regions, and the open jobs of this "
-        "node; start, pause, resume or cancel one."
-    )
+    help = node_parsers.help_of("jobs")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        actions = parser.add_subparsers(dest="action")
+        node_parsers.add_steps(parser, "jobs", {})
         shorthand = parser.add_mutually_exclusive_group()
-        for name in ("show", *STEPS):
-            actions.add_parser(name, help=f"{name} a job").add_argument("name")
         for name in STEPS:
             shorthand.add_argument(f"--{name}", metavar="NAME", help=f"the same as `{name} NAME`")
-        start = actions.add_parser("start", help="start a job: backfill, verify or resync")
-        start.add_argument("kind")
-        start.add_argument("region")
-        start.add_argument("--bucket", default="", help="default: all buckets that have rules")
-        start.add_argument("--rule", default="", help="for a backfill: the name of the rule")
-        add_json_to_subcommands(parser, actions.choices.values())
 
     def handle(self, *args: Any, **options: Any) -> None:
-        action = options["action"]
+        action = options["step"]
         if action == "start":
             self._show_one(_start(options))
             return
@@ -62,10 +51,13 @@ class Command(ReportCommand):
             if name := options[step]:
                 change(_find(jobs, name), author=AUTHOR)
         rows = map(_cells, jobs.values())
-        self.show([as_json(job) for job in jobs.values()], table(COLUMNS, rows))
+        listed = list(map(_with_time_left, jobs.values()))
+        lines = terminal_views.or_piped("jobs", listed, table(COLUMNS, rows))
+        self.show([as_json(job) for job in jobs.values()], lines)
 
     def _show_one(self, job: Job) -> None:
-        self.show(as_json(job), table(COLUMNS, [_cells(job)]))
+        piped = table(COLUMNS, [_cells(job)])
+        self.show(as_json(job), terminal_views.or_piped("jobs show", _with_time_left(job), piped))
 
 
 def _find(jobs: dict[str, Job], name: str) -> Job:
@@ -102,6 +94,10 @@ def job_name(job: Job) -> str:
 def as_json(job: Job) -> dict[str, object]:
     values = {name: getattr(job, name) for name in JSON_FIELDS if hasattr(job, name)}
     return {"name": job_name(job), **values, "percent": job.percent}
+
+
+def _with_time_left(job: Job) -> dict[str, object]:
+    return {**as_json(job), "seconds_left": job.seconds_left}
 
 
 def _cells(job: Job) -> tuple[str, ...]:

@@ -1,7 +1,6 @@
 """`rs3gw region_test`: tests the connection to a region."""
 
 import argparse
-from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -10,6 +9,7 @@ from replication.models import ReplicationRegion
 from replication.regions.connections.connecting import overall_verdict, run_region_test
 from replication.regions.core.region_checks import Verdict
 from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option
+from rs3gw.remote import shared_reports
 
 
 class Command(ReportCommand):
@@ -30,12 +30,6 @@ class Command(ReportCommand):
         test = run_region_test(region, author=AUTHOR)
         verdict = overall_verdict(test)
         result = {"region": region.name, "verdict": verdict.value, "checks": test.checks}
-        self.show(result, format_checks(test.checks))
+        self.show(result, shared_reports.region_checks(test.checks))
         if verdict is Verdict.FAILED:
             raise SystemExit(1)
-
-
-def format_checks(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
-    for check in checks:
-        yield f"{check['verdict']:8} {check['title']}: {check['found']}"
-        yield from (f"{'':8} {text}" for text in (check["meaning"], check["advice"]) if text)

@@ -11,8 +11,8 @@ from replication.jobs.turns import Turn
 from replication.models import OPEN_STATES, HealingJob, JobKind, JobState
 from replication.repair import index_repair
 from replication.repair.healing import healing_jobs, scrub
-from rs3gw.common.management_command import ReportCommand, add_json_option
-from rs3gw.common.units import format_bytes
+from rs3gw.common.management_command import ReportCommand
+from rs3gw.remote import node_parsers, shared_reports
 
 JSON_FIELDS = [
     "id",
@@ -28,24 +28,10 @@ JSON_FIELDS = [
 
 
 class Command(ReportCommand):
-    help = (
-        "Have the worker check all objects of this node for damage. With --now, this command "
-        "checks them itself at full speed and waits until it is done."
-    )
+    help = node_parsers.help_of("scrub")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument(
-            "--now", action="store_true", help="check in this process, at full speed"
-        )
-        parser.add_argument(
-            "--give-up-entries",
-            action="store_true",
-            help=(
-                "remove damaged index entries that have no good copy on any node, so that their "
-                "objects can be written again; each entry is kept in quarantine"
-            ),
-        )
-        add_json_option(parser)
+        node_parsers.add_options(parser, "scrub", {})
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["give_up_entries"]:
@@ -61,7 +47,8 @@ class Command(ReportCommand):
         if options["now"]:
             _run_to_completion(job)
         job.refresh_from_db()
-        self.show({"id": job.pk, **model_to_dict(job, fields=JSON_FIELDS)}, [_summary(job)])
+        report = {"id": job.pk, **model_to_dict(job, fields=JSON_FIELDS)}
+        self.show(report, shared_reports.scrub(report))
 
 
 def _run_to_completion(job: HealingJob) -> None:
@@ -73,11 +60,3 @@ def _run_to_completion(job: HealingJob) -> None:
             scrub.run_scrub(turn, tranquility=0.0)
         finally:
             turn.release()
-
-
-def _summary(job: HealingJob) -> str:
-    return (
-        f"scrub {job.pk} is {job.get_state_display().lower()}: {job.done_bodies} of "
-        f"{job.total_bodies} files read ({format_bytes(job.done_bytes)}), "
-        f"{job.damaged_bodies} damaged"
-    )

@@ -5,17 +5,15 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from replication.regions.tracing.key_trace import TraceQuery, trace
-from rs3gw.common.management_command import ReportCommand, add_json_option
+from rs3gw.common.management_command import ReportCommand
+from rs3gw.remote import node_parsers
 
 
 class Command(ReportCommand):
-    help = "Show which nodes and regions have an object, and why others do not."
+    help = node_parsers.help_of("trace")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("bucket")
-        parser.add_argument("key")
-        parser.add_argument("--version-id", help="this version, not the newest")
-        add_json_option(parser)
+        node_parsers.add_options(parser, "trace", {"version_id": {"default": None}})
 
     def handle(self, *args: Any, **options: Any) -> None:
         question = TraceQuery(

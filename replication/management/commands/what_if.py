@@ -1,7 +1,6 @@
 """`rs3gw what_if`: previews a rule without saving it."""
 
 import argparse
-from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
@@ -11,12 +10,12 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
 from replication.log.errors import ControlError
 from replication.models import ReplicationRegion
-from replication.regions.rules.rule_preview import Preview, preview
+from replication.regions.rules.rule_preview import preview
 from rs3gw.common.json_text import read_json
 from rs3gw.common.management_command import ReportCommand, add_json_option
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import RATE, parse_nested_numbers
-from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.remote import shared_reports
 
 
 class Command(ReportCommand):
@@ -50,17 +49,4 @@ class Command(ReportCommand):
             raise CommandError(error.message) from None
         except ValueError as error:
             raise CommandError(f"--filter is not a filter: {error}") from None
-        self.show(asdict(result), _lines(result))
-
-
-def _lines(result: Preview) -> Iterator[str]:
-    part = "" if result.is_complete else " among those checked before the time limit"
-    yield (
-        f"{result.objects} objects ({format_bytes(result.size_bytes)}) match{part}, "
-        f"{result.left_out} do not; {format_bytes(result.wire_bytes)} would cross the link."
-    )
-    if result.seconds_left is not None:
-        yield f"That takes about {format_duration(result.seconds_left)}."
-    for sample in [*result.matched, *result.unmatched]:
-        yield f"  {sample.key}: {sample.reason}"
-    yield from result.warnings
+        self.show(asdict(result), shared_reports.rule_preview(asdict(result)))

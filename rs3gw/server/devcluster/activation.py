@@ -52,8 +52,12 @@ def has_aws(directory: Path) -> bool:
 def _write_programs(programs: Path) -> None:
     """Provide `rs3gw`, which a checkout does not install, and `aws` if it is installed with us."""
     rs3gw, aws = programs / "rs3gw", programs / "aws"
+    # Not `manage.py`, whose help is Django's.
+    checkout = (
+        "" if installation.IS_INSTALLED else f"PYTHONPATH={shlex.quote(str(installation.HOME))} "
+    )
     write_durably(
-        rs3gw, f'#!/bin/sh\nexec {shlex.join(installation.management_command_line())} "$@"\n'
+        rs3gw, f'#!/bin/sh\n{checkout}exec {shlex.quote(sys.executable)} -P -m rs3gw "$@"\n'
     )
     rs3gw.chmod(0o700)
     aws.unlink(missing_ok=True)

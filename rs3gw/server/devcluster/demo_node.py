@@ -14,7 +14,7 @@ from rs3gw.common.environment import env_file
 from rs3gw.common.environment.offline_commands import is_offline
 from rs3gw.common.environment.systemd_node import SETTINGS as SYSTEMD_SETTINGS
 from rs3gw.common.installation import HOME, IS_INSTALLED
-from rs3gw.remote.operations import URL, is_remote_command
+from rs3gw.remote.routing import URL, uses_api
 
 DIRECTORY = "rs3gw-demo"
 DIRECTORY_OF_MAKE = ".demo"
@@ -42,7 +42,7 @@ def use_node_settings(args: Sequence[str]) -> None:
     if not Path(settings).exists():
         sys.exit("rs3gw: this shell uses a demo that was moved or deleted. Start the demo again.")
     # Only now: with RS3GW_URL, `jobs` and others would use REST instead of the node's own command.
-    if is_remote_command(args, os.environ):
+    if uses_api(args, os.environ):
         env_file.load(settings)
 
 

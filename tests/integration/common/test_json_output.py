@@ -10,7 +10,7 @@ from django.core.management import call_command, get_commands, load_command_clas
 OURS = {name for name, app in get_commands().items() if app in ("cluster", "replication")}
 OURS |= {name for name, app in get_commands().items() if app.startswith("rs3gw.")}
 # They stay, or wait and say how far they are; their end is their status.
-SILENT = {"serve", "worker", "reader", "demo", "join", "leave"}
+SILENT = {"serve", "worker", "reader", "demo", "join"}
 # Steps of commands whose other actions have reports.
 STEPS = {
     *(f"cluster_ca {step}" for step in ("init", "issue", "retire", "rotate")),
@@ -20,7 +20,7 @@ STEPS = {
 # Django's own command, with Django's options.
 DJANGOS = {"migrate"}
 # What they print is for programs anyway.
-PROGRAMS_ONLY = {"audit export", "systemd"}
+PROGRAMS_ONLY = {"systemd"}
 # What can be asked of a node that is alone and empty.
 ASKED = [
     "audit list",

@@ -1,6 +1,5 @@
 """The commands that exist on a node and with `--url` are spelled alike, and do the same."""
 
-import argparse
 import json
 import shlex
 from urllib.parse import urlencode
@@ -9,15 +8,13 @@ import click
 import pytest
 from click.testing import CliRunner
 from django.core.management import call_command, get_commands, load_command_class
-from django.core.management.base import BaseCommand
 
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
 from replication.regions.failover import drills, report_exchange
 from rs3gw.alerts import selectors
 from rs3gw.common import clock
 from rs3gw.remote.client import Client
-from rs3gw.remote.commands import management_commands, remote
-from rs3gw.remote.operations import ALSO_LOCAL, COMMANDS, OPTIONS
+from rs3gw.remote.commands import remote
 from rs3gw.s3.models import S3Policy
 
 ELSEWHERE = ["--url", "http://127.0.0.1:9", "--token", "secret"]
@@ -25,34 +22,6 @@ ELSEWHERE = ["--url", "http://127.0.0.1:9", "--token", "secret"]
 
 def local_parser(name):
     return load_command_class(get_commands()[name], name).create_parser("rs3gw", name)
-
-
-def local_options(parser):
-    """Return the steps and options of a management command."""
-    words = set()
-    for action in parser._actions:
-        words |= set(action.option_strings or action.choices or ())
-        if isinstance(action, argparse._SubParsersAction):
-            words = words.union(*map(local_options, action.choices.values()))
-    return words
-
-
-def remote_options(command):
-    steps = getattr(command, "commands", {})
-    options = {word for param in command.params for word in param.opts if word.startswith("-")}
-    return options.union(steps, *map(remote_options, steps.values()))
-
-
-def test_also_local_lists_commands_that_exist_both_locally_and_remotely():
-    assert COMMANDS & set(management_commands()) == ALSO_LOCAL
-
-
-@pytest.mark.parametrize("name", sorted(ALSO_LOCAL))
-def test_local_and_remote_commands_have_same_subcommands_and_options(name):
-    local = local_options(local_parser(name)) - local_options(BaseCommand().create_parser("", ""))
-    elsewhere = remote_options(remote.commands[name]) - (OPTIONS - {"--json"})
-    # `jobs --pause NAME` is `jobs pause NAME` in both places.
-    assert {word.lstrip("-") for word in local} == {word.lstrip("-") for word in elsewhere}
 
 
 @pytest.fixture

@@ -1,11 +1,13 @@
 """Commands on a machine that has no node, no secret key, or no name for its user."""
 
+import json
 import os
 import subprocess
 import sys
 
 import pytest
 
+from rs3gw.remote import help_page
 from tests.servers import python_path, write_empty_database
 
 pytestmark = pytest.mark.long
@@ -16,13 +18,22 @@ from rs3gw.__main__ import main
 pwd.getpwuid = lambda uid: {}[uid]
 main()
 """
+# Libraries choose their code when they are imported, and must still choose that of this machine.
+ON_WINDOWS = """
+import click, os, pwd, ssl, subprocess, sys, urllib.request
+sys.platform = "win32"
+sys.modules.update(dict.fromkeys(["django", "fcntl", "grp", "pwd", "resource", "termios"]))
+del os.O_DIRECTORY, os.geteuid, os.sched_getaffinity
+from rs3gw.__main__ import main
+sys.exit(main())
+"""
 USER_NAMES = ("LOGNAME", "USER", "LNAME", "USERNAME", "SUDO_USER", "HOME")
 
 
-def run(folder, *words, **settings):
+def run(folder, *words, program=AS_NAMELESS_USER, **settings):
     env = {n: v for n, v in os.environ.items() if n not in USER_NAMES and n[:6] != "RS3GW_"}
     env |= {"PYTHONPATH": python_path(), "RS3GW_DATA_DIR": str(folder / "data"), **settings}
-    command = [sys.executable, "-c", AS_NAMELESS_USER, *words]
+    command = [sys.executable, "-c", program, *words]
     return subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, timeout=250)
 
 
@@ -46,6 +57,31 @@ def test_command_runs_and_is_audited_for_uid_without_username(node):
     entries = node("audit", "list", "--json")
     assert f"uid {os.getuid()}" in entries
     assert "create_user" in entries
+
+
+def test_api_command_on_a_stopped_node_needs_no_login(node):
+    assert json.loads(node("--json", "buckets", "create", "photos"))["name"] == "photos"
+
+
+@pytest.mark.parametrize("line", ["", "help", "--help"])
+def test_help_page_needs_neither_linux_nor_django_nor_valid_settings(tmp_path, line):
+    done = run(tmp_path, *line.split(), program=ON_WINDOWS, RS3GW_ENV_FILE="missing")
+    assert (done.returncode, done.stdout) == (0, help_page.render() + "\n"), done.stderr
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("command", ["serve", "sync"])
+def test_node_command_on_another_system_points_to_the_container(tmp_path, command):
+    done = run(tmp_path, command, program=ON_WINDOWS)
+    assert done.returncode == 1
+    assert done.stderr.startswith("rs3gw: A node needs Linux, so run it in the container")
+
+
+def test_api_command_without_a_node_creates_none(tmp_path):
+    done = run(tmp_path, "sync", RS3GW_SECRET_KEY="k" * 40)
+    assert done.returncode == 2
+    assert "--url" in done.stderr
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_backup_secrets_can_be_read_without_node_secrets(node, tmp_path):

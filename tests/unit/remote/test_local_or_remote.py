@@ -1,7 +1,6 @@
 import pytest
 
-import rs3gw.remote.commands as app
-from rs3gw.remote.operations import ALSO_LOCAL, COMMANDS, is_remote_command
+from rs3gw.remote import routing
 
 NODE = {"RS3GW_URL": "https://node:9000"}
 
@@ -18,21 +17,21 @@ NODE = {"RS3GW_URL": "https://node:9000"}
         ("--json status", NODE, True),
         ("serve", NODE, False),
         ("migrate", {}, False),
-        ("", {}, False),
-        ("", NODE, False),
-        ("--help", {}, False),
-        ("--help", NODE, True),
+        ("alerts --json mute Rule", {}, False),
+        ("alerts --test channels", {}, False),
+        ("alerts channels", {}, True),
+        ("backup create file", NODE, False),
+        ("backup -v 0 create file", {}, False),
+        ("backup status", {}, True),
+        ("trace photos -- --url", {}, False),
+        ("leave", {**NODE, "RS3GW_DATA_DIR": "data"}, False),
+        ("leave --url https://node:9000", {"RS3GW_DATA_DIR": "data"}, True),
+        ("leave", NODE, True),
+        ("cluster_status", NODE, False),
     ],
 )
-def test_command_runs_remotely_only_if_url_is_given_or_it_has_no_local_form(
-    line, environment, expected
+def test_command_uses_the_api_unless_a_management_command_handles_it(
+    line, environment, expected, monkeypatch, tmp_path
 ):
-    assert is_remote_command(line.split(), environment) is expected
-
-
-def test_declared_remote_command_names_match_registered_commands():
-    assert set(app.remote.commands) == COMMANDS
-
-
-def test_also_local_lists_remote_commands_that_are_management_commands():
-    assert COMMANDS & set(app.management_commands()) == ALSO_LOCAL
+    monkeypatch.setattr(routing, "HOME", tmp_path)
+    assert routing.uses_api(line.split(), environment) is expected

@@ -10,22 +10,15 @@ from django.core.management.base import CommandError
 
 from rs3gw.backup import confirming
 from rs3gw.common import node_confirmation
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, confirm
+from rs3gw.common.management_command import AUTHOR, ReportCommand, confirm
+from rs3gw.remote import node_parsers, shared_reports
 
 
 class Command(ReportCommand):
-    help = (
-        "Confirm that this restored or copied node replaces the original. It then deletes, "
-        "replicates and notifies again. The node may be running or stopped."
-    )
+    help = node_parsers.help_of("confirm")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        parser.add_argument("--dry-run", action="store_true", help="only show what would start")
-        parser.add_argument("--yes", action="store_true", help="do not ask")
-        parser.add_argument(
-            "--force", action="store_true", help="confirm although the original still answers"
-        )
-        add_json_option(parser)
+        node_parsers.add_options(parser, "confirm", {})
 
     def handle(self, *args: Any, **options: Any) -> None:
         before = confirming.status()
@@ -42,13 +35,4 @@ class Command(ReportCommand):
 
 
 def _status_lines(status: confirming.Status) -> Iterator[str]:
-    if status.is_confirmed:
-        yield f"{status.node_id} is confirmed."
-        return
-    yield f"{status.node_id} is unconfirmed. {status.reason} {node_confirmation.EFFECT}"
-    if status.obstacle:
-        yield status.obstacle
-    if status.original_runs_at:
-        yield f"The original still runs at {status.original_runs_at}."
-    yield "After the confirmation:"
-    yield from (f"- {sentence}" for sentence in status.summary)
+    return shared_reports.confirmation(asdict(status), effect=node_confirmation.EFFECT)

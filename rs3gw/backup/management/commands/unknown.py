@@ -28,6 +28,7 @@ class Command(ReportCommand):
         unused_bodies.search_unknown_files()
         if options["paths"]:
             paths = list(unknown_report.paths())
+            self.keep_long_lines()
             self.show(paths, paths)
             return
         found = unknown_report.report()

@@ -9,39 +9,25 @@ from django.core.management.base import CommandError
 
 from rs3gw.common import identity
 from rs3gw.common.environment import env
-from rs3gw.common.management_command import ReportCommand, add_json_option, confirm
+from rs3gw.common.management_command import ReportCommand, confirm
 from rs3gw.common.text_files import UnreadableFile, read_text
 from rs3gw.config import services
 from rs3gw.config.api import PlanSerializer
 from rs3gw.config.core import plan_text
 from rs3gw.config.core.plan import Plan
 from rs3gw.config.yaml_text import write_yaml
+from rs3gw.remote import node_parsers
 
 AUTHOR = "rs3gw config"
 CHANGES_STATUS = 2
 
 
 class Command(ReportCommand):
-    help = (
-        "Export users, keys, buckets, regions, rules and bandwidth limits to a file, show what a "
-        "file would change, or apply it."
-    )
+    help = node_parsers.help_of("config")
     _are_options_valid = False
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        actions = parser.add_subparsers(dest="action", required=True)
-        export = actions.add_parser("export", help="write the configuration, without secrets")
-        export.add_argument("--output", "-o", help="file to write; default: standard output")
-        plan = actions.add_parser("plan", help="show the changes; status 2 if there are any")
-        apply = actions.add_parser("apply", help="apply the file")
-        for action in (plan, apply):
-            action.add_argument("file", help="YAML or JSON; - for the standard input")
-            action.add_argument(
-                "--prune", action="store_true", help="delete objects that the file's sections omit"
-            )
-        apply.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-        for action in (export, plan, apply):
-            add_json_option(action)
+        node_parsers.add_steps(parser, "config", {})
 
     def run_from_argv(self, argv: list[str]) -> None:
         """Exit with status 1 on wrong options, because 2 means that there are changes."""
@@ -55,11 +41,11 @@ class Command(ReportCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         self._are_options_valid = True
         identity.load()
-        if options["action"] == "export":
+        if options["step"] == "export":
             self._export(options["output"])
             return
         plan = services.plan_file(_read_input(options["file"]), is_pruning=options["prune"])
-        if options["action"] == "apply":
+        if options["step"] == "apply":
             self._apply(plan, options)
             return
         self._show_plan(plan)
@@ -69,6 +55,7 @@ class Command(ReportCommand):
     def _export(self, output: str | None) -> None:
         document = services.export()
         if not output:
+            self.keep_long_lines()
             self.show(document, [write_yaml(document)])
             return
         try:

@@ -6,9 +6,9 @@ from django.conf import settings
 from django.core.management.base import CommandParser
 from django.core.management.commands.check import Command as DjangosCheck
 
-from replication.management.commands.region_test import format_checks
 from replication.regions.core.region_checks import Verdict, worst_verdict
 from rs3gw.common.management_command import ReportCommand, add_json_option
+from rs3gw.remote.shared_reports import region_checks
 from rs3gw.server import upgrade
 from rs3gw.server.tls import Certificate
 
@@ -33,7 +33,7 @@ class Command(ReportCommand, DjangosCheck):
         checks = [check.to_json() for check in upgrade.checks()]
         is_safe = worst_verdict(check["verdict"] for check in checks) is not Verdict.FAILED
         advice = "can be upgraded now" if is_safe else "should not be upgraded now"
-        lines = [*format_checks(checks), f"\nThis node {advice}. Nothing was changed."]
+        lines = [*region_checks(checks), f"\nThis node {advice}. Nothing was changed."]
         self.show({"is_safe": is_safe, "checks": checks}, lines)
         if not is_safe:
             raise SystemExit(1)

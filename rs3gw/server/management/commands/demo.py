@@ -4,12 +4,13 @@ from pathlib import Path
 from typing import Any
 
 from django.core.management import call_command
-from django.core.management.base import BaseCommand, CommandParser
+from django.core.management.base import CommandParser
 
+from rs3gw.common.management_command import NodeCommand
 from rs3gw.server.devcluster.demo_node import DIRECTORY
 
 
-class Command(BaseCommand):
+class Command(NodeCommand):
     help = (
         "Start a demo on this machine: a region of three nodes and another one of one node, with "
         "sample buckets that are replicated between them."

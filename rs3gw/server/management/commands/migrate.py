@@ -10,6 +10,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from rs3gw.common import clock
+from rs3gw.common.management_command import NodeCommand
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.models import S3User
 from rs3gw.server import database_checks
@@ -18,7 +19,7 @@ from rs3gw.server import database_checks
 _OTHER_OPTIONS = ("app_label", "fake", "plan", "check_unapplied", "prune")
 
 
-class Command(migrate.Command):
+class Command(NodeCommand, migrate.Command):
     def execute(self, *args: Any, **options: Any) -> Any:
         # Before Django's system checks, which use the database too.
         database_checks.check()

@@ -8,11 +8,10 @@ from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.connections.pairing import EXPIRES_SECONDS
 from replication.regions.mirrors import mirror_steps, progress, setting_checks
 from replication.regions.mirrors.api import MirrorSerializer
-from rs3gw.common.management_command import AUTHOR, ReportCommand, add_json_option, read_secret
+from rs3gw.common.management_command import AUTHOR, ReportCommand, read_secret
 from rs3gw.common.typed_arguments import Number
 from rs3gw.common.typed_fields import SECONDS
-from rs3gw.remote import printing
-from rs3gw.remote.operations import OPERATIONS
+from rs3gw.remote import node_parsers, printing, terminal_views
 
 TERMS = ("include", "exclude", "writes")
 
@@ -21,32 +20,19 @@ def _split_patterns(text: str) -> list[str]:
     return [pattern.strip() for pattern in text.split(",") if pattern.strip()]
 
 
-OPTIONS: dict[str, dict[str, Any]] = {
-    "include": {"type": _split_patterns, "help": "only these buckets, such as 'prod-*,app'"},
-    "exclude": {"type": _split_patterns, "help": "leave these buckets out"},
-    "writes": {"choices": [WRITES_MAIN, WRITES_BOTH], "help": "which regions take writes"},
-    "offer_id": {"default": "", "help": "accept only this offer"},
-    "expires_seconds": {
-        "type": Number(SECONDS),
-        "default": EXPIRES_SECONDS,
-        "help": "lifetime of the token",
-    },
+READINGS: node_parsers.Readings = {
+    "include": {"type": _split_patterns, "default": None},
+    "exclude": {"type": _split_patterns, "default": None},
+    "writes": {"choices": [WRITES_MAIN, WRITES_BOTH], "default": None},
+    "expires_seconds": {"type": Number(SECONDS), "default": EXPIRES_SECONDS},
 }
 
 
 class Command(ReportCommand):
-    help = "Let another region keep a copy of all buckets and accounts, or show such mirrors."
+    help = node_parsers.help_of("mirror")
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
-        add_json_option(parser)
-        steps = parser.add_subparsers(dest="step")
-        for operation in (one for one in OPERATIONS if one.command.startswith("mirror ")):
-            step = steps.add_parser(operation.command.split()[1], help=operation.help)
-            for name in (*operation.in_path(), *operation.needs.split()):
-                step.add_argument(name)
-            for name in operation.options():
-                step.add_argument(f"--{name.replace('_', '-')}", **OPTIONS[name])
-            step.add_argument("--json", action="store_true", default=argparse.SUPPRESS)
+        node_parsers.add_steps(parser, "mirror", READINGS)
 
     def handle(self, *args: Any, **options: Any) -> None:
         step, region = options["step"], options.get("region", "")
@@ -61,7 +47,11 @@ class Command(ReportCommand):
                 author=AUTHOR,
                 expires_seconds=options["expires_seconds"],
             )
-            self.show(asdict(invitation), printing.mirror_invitation(asdict(invitation)))
+            made = asdict(invitation)
+            self.show(
+                made,
+                terminal_views.or_piped("mirror invite", made, printing.mirror_invitation(made)),
+            )
         elif step in ("decline", "end"):
             action = mirror_steps.decline if step == "decline" else mirror_steps.end
             problem = action(region, author=AUTHOR)

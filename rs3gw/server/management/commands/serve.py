@@ -9,12 +9,13 @@ from typing import Any
 
 from django.conf import settings
 from django.core.management import call_command
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 from django.db import connection, connections
 
 from cluster import certificates
 from rs3gw.common import data_location
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import (
     code_snapshot,
     first_buckets,
@@ -31,7 +32,7 @@ from rs3gw.server.tls import Certificate
 STOP_SECONDS_MAX = 40.0
 
 
-class Command(BaseCommand):
+class Command(NodeCommand):
     help = "Run the web processes of this node."
     requires_system_checks: list[str] = []
 

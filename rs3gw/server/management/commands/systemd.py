@@ -2,14 +2,15 @@
 
 from typing import Any
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.core.management.base import CommandError, CommandParser
 
 from rs3gw.common.environment.systemd_node import SETTINGS, UNITS
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import systemd
 
 
-class Command(BaseCommand):
+class Command(NodeCommand):
     help = "Print the systemd services of a node of this installation, or install them."
     requires_system_checks: list[str] = []
 
@@ -24,6 +25,7 @@ class Command(BaseCommand):
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
+        self.keep_long_lines()
         if not options["install"]:
             for name in UNITS:
                 self.stdout.write(f"# {systemd.UNIT_DIR / name}\n{systemd.unit(name)}")

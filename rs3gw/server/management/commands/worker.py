@@ -9,7 +9,7 @@ from typing import Any
 from celery import Celery
 from celery.worker import WorkController
 from django.conf import settings
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import CommandError
 from kombu.asynchronous import set_event_loop
 
 from rs3gw.celery import NodeApp, app, make_app
@@ -18,6 +18,7 @@ from rs3gw.common.background_tasks import message_threads, status_socket
 from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.management_command import NodeCommand
 from rs3gw.common.stopping import StopSignals
 from rs3gw.server import background, free_memory
 from rs3gw.server.beat import Beat
@@ -31,7 +32,7 @@ _starting = threading.Lock()
 TRANSFER_QUEUES = (Queue.REPLICATE.value, Queue.MAINTAIN.value)
 
 
-class Command(BaseCommand):
+class Command(NodeCommand):
     help = "Run the worker process of this node."
     requires_system_checks: list[str] = []
 

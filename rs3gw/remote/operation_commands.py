@@ -1,0 +1,139 @@
+"""Turns an operation into a command, which sends its request and prints the response."""
+
+import base64
+import sys
+from collections.abc import Callable, Mapping
+from typing import Any, BinaryIO, cast
+from urllib.parse import quote
+
+import click
+
+from rs3gw.common import typed_fields
+from rs3gw.common.text_files import BOM
+from rs3gw.remote import (
+    invocation,
+    option_help,
+    printing,
+    terminal_views,
+)
+from rs3gw.remote.client import Api, RemoteError
+from rs3gw.remote.command_aliases import NO_VALUE, Switch
+from rs3gw.remote.declaring import YES, flag
+from rs3gw.remote.operations import Operation
+from rs3gw.remote.routing import OPTIONS
+
+# With `--check`, these commands exit with status 1 unless all is well.
+CHECKS: Mapping[str, Callable[[Any], bool]] = {
+    "sync": lambda response: all(link["is_in_sync"] for link in response["links"]),
+    "regions test": lambda test: test["verdict"] != "failed",
+}
+_CHECK = flag("--check", "Exit with status 1 unless all is well.")
+
+
+def params_of(operation: Operation) -> list[click.Parameter]:
+    def described(kind: type[click.Option], name: str, **more: Any) -> click.Option:
+        return kind([_flag(name)], help=option_help.of(operation.command, name), **more)
+
+    return [
+        *map(_argument, [*operation.in_path(), *operation.needs.split()]),
+        *(click.Argument([field], required=False) for field in operation.optional.split()),
+        *(
+            described(
+                click.Option, name, type=_parse_count if field == "limit" else None, metavar="VALUE"
+            )
+            for name, field in operation.options().items()
+        ),
+        *(described(Switch, name, metavar="[yes|no]") for name in operation.switches.split()),
+        *([YES] if "force" in operation.switches else []),
+        *([_CHECK] if operation.command in CHECKS else []),
+        *(described(click.Option, name, type=click.File("rb")) for name in operation.files.split()),
+    ]
+
+
+def run(operation: Operation, /, **params: Any) -> None:
+    ctx = click.get_current_context()
+    if ctx.invoked_subcommand:
+        return
+    given = {name.rstrip("_"): value for name, value in params.items()}
+    is_confirmed, is_checked = given.pop("yes", False), given.pop("check", False)
+    # Only a bare `--force` prompts, as on a node. Scripts say `--force true` and never did.
+    if given.get("force") == NO_VALUE and not is_confirmed and sys.stdin.isatty():
+        invocation.ask("Writes may be lost. Force it?")
+    # Files are read first: on a node, root then becomes the node's user.
+    response = _send(operation, _request_fields(operation, given))
+    invocation.show(response, _piped_view(operation), terminal_views.of(operation))
+    if is_checked and not CHECKS[operation.command](response):
+        ctx.exit(1)
+
+
+def _send(operation: Operation, fields: dict[str, Any]) -> Any:
+    api, path = invocation.api(seconds=operation.seconds), operation.path
+    if path.startswith("/api/disks/{id}") and "/" in fields["id"]:
+        fields["id"] = _disk_at(api, fields["id"])
+    for name in operation.in_path():
+        path = path.replace(f"{{{name}}}", quote(fields.pop(name), safe=""))
+    if operation.columns:
+        return invocation.all_pages(path, fields, seconds=operation.seconds)
+    if operation.method == "GET":
+        return api.send("GET", path, query=fields)
+    return api.send(operation.method, path, body=fields)
+
+
+def _disk_at(api: Api, path: str) -> str:
+    disks = api.send("GET", "/api/disks/")["results"]
+    found = [str(disk["id"]) for disk in disks if disk["path"] == path.rstrip("/")]
+    if len(found) != 1:
+        raise RemoteError(f"{path} is not the path of one disk. Give its ID from `rs3gw disks`.")
+    return found[0]
+
+
+def _piped_view(operation: Operation) -> invocation.Lines:
+    if columns := operation.columns.split():
+        return lambda response: printing.table(printing.rows_in(response, operation.rows), columns)
+    return printing.BY_COMMAND.get(operation.command, printing.field_lines)
+
+
+def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a request. The node reads text such as `7d` or `yes` in them."""
+    names = operation.options()
+    fields = {names.get(name, name): value for name, value in given.items() if value is not None}
+    for name in fields.keys() & operation.switches.split():
+        fields[name] = True if fields[name] == NO_VALUE else fields[name]
+    for name in fields.keys() & operation.files.split():
+        file = fields.pop(name)
+        if name.endswith("_file"):
+            fields[name.removesuffix("_file")] = invocation.read_file(file).strip()
+        else:
+            fields[name] = base64.b64encode(file.read()).decode()
+    if "token" in operation.needs.split() and fields["token"] == "-":  # noqa: S105
+        fields["token"] = invocation.read_file(sys.stdin.buffer).strip()
+    if "policy" in fields:
+        fields["policy"] = _read_policy(fields["policy"])
+    return {**fields, **operation.fixed}
+
+
+def _read_policy(given: str) -> str:
+    """Return a policy that is given as JSON, as the name of a file, or as `-` for stdin."""
+    text = given.removeprefix(BOM)
+    name = text.removeprefix("file://")
+    if not text.strip() or "{" in text:
+        return text
+    try:
+        with click.open_file(name, "rb") as file:
+            return invocation.read_file(cast("BinaryIO", file))
+    except OSError as error:
+        raise RemoteError(f"Give the policy as JSON or as a file: {error}") from None
+
+
+def _parse_count(text: str) -> int:
+    return max(1, typed_fields.COUNT.whole_number(text))
+
+
+def _flag(field: str) -> str:
+    return "--" + field.replace("_", "-")
+
+
+def _argument(field: str) -> click.Argument:
+    # An argument and an option of the same name, such as --token, would share their value.
+    name = f"{field}_" if _flag(field) in OPTIONS else field
+    return click.Argument([name], metavar=field.upper())

@@ -1,0 +1,1 @@
+"""Commands that are more than one request: they ask, wait, or read and write files."""

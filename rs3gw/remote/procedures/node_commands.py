@@ -1,0 +1,149 @@
+"""Commands that admit, confirm and remove nodes, and read their audit log."""
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+from urllib.parse import quote
+
+import click
+
+from rs3gw.common import typed_fields
+from rs3gw.remote import invocation, shared_reports
+from rs3gw.remote.client import RemoteError
+from rs3gw.remote.declaring import YES, flag, option, procedure
+from rs3gw.remote.for_people import cell
+
+
+@procedure(
+    "join-token create",
+    option("--expires", "1m to 30d; default 24h.", default="24h"),
+    flag("--approved", "Let the node join without approval."),
+)
+def create_join_token(expires: str, *, approved: bool) -> None:
+    """Create a token for one new node."""
+    wanted = {"expires_seconds": expires, "is_preapproved": approved}
+    made = invocation.api().send("POST", "/api/cluster/join-tokens", body=wanted)
+    lines = [
+        f"The token works once, until {cell('at', made['expires_at'])}. On an empty machine, run:",
+        f"rs3gw setup {made['token']} --systemd",
+        "Or, on a node that has its settings:",
+        made["command"],
+    ]
+    if not approved:
+        lines.append(f"Then approve the node here: rs3gw join-token approve {made['token_id']}")
+    invocation.show(made, lambda _: lines)
+
+
+@procedure(
+    "leave",
+    flag("--no-wait", "Do not wait until the node has left."),
+    flag("--cancel", "Cancel a leave."),
+)
+def leave(*, no_wait: bool, cancel: bool) -> None:
+    """Remove the node from its region. A node that you only stop stays a member."""
+    invocation.refuse_both("no_wait", "cancel")
+    api = invocation.api()
+    node_id = api.send("GET", "/api/cluster/status")["node_id"]
+    path = f"/api/cluster/nodes/{quote(node_id, safe='')}/leave"
+    run = api.send("DELETE" if cancel else "POST", path, body={})
+    if cancel:
+        outcome = "stays in its region"
+    elif no_wait:
+        outcome = "is leaving. `rs3gw nodes` shows when it has left"
+    else:
+        run, outcome = invocation.wait(path, lambda now: bool(now["finished_at"])), "has left"
+        if run["state"] != "done":
+            raise RemoteError(f"{node_id} has not left: {run['error']}")
+    invocation.show(run, lambda _: [f"{node_id} {outcome}."])
+
+
+@procedure(
+    "confirm",
+    flag("--dry-run", "Only show what would start."),
+    flag("--force", "Confirm although the original still answers."),
+    YES,
+)
+def confirm(*, dry_run: bool, force: bool, yes: bool) -> None:
+    """Confirm that a restored or copied node replaces the original.
+
+    It then deletes, replicates and notifies again.
+    """
+    api = invocation.api()
+    status = api.send("GET", "/api/confirmation")
+    if not status["is_confirmed"] and not dry_run:
+        if not invocation.is_json():
+            invocation.show(status, _confirmation_lines)
+        if not yes:
+            invocation.ask("Does this node replace the original for good?")
+        status = api.send("POST", "/api/confirmation", body={"force": force})
+    invocation.show(status, _confirmation_lines)
+
+
+def _confirmation_lines(status: Mapping[str, Any]) -> Iterator[str]:
+    return shared_reports.confirmation(status, effect="")
+
+
+@procedure(
+    "outage",
+    click.Option(["--node"], multiple=True, help="Assume that this node is down."),
+    click.Option(["--region"], multiple=True, help="Assume that this region is unreachable."),
+    option(
+        "--minutes",
+        "How long the regions are unreachable.",
+        default="60",
+        metavar="NUMBER",
+        type=typed_fields.MINUTES.number,
+    ),
+)
+def outage(node: tuple[str, ...], region: tuple[str, ...], minutes: float) -> None:
+    """Show what would fail without some nodes or remote regions. Nothing is changed."""
+    question = {"nodes": node, "regions": region, "lasts_seconds": minutes * 60}
+    invocation.show(
+        invocation.api().send("POST", "/api/outage", body=question), shared_reports.outage
+    )
+
+
+@procedure(
+    "audit list",
+    option(
+        "--limit",
+        "Maximum number to list.",
+        default="50",
+        metavar="NUMBER",
+        type=typed_fields.COUNT.whole_number,
+    ),
+)
+def list_audit_entries(limit: int) -> None:
+    """List the newest entries of the audit log."""
+    entries = invocation.all_pages("/api/audit/", {"limit": limit})
+    invocation.show(entries, shared_reports.audit_entries)
+
+
+@procedure("audit check")
+def check_audit_log() -> None:
+    """Check the log; the exit status is 1 if entries were changed or are missing."""
+    finding = invocation.api().send("GET", "/api/audit/check/")
+    if finding["broken_at"] is None or invocation.is_json():
+        invocation.show(finding, lambda _: [f"All {finding['entries']} entries are unchanged."])
+    if finding["broken_at"] is not None:
+        raise RemoteError(shared_reports.broken_audit_log(finding["broken_at"]))
+
+
+@procedure("audit export")
+def export_audit_log() -> None:
+    """Print all entries, oldest first, one JSON object per line."""
+    # An entry that is written meanwhile shifts the pages, and repeats another.
+    entries = {entry["number"]: entry for entry in invocation.all_pages("/api/audit/", {})}
+    for number in sorted(entries):
+        click.echo(json.dumps(entries[number]))
+
+
+COMMANDS = (
+    create_join_token,
+    leave,
+    confirm,
+    outage,
+    list_audit_entries,
+    check_audit_log,
+    export_audit_log,
+)

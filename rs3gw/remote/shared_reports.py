@@ -1,0 +1,201 @@
+"""Reports that a node's management commands and the REST API's responses both fill."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from rs3gw.common import terminal
+from rs3gw.common.units import format_bytes, format_duration
+from rs3gw.remote.for_people import cell, details
+
+Report = Mapping[str, Any]
+_FAILOVER_HEAD = (
+    *("bucket", "main region", "missing here"),
+    *("writes at risk", "estimated since", "missing there"),
+)
+
+
+def failover(plan: Report) -> Iterator[str]:
+    """Yield the main region of the mirror and of each other bucket, and what a switch loses."""
+    units = {row["bucket"]: row for row in plan["buckets"] if not row.get("is_mirrored")}
+    if plan.get("mirror"):
+        count = len(plan["buckets"]) - len(units)
+        units = {f"mirror ({count:,} bucket{'' if count == 1 else 's'})": plan["mirror"], **units}
+    rows = (
+        (
+            name,
+            row["main_site"] or "none",
+            f"{row['missing_changes']:,} ({format_bytes(row['missing_bytes'])})",
+            format_duration(row["seconds_at_risk"]) if row["seconds_at_risk"] else "none",
+            "-" if plan["is_reachable"] else f"{row['estimated_changes']:,}",
+            f"{row['unsent_changes']:,}",
+        )
+        for name, row in units.items()
+    )
+    yield from terminal.table_for_reader(_FAILOVER_HEAD, rows)
+    for name, row in units.items():
+        yield from (f"{name}: {note}" for note in _failover_notes(row) if note)
+    ending = [*plan.get("conflicts", ()), *plan["notes"], plan["problem"], plan["loss"]]
+    yield from list(filter(None, ending)) or [""]
+
+
+def _failover_notes(row: Report) -> Iterator[str]:
+    if row["decision"] or row.get("is_mirrored"):
+        yield row["status"]
+    yield from (row["unfit"], row["blocker"], *row["notes"])
+    if row["conflicts"]:
+        yield f"Conflicts since the fail-over: {row['conflicts']}. See rs3gw conflicts."
+    for one in row["differences"]:
+        summary = (
+            f"Comparison of the writes of {one['written_in']}, {cell('at', one['started_at'])} "
+            f"({one['state']}): {one['left']:,} different, {one['found'] - one['left']:,} repaired."
+        )
+        yield " ".join([summary, *map(repr, one["sample"])])
+
+
+def drill(report: Report) -> Iterator[str]:
+    fields = (
+        *("drill_with=other_region", "state", "problem", "RPO=rpo_seconds"),
+        *("missing_at_the_fail-over=missing_objects", "RTO=rto_seconds"),
+        *("no_writes_on_the_way_back=return_seconds", "written_objects"),
+        *("lost_in_the_end=lost_objects", "keys_different"),
+    )
+    return details(report, fields)
+
+
+def region_checks(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:
+    for check in checks:
+        yield f"{check['verdict']:8} {check['title']}: {check['found']}"
+        yield from (f"{'':8} {text}" for text in (check["meaning"], check["advice"]) if text)
+
+
+def outage(result: Report) -> Iterator[str]:
+    outages = [result["region"]] if result["region"]["nodes"] else result["weakest"]
+    yield from map(_node_outage, outages)
+    yield from map(_region_outage, result["regions"])
+
+
+def _node_outage(effects: Report) -> str:
+    parts = []
+    if not effects["has_majority"]:
+        parts.append("there is no majority.")
+    if effects["refusing"]:
+        parts.append(f"{', '.join(effects['refusing'])} refuse writes.")
+    if effects["degrading"]:
+        parts.append(f"{', '.join(effects['degrading'])} refuse writes for a while.")
+    if unreadable := effects["unreadable"]["bodies"]:
+        parts.append(f"{unreadable} objects cannot be read.")
+    if single := effects["single"]["bodies"]:
+        size = format_bytes(effects["single"]["size_bytes"])
+        parts.append(f"{single} objects ({size}) have one copy left.")
+    parts += [f"{n} changes are on {node} only." for node, n in effects["only_there"].items()]
+    text = " ".join(parts) or "nothing stops, nothing is missing."
+    return f"Without {', '.join(effects['nodes'])}: {text}"
+
+
+def _region_outage(region: Report) -> str:
+    span, size = format_duration(region["missing_seconds"]), format_bytes(region["missing_bytes"])
+    catch_up = region["catch_up_seconds"]
+    after = (
+        "how long it takes to catch up is not known"
+        if catch_up is None
+        else f"it catches up in {format_duration(catch_up)}"
+    )
+    return f"{region['destination']} would miss {span}, {size} of writes; {after}."
+
+
+def placement(preview: Report) -> Iterator[str]:
+    for node_id, load in preview["before"].items():
+        after = preview["after"].get(node_id)
+        yield f"{node_id}: {_load(load)}; afterwards {_load(after) if after else 'gone'}"
+    for move in preview["moves"]:
+        yield f"{move['giver']} to {move['taker']}: {_load(move['load'])}"
+    total_bytes = sum(move["load"]["size_bytes"] for move in preview["moves"])
+    yield f"{format_bytes(total_bytes)} to move in total."
+    yield from preview["violations"]
+
+
+def _load(load: Report) -> str:
+    return f"{load['bodies']} bodies, {format_bytes(load['size_bytes'])}"
+
+
+def rule_preview(result: Report) -> Iterator[str]:
+    part = "" if result["is_complete"] else " among those checked before the time limit"
+    yield (
+        f"{result['objects']} objects ({format_bytes(result['size_bytes'])}) match{part}, "
+        f"{result['left_out']} do not; {format_bytes(result['wire_bytes'])} would cross the link."
+    )
+    if result["seconds_left"] is not None:
+        yield f"That takes about {format_duration(result['seconds_left'])}."
+    for sample in [*result["matched"], *result["unmatched"]]:
+        yield f"  {sample['key']}: {sample['reason']}"
+    yield from result["warnings"]
+
+
+def scrub(job: Report) -> Iterator[str]:
+    yield (
+        f"scrub {job['id']} is {job['state']}: {job['done_bodies']} of {job['total_bodies']} files "
+        f"read ({format_bytes(job['done_bytes'])}), {job['damaged_bodies']} damaged"
+    )
+
+
+def audit_entries(entries: Iterable[Report]) -> Iterator[str]:
+    rows = (
+        (
+            str(e["number"]),
+            e["at"][:19].replace("T", " "),
+            e["who"] or "-",
+            e["outcome"],
+            e["action"],
+        )
+        for e in entries
+    )
+    return terminal.table_for_reader(("NUMBER", "WHEN", "WHO", "OUTCOME", "ACTION"), rows)
+
+
+def broken_audit_log(number: int) -> str:
+    return (
+        f"Entry {number} was changed, removed or added outside of this node. Compare the log with "
+        "an export or a backup."
+    )
+
+
+def region_comparison(job: Report) -> Iterator[str]:
+    causes = f" ({_causes(job)})" if job["causes"] else ""
+    yield (
+        f"{job['state']}: {job['done_objects']} versions compared, {job['differing']} keys "
+        f"differ{causes}, {job['repaired']} repaired"
+    )
+    yield from (f"{one['bucket']}/{one['key']}: {one['cause']}" for one in job["sample"])
+    if job["last_error"]:
+        yield job["last_error"]
+
+
+def peer_comparisons(runs: Sequence[Report]) -> Iterator[str]:
+    head = ("PEER", "OUTCOME", "BUCKETS", "DIFFER", "IN FLIGHT", "REPAIRED", "CAUSES")
+    yield from terminal.table_for_reader(head, map(_comparison_cells, runs))
+    for run in runs:
+        for one in run["sample"]:
+            yield f"{run['peer']}: {one['bucket']}/{one['key']}: {one['cause']}"
+
+
+def _comparison_cells(run: Report) -> list[str]:
+    fields = ("peer", "outcome", "buckets", "keys_differing", "keys_in_flight", "keys_repaired")
+    causes = filter(None, ["" if run["is_control_equal"] else "registers", _causes(run)])
+    return [*(str(run[field]) for field in fields), ", ".join(causes) or "-"]
+
+
+def _causes(job: Report) -> str:
+    return ", ".join(f"{cause} {count}" for cause, count in sorted(job["causes"].items()))
+
+
+def confirmation(status: Report, *, effect: str) -> Iterator[str]:
+    if status["is_confirmed"]:
+        yield f"{status['node_id']} is confirmed."
+        return
+    yield f"{status['node_id']} is unconfirmed. {status['reason']} {effect}".rstrip()
+    if status["obstacle"]:
+        yield status["obstacle"]
+    if status["original_runs_at"]:
+        yield f"The original still runs at {status['original_runs_at']}."
+    yield "After the confirmation:"
+    yield from (f"- {sentence}" for sentence in status["summary"])

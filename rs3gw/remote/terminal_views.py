@@ -1,0 +1,259 @@
+"""What each command shows at a terminal, where all fields or the columns of a pipe would not do."""
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+from rs3gw.common import terminal
+from rs3gw.common.build_info import format_release
+from rs3gw.remote import printing, shared_reports
+from rs3gw.remote.for_people import cell, details, table
+from rs3gw.remote.operations import Operation
+from rs3gw.remote.printing import format_cell, rows_in
+
+View = Callable[[Any], Iterable[str]]
+Response = Mapping[str, Any]
+
+
+def of(operation: Operation) -> View:
+    if view := VIEWS.get(operation.command) or printing.BY_COMMAND.get(operation.command):
+        return view
+    return _list(operation.columns, rows=operation.rows) if operation.columns else details
+
+
+def _list(fields: str, none: str = "There are none.", *, rows: str = "results") -> View:
+    def view(response: Any) -> Iterable[str]:
+        found = rows_in(response, rows)
+        return table(found, fields.split()) if found else [none]
+
+    return view
+
+
+def _one(fields: str, *advice: str) -> View:
+    return lambda response: [*details(response, fields.split()), *advice]
+
+
+def _steps(group: str, steps: str, view: View) -> dict[str, View]:
+    return {f"{group} {step}": view for step in steps.split()}
+
+
+def _status(status: Response) -> Iterator[str]:
+    health, promise = status["health"], status["durability"]
+    release = format_release(status["version"], status["commit"])
+    can = "can" if status["quorum_available"] else "cannot"
+    lines = [
+        f"{status['node_id']} in the region {status['region']} is {status['state']}. "
+        f"It runs rs3gw {release}.",
+        f"{health['healthy_nodes']} of {health['total_nodes']} nodes are healthy, "
+        f"{health['failed_nodes']} failed; quorum writes {can} be confirmed.",
+        f"Writes are {status['mode']}: {_survives(promise)}.",
+        *(
+            f"Writes to {cell('', other['buckets'])} are {other['mode']}: {_survives(other)}."
+            for other in promise.get("other_modes", ())
+        ),
+        promise["advice"],
+    ]
+    yield from (cell("", line) for line in lines if line)
+
+
+def _survives(promise: Response) -> str:
+    count = promise["nodes_without_data_loss"]
+    if not count:
+        return "a write that was just confirmed can be lost with its node"
+    return f"a confirmed write survives the loss of {count} node{'' if count == 1 else 's'}"
+
+
+def _nodes(response: Response) -> Iterator[str]:
+    fields = ("node_id", "state", "liveness", "address", "version", "free=disk_free_bytes")
+    yield from table(response["nodes"], fields)
+    for node in response["nodes"]:
+        name = format_cell(node["node_id"])
+        if node["liveness"] != "alive":
+            yield f"{name} was last seen at {cell('at', node['last_seen'])}."
+        if reason := node.get("waits_because"):
+            yield f"{name} is not a member yet. {format_cell(reason)}"
+
+
+def _sync(response: Response) -> Iterator[str]:
+    for link in response["links"]:
+        yield format_cell(f"{link['destination']}: {'' if link['is_in_sync'] else 'not '}in sync")
+        yield from (f"  {format_cell(text)}" for text in (*link["reasons"], *link.get("notes", ())))
+    if not response["links"]:
+        yield "This node sends to no other node or region."
+
+
+def _alerts(response: Response) -> Iterator[str]:
+    for one in response["firing"]:
+        yield format_cell(f"{one['severity']}: {one['text']}, since {cell('at', one['since'])}")
+    yield from ([""] if response["firing"] else ["No alert fires.", ""])
+    rows = [{**rule, "now": _measured(rule["unit"], rule["value"])} for rule in response["rules"]]
+    yield from table(rows, ("rule=name", "severity", "state", "now", "muted_until"))
+
+
+def _measured(unit: str, value: float) -> str:
+    return cell(unit, bool(value) if unit == "state" else value)
+
+
+def _muted(rule: Response) -> Iterator[str]:
+    state = f"muted until {cell('at', rule['muted_until'])}" if rule["muted_until"] else "not muted"
+    yield format_cell(f"{rule['name']} is {state}.")
+
+
+def _mirror_invitation(invitation: Response) -> Iterator[str]:
+    yield from printing.mirror_invitation(invitation)
+    yield "Or, on an empty machine:"
+    yield format_cell(f"rs3gw setup {invitation['token']} --region NAME --systemd")
+
+
+def _drill(drill: Response) -> Iterator[str]:
+    yield from map(format_cell, drill["steps"])
+    yield from shared_reports.drill(drill)
+    if drill["state"] == "running":
+        yield format_cell(f"Follow it with: rs3gw drill show {drill['name']}")
+
+
+def _policy(policy: Response) -> Iterator[str]:
+    document = policy["policy"]
+    parsed = json.loads(document) if isinstance(document, str) else document
+    yield from json.dumps(parsed, indent=2).splitlines()
+    yield from (f"Warning: {format_cell(text)}" for text in policy.get("warnings", ()))
+
+
+def _conflict(conflict: Response) -> Iterator[str]:
+    yield from details(conflict, ("bucket", "key", "state", "reason", "error", "settled_by"))
+    fields = ("write", "is_shown", "is_delete", "written_at", "region", "size_bytes", "etag")
+    yield from table(conflict["writes"], fields)
+
+
+def _sessions(response: Response) -> Iterator[str]:
+    yield from table(
+        response["sessions"], ("access_key_id", "user", "name", "expires_at", "is_ended")
+    )
+    if response["has_more"]:
+        yield "There are more. Narrow the list with --find."
+    if silent := response["unreachable_nodes"]:
+        yield f"Sessions of these nodes are missing, as they do not answer: {cell('', silent)}"
+
+
+def _unreturned(page: Response) -> Iterator[str]:
+    fields = ("key", "version_count", "deletes=delete_marker_count", "size_bytes", "written_at")
+    yield from table(page["keys"], fields)
+    if page["next_start"]:
+        yield f"There are more. Continue with --start {format_cell(page['next_start'])}"
+
+
+def _lost(page: Response) -> Iterator[str]:
+    fields = "bucket key version_id size_bytes other_copy=has_other_copy other_region"
+    yield from _list(fields, "No object lacks a copy because of a failed disk.")(page)
+    if page.get("next_after"):
+        yield f"There may be more. Continue with --after {format_cell(page['next_after'])}"
+
+
+def _unknown_files(found: Response) -> Iterator[str]:
+    if found["files"]:
+        yield from table(found["stores"], ("store", "files", "size_bytes", "oldest", "newest"))
+        yield "The index does not know these files. They may be the only copies of lost objects."
+        yield format_cell(f"To delete them for good: rs3gw unknown-files delete {found['files']}")
+    else:
+        yield "The node keeps no files that its index does not know."
+    if found["unsearched"]:
+        yield f"Not searched yet: {cell('', found['unsearched'])}."
+
+
+def _minio(report: Response) -> Iterator[str]:
+    yield from table(report["items"], ("name", "kind", "result", "notes"))
+    yield (
+        "Nothing was changed." if report["is_dry_run"] else "Follow the copies with: rs3gw imports"
+    )
+
+
+_JOB = _one(
+    "name state region bucket phase percent seconds_left sent_objects sent_bytes differing "
+    "repaired unsettled=left started_at finished_at last_error advice sample"
+)
+_CONFLICTS = _list("conflict=identity state detected_at bucket key", "There are no conflicts.")
+# fmt: off
+VIEWS: Mapping[str, View] = {
+    "status": _status,
+    "nodes": _nodes,
+    "sync": _sync,
+    "alerts": _alerts,
+    **_steps("alerts", "mute unmute", _muted),
+    "alerts test": lambda _: ["Done."],
+    "disks": _list(
+        "id path use state free_bytes size=total_bytes at_risk=objects_at_risk job_percent "
+        "problem job_problem",
+        "All objects are in the data directory. `rs3gw disks add PATH` adds a disk.",
+    ),
+    **_steps("disks", "add drain replace", lambda _: ["Started. `rs3gw disks` shows progress."]),
+    "disks lost": _lost,
+    "unknown-files": _unknown_files,
+    "unknown-files delete": lambda _: ["The node deletes the files in the background."],
+    "buckets": _list(
+        "name owner versioning usage.object_count usage.size_bytes copy=copy.description",
+        "There are no buckets. `rs3gw buckets create NAME` makes one.",
+    ),
+    **_steps("buckets", "show create", _one(
+        "name owner region versioning created_at usage.object_count usage.version_count "
+        "usage.size_bytes quota_bytes quota_objects copy=copy.description"
+    )),
+    "buckets unreturned-writes": _unreturned,
+    "buckets restore": _JOB,
+    "rules": _list(
+        "name bucket region to_bucket=destination_bucket is_enabled is_paused waiting",
+        "There are no rules.",
+    ),
+    **_steps("rules", "show create pause resume", _one(
+        "name bucket region destination_bucket is_enabled is_paused waiting refusal priority "
+        "delete_markers version_deletes read_through storage_class bandwidth_bytes_per_second "
+        "filter schedule transforms"
+    )),
+    "held-changes": _list("id region state description", "No change waits for approval."),
+    "held-deletes": _list(
+        "name state held kept_bytes kept_until undone problem", "No deletes are held."
+    ),
+    **_steps("held-deletes", "undo usual release", _one(
+        "name bucket region state decision held kept_bytes kept_until undone problem"
+    )),
+    **_steps("regions", "show pause resume", _one(
+        "name label kind endpoints is_enabled last_test=last_test.verdict last_test.tested_at "
+        "pause addresses"
+    )),
+    "regions test": lambda test: map(format_cell, shared_reports.region_checks(test["checks"])),
+    "regions invite": lambda made: [
+        "Run this in the other region. It works once.", f"rs3gw regions pair {made['token']}"
+    ],
+    "mirror invite": _mirror_invitation,
+    "failover": shared_reports.failover,
+    **_steps("failover", "promote cancel compare hand-over release", shared_reports.failover),
+    "drill": _drill,
+    **_steps("drill", "show stop", _drill),
+    "drill list": _list(
+        "name with=other_region started_at state rpo_seconds rto_seconds problem",
+        "There was no drill yet. `rs3gw drill` starts one.",
+        rows="drills",
+    ),
+    "jobs": _list(
+        "job=name state percent seconds_left sent_bytes differing last_error", "There are no jobs."
+    ),
+    **_steps("jobs", "show start pause resume cancel", _JOB),
+    **_steps("imports", "show start finish pause resume cancel", _JOB),
+    **_steps("imports", "plan-minio start-minio", _minio),
+    "work": _list("title state done total unit seconds_left problem", "Nothing is under way."),
+    "tasks": _list("name state every=interval_seconds took=last_duration_seconds last_error"),
+    "failures": _list("destination count since title fix", "Nothing has failed.", rows="failures"),
+    "conflicts": _CONFLICTS,
+    "conflicts list": _CONFLICTS,
+    **_steps("conflicts", "show dismiss", _conflict),
+    "keys create": _one(
+        "owner name access_key_id secret_key policy_warnings", "The secret key is shown only now."
+    ),
+    **_steps("policies", "show put", _policy),
+    "sessions": _sessions,
+}
+# fmt: on
+
+
+def or_piped(command: str, response: Any, piped: Iterable[str]) -> Iterable[str]:
+    """Return the lines for a management command: at a terminal, the same as with `--url`."""
+    return VIEWS[command](response) if terminal.is_terminal() else piped

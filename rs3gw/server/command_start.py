@@ -1,0 +1,139 @@
+"""Starts a command on a Linux machine: finds the node's settings and user, and loads Django."""
+
+import gc
+import logging
+import os
+import signal
+import sys
+from functools import partial
+from importlib.util import find_spec
+from typing import TYPE_CHECKING
+
+from rs3gw.common import terminal
+from rs3gw.common.environment import folder_node, offline_commands, systemd_node
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.remote import catalog, help_page, routing
+from rs3gw.server.devcluster import demo_node
+
+if TYPE_CHECKING:
+    from rs3gw.remote.client import Api
+
+NOT_RUNNING = "rs3gw: This node is not running. What it knows of other nodes may be out of date.\n"
+
+
+def run_on_machine(args: list[str]) -> None:
+    """Run a command that `--url` does not send elsewhere."""
+    if args[:1] == ["setup"]:
+        from rs3gw.setup import command
+
+        sys.exit(command.main(args[1:]))
+    args = routing.management_words(args)
+    if not offline_commands.is_offline(args):
+        folder_node.use_node_settings(args[0])
+    is_demo_shell = demo_node.is_active()
+    demo_node.use_node_settings(args)
+    if routing.uses_api(args, os.environ):
+        from rs3gw.remote import commands
+
+        commands.run(args, partial(_open_local_api, is_demo_shell=is_demo_shell))
+    else:
+        _prepare_django(args, is_demo_shell=is_demo_shell)
+        _run_management_command(args)
+
+
+def _prepare_django(args: list[str], *, is_demo_shell: bool) -> None:
+    # The settings depend on the command.
+    sys.argv[1:] = args
+    if os.getpid() == 1:
+        # In a container the kernel drops signals that this process does not handle, and it takes
+        # seconds until the command handles them. So exit as the kernel would elsewhere.
+        signal.signal(signal.SIGTERM, lambda *_: os._exit(128 + signal.SIGTERM))
+    # A trial `backup restore` in the demo's shell must not reach this machine's real node.
+    if not is_demo_shell:
+        systemd_node.use_node_settings(args[0] if args else "help")
+    offline_commands.drop_settings(args)
+    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
+    # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
+    gc.disable()
+    # REST framework imports this if it can, and psycopg with it: 9 MiB for fields that we lack.
+    sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
+
+
+def _open_local_api(command: str, *, is_demo_shell: bool) -> "Api":
+    import click
+    import django
+
+    _prepare_django(command.split(), is_demo_shell=is_demo_shell)
+    if not routing.is_on_node(os.environ):
+        raise click.UsageError(_no_node_here())
+    from rs3gw.common import data_location, data_owner, identity
+
+    try:
+        django.setup()
+        data_owner.switch_user()
+        identity.load()
+    except Rs3gwError as error:
+        raise click.UsageError(f"{error.message}\nTo manage a remote node, use --url.") from None
+    from rs3gw.server.local_api import LocalApi
+
+    logging.disable(logging.INFO)
+    # A command may be the first to run on a copied data directory.
+    data_location.detect_copy()
+    if not data_location.may_be_in_use():
+        sys.stderr.write(NOT_RUNNING)
+    return LocalApi(command)
+
+
+def _no_node_here() -> str:
+    if os.access(systemd_node.SETTINGS.parent, os.F_OK):
+        advice = "For this machine's service, use sudo and set no RS3GW_ variable."
+    else:
+        advice = "Run this in the folder of a node; `rs3gw setup` makes one."
+    return (
+        f"No node was found here. {advice}\n"
+        f"To manage a remote node, use --url https://node:9000, or set {routing.URL}."
+    )
+
+
+def _run_management_command(args: list[str]) -> None:
+    from django.core.management import execute_from_command_line
+
+    from rs3gw.audit.command_recording import audit_command, system_user
+
+    # Django's `changepassword` asks for this name too.
+    os.environ.setdefault("LOGNAME", system_user())
+    has_node = routing.is_on_node(os.environ)
+    try:
+        _refuse_unknown_command(args)
+        with audit_command(args):
+            execute_from_command_line(["rs3gw" if _is_module() else sys.argv[0], *args])
+    except Rs3gwError as error:
+        message = error.message
+        if args[0] in catalog.NODE_HANDLERS:
+            message = (
+                f"{message}\nTo manage a remote node, use --url." if has_node else _no_node_here()
+            )
+        sys.exit(terminal.wrap_error(f"rs3gw: {message}"))
+    if args in ([], ["help"], ["--help"]):
+        sys.stdout.write("\nFor a remote node: rs3gw --url https://node:9000 --help\n")
+
+
+def _is_module() -> bool:
+    return sys.argv[0].endswith("__main__.py")
+
+
+def _refuse_unknown_command(args: list[str]) -> None:
+    """Exit if a command is misspelled, which matters more than a setting that it would need."""
+    name = args[0] if args else "help"
+    if name in ("help", *routing.HELP, *routing.COMMANDS, *catalog.FORMER_NAMES):
+        return
+    from django.core.management import find_commands
+
+    from rs3gw.django_settings import INSTALLED_APPS
+
+    for app in filter(str.islower, ("django.core", *INSTALLED_APPS)):
+        spec = find_spec(app)
+        folders = (spec and spec.submodule_search_locations) or ()
+        if any(name in find_commands(f"{folder}/management") for folder in folders):
+            return
+    sys.exit(terminal.wrap_error(help_page.no_such_command(name)))

@@ -1,0 +1,57 @@
+"""Lists the commands, and runs them in this process as `rs3gw` does."""
+
+import io
+import os
+import shlex
+from contextlib import redirect_stderr, redirect_stdout
+from unittest import mock
+
+from django.core.management import get_commands, load_command_class
+
+from rs3gw.remote import commands, routing
+from rs3gw.server.local_api import LocalApi
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+def management_commands():
+    ours = ("rs3gw", "cluster", "replication")
+    return sorted(name for name, app in get_commands().items() if app.startswith(ours))
+
+
+def listed_commands(group=commands.remote, prefix=""):
+    """Yield the full name of each command and step that the help lists, and the command."""
+    for word, command in getattr(group, "commands", {}).items():
+        if not command.hidden:
+            yield prefix + word, command
+            yield from listed_commands(command, f"{prefix}{word} ")
+
+
+def run(line, *, api=None, screen=Terminal):
+    """Return the status and the output of a line; with `api`, as if `--url` led there."""
+    words, output, status = routing.management_words(shlex.split(line)), screen(), 0
+    wide = mock.patch.dict(os.environ, COLUMNS="200", DJANGO_COLORS="nocolor")
+    with wide, redirect_stdout(output), redirect_stderr(output):
+        try:
+            if (
+                api
+                or routing.needs_no_node(words, {}, has_own_help=True)
+                or routing.uses_api(words, {})
+            ):
+                commands.run(words, api or LocalApi)
+            else:
+                command = load_command_class(get_commands()[words[0]], words[0])
+                command.requires_system_checks = []
+                with mock.patch("django.db.connections.close_all"):
+                    command.run_from_argv(["rs3gw", *words])
+        except SystemExit as end:
+            status = end.code
+    return status, output.getvalue()
+
+
+def too_wide(text):
+    """Return the lines of more than 100 columns, except commands to copy."""
+    return [line for line in text.splitlines() if len(line) > 100 and line[:6] != "rs3gw "]

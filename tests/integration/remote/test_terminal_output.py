@@ -1,0 +1,102 @@
+"""Every command is on the help page under one name, and fits a terminal."""
+
+import re
+from types import SimpleNamespace
+
+import pytest
+from drf_spectacular.generators import SchemaGenerator
+
+from rs3gw.common import terminal
+from rs3gw.remote import catalog, routing
+from rs3gw.remote.operations import OPERATIONS
+from tests.command_lines import listed_commands, management_commands, run, too_wide
+from tests.integration.remote.test_remote_operations import described
+
+COMMANDS = dict(listed_commands())
+# They run before Django.
+WITHOUT_DJANGO = {"setup", "server", "version"}
+LONG_TEXT = "a text that goes on and on " * 6 + "\x1b[2J"
+VALUES = {"integer": 123_456_789, "number": 1234.56789, "boolean": True, "object": {}}
+
+
+def test_help_page_lists_every_command_and_no_other():
+    status, page = run("--help")
+    assert (status, too_wide(page)) == (0, [])
+    listed = re.findall(r"^  ([a-z][\w-]*) ", page, re.MULTILINE)
+    assert sorted(listed) == sorted(name for name in COMMANDS if " " not in name)
+
+
+def test_every_management_command_has_a_listed_name():
+    reached = {routing.management_words(name.split())[0] for name in catalog.ON_MACHINE}
+    reached |= {*catalog.NODE_HANDLERS, *catalog.FORMER_NAMES}
+    # `reader` is internal, and `confirmation` never was a management command.
+    assert reached ^ set(management_commands()) <= {"reader", "confirmation", *WITHOUT_DJANGO}
+    assert set(catalog.FORMER_NAMES.values()) <= COMMANDS.keys()
+
+
+def test_help_of_every_command_fits_and_omits_djangos_options():
+    for name in COMMANDS.keys() - WITHOUT_DJANGO:
+        status, text = run(f"{name} --help")
+        assert (status, too_wide(text)) == (0, []), name
+        assert "--pythonpath" not in text, name
+
+
+def test_command_that_needs_the_machine_says_so_with_url():
+    for name in catalog.ON_MACHINE:
+        status, text = run(f"--url http://127.0.0.1:9 {name} file --replace")
+        assert status == 2
+        assert f"`rs3gw {name}` works only on the node's own machine" in text
+
+
+def example(schema, part, name=""):
+    """Return a value with every field of a schema, and with long texts."""
+    if "$ref" in part:
+        return example(schema, schema["components"]["schemas"][part["$ref"].rpartition("/")[2]])
+    if choices := part.get("allOf") or part.get("oneOf"):
+        return example(schema, choices[0], name)
+    if name in ("next", "policy"):
+        return {"next": None, "policy": "{}"}[name]
+    if "properties" in part:
+        return {name: example(schema, one, name) for name, one in part["properties"].items()}
+    if "items" in part:
+        return [example(schema, part["items"])] * 2
+    if part.get("format") == "date-time":
+        return "2026-01-02T03:04:05.678901Z"
+    return part["enum"][0] if "enum" in part else VALUES.get(part.get("type"), LONG_TEXT)
+
+
+@pytest.fixture(scope="module")
+def schema():
+    return SchemaGenerator().get_schema(request=None, public=True)
+
+
+@pytest.mark.parametrize("operation", OPERATIONS, ids=lambda operation: operation.command)
+def test_full_response_is_printed_for_people_within_100_columns(schema, operation):
+    _, answer = min(described(schema, operation)["responses"].items())
+    content = answer.get("content", {}).get("application/json")
+    response = content and example(schema, content["schema"])
+    node = SimpleNamespace(send=lambda *_, **__: response)
+    arguments = " {}" * len([*operation.in_path(), *operation.needs.split()])
+
+    status, text = run(operation.command + arguments, api=lambda _: node)
+
+    assert (status, too_wide(text)) == (0, [])
+    assert text.strip()
+    assert not re.search(r'\x1b|_bytes|_seconds|T03:04|1234\.56789|\{"', text)
+
+
+@pytest.mark.parametrize(
+    "copied", ["rs3gw setup " + "x" * 200 + " --systemd", "rs3gw-pair-" + "x" * 200]
+)
+def test_commands_and_tokens_are_never_broken(copied):
+    assert terminal.wrap(f"Take this: {copied}") == f"Take this:\n{copied}"
+
+
+def test_column_that_does_not_fit_goes_below_its_row():
+    rows = [("a", "x " * 60, "", "ok"), ("b", "", "", "bad")]
+    assert list(terminal.table(("NAME", "PROBLEM", "EMPTY", "STATE"), rows)) == [
+        "NAME  STATE",
+        "a     ok",
+        "    Problem:" + " x" * 60,
+        "b     bad",
+    ]

@@ -1,0 +1,91 @@
+"""Commands on the nodes of a mirror need no login, and print what they print with `--url`."""
+
+import io
+import json
+
+import pytest
+
+from rs3gw.audit.models import AuditEntry
+from rs3gw.remote.operations import OPERATIONS
+from rs3gw.server.local_api import LocalApi
+from tests import command_lines
+from tests.integration.replication.regions.mirrors.mirrored_regions import (
+    EU,
+    US,
+    exchange_reports,
+    mirror,
+    work,
+)
+
+pytestmark = pytest.mark.long
+
+
+def run(region, line, status=0, **how):
+    with region.entered():
+        found, text = command_lines.run(line, **how)
+    assert (found, command_lines.too_wide(text)) == (status, []), (line, text)
+    return text
+
+
+@pytest.fixture
+def mirrored(regions):
+    us, eu = regions
+    us.put("photos")
+    us.put("photos/cat", "meow")
+    mirror(us, eu)
+    exchange_reports((us, EU), (eu, US))
+    return us, eu
+
+
+def test_every_listing_works_on_a_node(mirrored, settings):
+    settings.ALLOWED_HOSTS = ["s3.example.com"]
+    for one in OPERATIONS:
+        if one.method == "GET" and not (one.in_path() or one.needs or one.command == "tokens"):
+            assert run(mirrored[1], one.command).strip()
+    assert "rs3gw login" in run(mirrored[1], "tokens", status=1)
+
+
+def test_management_commands_print_what_the_api_gives(mirrored):
+    for line in (
+        *("alerts unmute Rs3gwDiskFull", "audit list", "audit check", "confirm", "conflicts"),
+        *("disks", "disks lost", "drill list", "jobs", "mirror", "outage", "scrub"),
+        "rebalance --dry-run",
+    ):
+        assert run(mirrored[0], line) == run(mirrored[0], line, api=LocalApi)
+    assert f"mirror (1 bucket)  {US}" in run(mirrored[1], "failover", api=LocalApi)
+    assert "1 objects (4 B) match" in run(mirrored[0], f"rules preview photos {EU}")
+
+
+def test_standby_undoes_a_delete_and_audits_it(mirrored):
+    us, eu = mirrored
+    us.delete("photos/cat")
+    work(us, eu)
+    [held] = json.loads(run(eu, "held-deletes --json"))
+
+    run(eu, f"held-deletes undo {held['name']}")
+    work(eu, us)
+
+    assert us.get("photos/cat") == "meow"
+    with eu.entered():
+        assert AuditEntry.objects.get(via="command").action == "held-deletes undo"
+
+
+def test_regions_pair_through_a_pipe(new_region):
+    us, eu = new_region(US), new_region(EU)
+    with us.entered():
+        _, token = command_lines.run("regions invite", screen=io.StringIO)
+    assert f"Paired with {US}" in run(eu, f"regions pair {token}")
+
+
+def test_new_user_gets_a_key(new_region):
+    us = new_region(US)
+    made = json.loads(run(us, "users create --id shop --account alice --json"))
+    assert made["access_key"] in run(us, "keys")
+    assert "exists" in run(us, "users create --id shop", status=1)
+
+
+@pytest.mark.parametrize("option", ["--url=", "--token=of-a-viewer"])
+def test_line_for_another_node_never_acts_on_this_one(new_region, option):
+    us = new_region(US)
+    assert "Specify the node" in run(us, f"buckets create photos {option}", status=2)
+    assert us.get("photos") == 404
