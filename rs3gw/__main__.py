@@ -20,14 +20,17 @@ def main() -> None:
     # `manage.py` keeps Django's help, which lists Django's commands too.
     has_own_help = Path(sys.argv[0]).name != "manage.py" or not _is_linux()
     args = routing.in_usual_order(sys.argv[1:], moves_help=has_own_help)
+    is_completing = routing.COMPLETION_VARIABLE in os.environ
     if args in (["version"], ["--version"]):
         from rs3gw.version import VERSION
 
         print(format_release(VERSION, commit()))  # noqa: T201
+    elif has_own_help and set(args) <= routing.HELP and not is_completing:
+        print(help_page.render())  # noqa: T201
     elif routing.needs_no_node(args, os.environ, has_own_help=has_own_help):
         from rs3gw.remote import commands
 
-        commands.run(args or ["--help"], None)
+        commands.run(args, None)
     elif _is_linux():
         from rs3gw.server import command_start
 

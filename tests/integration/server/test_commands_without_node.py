@@ -20,7 +20,7 @@ main()
 """
 # Libraries choose their code when they are imported, and must still choose that of this machine.
 ON_WINDOWS = """
-import click, os, pwd, ssl, subprocess, sys, urllib.request
+import click, os, pwd, ssl, subprocess, sys, urllib.request, zoneinfo
 sys.platform = "win32"
 sys.modules.update(dict.fromkeys(["django", "fcntl", "grp", "pwd", "resource", "termios"]))
 del os.O_DIRECTORY, os.geteuid, os.sched_getaffinity
