@@ -18,6 +18,7 @@ NEEDED = {
     "_endpoint": "boto3 has no option for the class of its connections",
     "_manager": "boto3 has no option for the class of its connections",
     "_get_ssl_context": "boto3 has no option that adds authorities to those it trusts",
+    "_get_socket": "smtplib cannot otherwise connect to one address and check another name",
     "_iterable_class": "Django does not tell otherwise what a queryset yields",
     "_new_conn": "urllib3 has no other step between connecting and the TLS handshake",
     "_resource_closers": "Django's `close` of a response sends a signal too, for each request",

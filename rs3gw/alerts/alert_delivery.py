@@ -8,7 +8,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.alerts import channel_list, mail, webhook
+from rs3gw.alerts import alert_causes, channel_list, mail, webhook
 from rs3gw.alerts.core import alert_message
 from rs3gw.alerts.core.alert_message import RETRY_PERIOD_SECONDS
 from rs3gw.alerts.core.alert_rules import Rule
@@ -44,7 +44,10 @@ def enqueue(rule: Rule, step: Transition, listeners: Sequence[Channel], now: flo
     """Store a message for each channel; one that is stored already is not repeated."""
     old = AlertMessage.objects.filter(created_at__lt=now - SHOWN_SECONDS)
     old.exclude(state=MessageState.WAITING).delete()
-    document = alert_message.build_message(rule, step, _origin_fields(now))
+    failure = alert_causes.UNKNOWN
+    if step.state.fires:
+        failure = alert_causes.failure_of(rule.measure, step.state.about)
+    document = alert_message.build_message(rule, step, _origin_fields(now), *failure)
     for channel in listeners:
         AlertMessage.objects.get_or_create(
             message_id=alert_message.message_id(channel.name, step),
@@ -140,6 +143,7 @@ def _mail_text(document: Mapping[str, Any]) -> str:
     lines = [f"{document['text']}.", ""]
     if alert is not None:
         lines += [f"{alert['title']} ({alert['severity']}), since {alert['since']}."]
+        lines += [alert["detail"]] if alert.get("detail") else []
         lines += [f"It ended at {alert['ended_at']}."] if alert["ended_at"] else []
     lines += [f"Reported by {document['node']} in {document['region']}."]
     return "\n".join([*lines, document["page"], ""])

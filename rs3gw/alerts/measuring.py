@@ -7,19 +7,15 @@ from django.db.models import Q
 
 from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import ContactState
-from rs3gw.alerts import mail
+from rs3gw.alerts import channel_list
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import Key
 from rs3gw.alerts.core.firing_periods import GAP_SECONDS, Span
 from rs3gw.alerts.core.measures import MEASURES, round_down
 from rs3gw.alerts.models import (
     ABOUT_CHARS_MAX,
-    AlertChannel,
-    AlertMessage,
     AlertRule,
     AlertStanding,
-    ChannelKind,
-    MessageState,
     Reading,
 )
 from rs3gw.common import identity
@@ -49,7 +45,6 @@ current_findings: Slot[[], Iterable[Finding]] = Slot()
 findings_in_memory: Slot[[], Iterable[Finding]] = Slot()
 # Asks the member of this name; False if it does not answer.
 is_worker_down: Slot[[str], bool] = Slot()
-_enabled_channels = prepared(AlertChannel.objects.filter(is_enabled=True))
 _current_readings = cached_while_quiet(prepared(Reading.objects.filter(is_current=True)))
 _LIVE = LiveColumns(Reading, "until", subject=["measure", "about"])
 
@@ -84,17 +79,7 @@ def _regions_believed_lost() -> list[Key]:
 
 def failing_channels() -> set[str]:
     """Return the channels that did not accept a message, or that lack a mail server."""
-    channels = _enabled_channels()
-    if not channels:
-        return set()
-    failed = AlertMessage.objects.filter(state=MessageState.WAITING).exclude(last_error="")
-    failing = set(failed.values_list("channel", flat=True))
-    return {
-        channel.name
-        for channel in channels
-        if channel.name in failing
-        or (channel.kind == ChannelKind.MAIL and not mail.is_configured())
-    }
+    return channel_list.failing_names()
 
 
 def store_readings(values: Mapping[Key, float], now: float, rules: Sequence[Rule] = ()) -> None:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from django.db.models import Max
 
 from replication.log.status import link_samples
-from rs3gw.alerts import channel_list, measuring
+from rs3gw.alerts import alert_causes, channel_list, measuring
 from rs3gw.alerts.core.alert_message import alert_text
 from rs3gw.alerts.core.alert_rules import DEFAULTS, Rule, make_rule
 from rs3gw.alerts.core.channel_choice import Channel
@@ -45,7 +45,8 @@ class Alert:
 
     @property
     def text(self) -> str:
-        return alert_text(self.rule, self.state)
+        failure = alert_causes.failure_of(self.rule.measure, self.state.about)
+        return alert_text(self.rule, self.state, failure.cause if self.state.fires else "")
 
     @property
     def tone(self) -> str:

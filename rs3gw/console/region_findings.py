@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 from django.conf import settings
 
+from cluster.core.failure_causes import Cause
 from replication.log.core.link_report_format import ReportedLink
 from replication.log.status.link_reports import LinkReport
 from replication.regions.agreed import mirror_terms
@@ -43,6 +44,7 @@ ADD_RULE = Button(
     "admin:replication_bucketreplicationconfig_add",
     permission="replication.add_bucketreplicationconfig",
 )
+_REFILL_ADVICE = " If it was built again, refill it: run rs3gw mirror invite here."
 _ADVICE = {
     ContactState.ONE_WAY: "It answers, but its changes do not arrive here. Check the network from "
     "there to here, and the addresses that it has for this region.",
@@ -63,7 +65,8 @@ def lost_region_findings(
     findings = [_lost_region_finding(name, contact, links, now) for name, contact in lost.items()]
     if len(lost) > 1:
         headline = f"No contact with {len(lost)} regions: {', '.join(lost)}"
-        detail = "Check this region's own network first."
+        errors = [contact.error for contact in lost.values() if contact.is_cut_off]
+        detail = errors[0] if errors else "Check this region's own network first."
         findings.insert(
             0,
             declared.REGION_LOST.finding(
@@ -77,6 +80,8 @@ def _lost_region_finding(
     name: str, contact: Contact, links: Sequence[LinkFacts], now: datetime
 ) -> Finding:
     since = format_past_time(clock.from_ms(contact.since_ms), now)
+    if contact.is_cut_off:
+        return _cut_off_finding(name, contact, since)
     if contact.state is not ContactState.SILENT:
         detail = f"The contact last worked at {since}. {_ADVICE[contact.state]}"
         buttons = [_open_region_button(name), OPEN_FAILOVER]
@@ -87,10 +92,21 @@ def _lost_region_finding(
     tail = f": {format_waiting_count(waiting, 'change')} for it" if waiting else ""
     advice, buttons = _failover_advice(name)
     if mirror_terms.active_mirror_with(name):
-        advice += " If it was built again, refill it: run rs3gw mirror invite here."
+        advice += _REFILL_ADVICE
     detail = f"{advice} Last attempt: {contact.error}"
     return declared.REGION_LOST.finding(
         f"{name} has not answered since {since}{tail}", advice=detail, buttons=buttons, about=name
+    )
+
+
+def _cut_off_finding(name: str, contact: Contact, since: str) -> Finding:
+    advice, buttons = contact.error, [_open_region_button(name)]
+    # A region that has lost its data has lost its key too. With any other cause, it still works.
+    if contact.cause == Cause.KEY and mirror_terms.active_mirror_with(name):
+        advice, buttons = advice + _REFILL_ADVICE, [*buttons, OPEN_FAILOVER]
+    detail = f"The contact last worked at {since}."
+    return declared.REGION_LOST.finding(
+        f"{name} {contact.problem}", detail, buttons, advice=advice, about=name
     )
 
 

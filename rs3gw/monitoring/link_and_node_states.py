@@ -5,7 +5,9 @@ from dataclasses import replace
 from itertools import groupby
 
 from cluster import selectors as cluster_selectors
+from cluster.core.failure_causes import PROBLEMS
 from cluster.core.node import Liveness, NodeInfo, NodeState
+from cluster.services import member_failures
 from replication.core.pause import Pause
 from replication.log.core.link_report_format import LinkStatus, ReportedLink
 from replication.log.status import failures
@@ -119,6 +121,7 @@ def _facts_from_node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
         state, tone = f"{state}, not seen recently", "warn"
     if is_evicted:
         state, tone = f"{state}, evicted", "bad"
+    cause, error = member_failures.read_all().get(node.node_id, ("", ""))
     return NodeFacts(
         node_id=node.node_id,
         state=state,
@@ -127,6 +130,8 @@ def _facts_from_node(node: NodeInfo, *, is_evicted: bool) -> NodeFacts:
         is_up=node.state != NodeState.FAILED,
         is_suspect=node.liveness == Liveness.SUSPECT,
         is_evicted=is_evicted,
+        problem=PROBLEMS.get(cause, ""),
+        error=error,
         counts=node.is_member,
         last_seen_at=cluster_selectors.last_seen(node),
         address=node.address,

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from cluster.core.failure_causes import PROBLEMS
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import AlertState, Notification, Transition
 
@@ -21,16 +22,20 @@ _PREFIXES = {
 }
 
 
-def alert_text(rule: Rule, state: AlertState) -> str:
+def alert_text(rule: Rule, state: AlertState, cause: str = "") -> str:
+    if cause in PROBLEMS:
+        return f"{state.about} {PROBLEMS[cause]}"
     return rule.measure_spec.describe(node=state.node, about=state.about, value=state.value)
 
 
-def build_message(rule: Rule, step: Transition, origin: Mapping[str, str]) -> dict[str, Any]:
+def build_message(
+    rule: Rule, step: Transition, origin: Mapping[str, str], cause: str = "", detail: str = ""
+) -> dict[str, Any]:
     """Return the message about a transition; `origin` says when and where it was written."""
     state, notification = step.state, step.notification or Notification.FIRES
     return {
         "kind": str(notification),
-        "text": f"{_PREFIXES[notification]}{alert_text(rule, state)}",
+        "text": f"{_PREFIXES[notification]}{alert_text(rule, state, cause)}",
         **origin,
         "alert": {
             "rule": rule.name,
@@ -38,6 +43,8 @@ def build_message(rule: Rule, step: Transition, origin: Mapping[str, str]) -> di
             "severity": str(rule.severity),
             "node": state.node,
             "about": state.about,
+            "cause": cause,
+            "detail": detail,
             "measure": rule.measure,
             "value": state.value,
             "unit": str(rule.measure_spec.unit),

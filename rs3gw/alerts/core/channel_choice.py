@@ -6,11 +6,14 @@ from dataclasses import dataclass, field, replace
 from typing import NotRequired, TypedDict
 
 from rs3gw.alerts.core.alert_rules import Rule
+from rs3gw.conditions.core import declared
 
 NAME_CHARS_MAX = 63
 HASH_DIGITS = 8
 # Both regions of a mirror measure these alike, so only the region of a channel reports them.
-SAME_IN_BOTH_REGIONS = frozenset({"quota_used", "open_conflicts"})
+SAME_IN_BOTH_REGIONS = frozenset(
+    one.id for one in (declared.QUOTA_USED, declared.OPEN_CONFLICTS, declared.TWO_MAIN_REGIONS)
+)
 
 
 class ServerFields(TypedDict):

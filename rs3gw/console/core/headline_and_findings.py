@@ -110,8 +110,11 @@ def _node_findings(
             buttons=[changelist_button("Open evictions", "replication_eviction")],
             about=evicted,
         )
-    if down:
-        yield _nodes_down_finding(down, links, now)
+    for node in (one for one in down if one.problem):
+        headline = f"{node.node_id} {node.problem}"
+        yield declared.NODE_FAILED.finding(headline, node.error, [OPEN_NODES], about=node.node_id)
+    if silent := [node for node in down if not node.problem]:
+        yield _nodes_down_finding(silent, links, now)
     for name, age_seconds in signals.without_worker.items():
         yield declared.WORKER_DOWN.finding(
             f"{name} has sent no heartbeat for {format_duration(age_seconds)}",

@@ -144,6 +144,7 @@ class NodeFacts:
         counts: Whether it counts for a majority.
         is_suspect: Whether it has stopped answering, but does not count as down yet.
         is_evicted: Whether it was down for too long and must join again.
+        problem: What cuts it off although it runs, as words after its name; `error` says more.
     """
 
     node_id: str
@@ -153,6 +154,8 @@ class NodeFacts:
     is_up: bool = True
     is_suspect: bool = False
     is_evicted: bool = False
+    problem: str = ""
+    error: str = ""
     counts: bool = True
     last_seen_at: datetime | None = None
     address: str = ""

@@ -3,7 +3,7 @@
 import json
 import threading
 from dataclasses import replace
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import HTTPServer
 from io import StringIO
 
 import pytest
@@ -23,22 +23,9 @@ from rs3gw.common import clock
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import services as people
+from tests.integration.alerts.receivers import Receiver
 
 SECRET = "a secret that both know"
-
-
-class Receiver(BaseHTTPRequestHandler):
-    """Records posted messages, or responds with the server's configured status."""
-
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        self.server.taken.append((dict(self.headers), body))
-        self.send_response(self.server.status)
-        self.send_header("Location", f"{self.server.url}/elsewhere")
-        self.end_headers()
-
-    def log_message(self, *_):
-        """Say nothing."""
 
 
 @pytest.fixture

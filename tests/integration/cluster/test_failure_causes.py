@@ -9,13 +9,14 @@ import pytest
 from cluster import transport
 from cluster.core.failure_causes import Cause, Link, of_handshake
 from cluster.errors import PeerError, PeerRefused
+from cluster.services import member_failures
 from cluster.transport import PeerClient
 from rs3gw.common import clock
 from rs3gw.server.tls import Certificate
-from tests.integration.cluster import test_node_tls
-from tests.integration.cluster.test_node_tls import PING, Region
+from tests.integration.cluster import tls_ports
+from tests.integration.cluster.tls_ports import PING, Region
 
-listen, region, use = test_node_tls.listen, test_node_tls.region, test_node_tls.use
+listen, region, use = tls_ports.listen, tls_ports.region, tls_ports.use
 PAIRED = {"scope": "pair:eu-west-1", "secret": "p" * 40}
 
 
@@ -58,7 +59,7 @@ def test_fault_of_peers_certificate_is_named(listen, region, use, tmp_path):
 
 
 def test_certificate_for_another_name_is_named(listen, region, settings, monkeypatch):
-    monkeypatch.setattr(test_node_tls, "HOSTS", ["other.test"])
+    monkeypatch.setattr(tls_ports, "HOSTS", ["other.test"])
     folder = region.issue("node-2")
     settings.RS3GW_REGION_CA = str(folder / "ca.crt")
     address = f"https://127.0.0.1:{with_certificate(listen, folder)}"
@@ -108,3 +109,17 @@ def test_key_version_and_clock_are_told_apart(listen, monkeypatch):
 )
 def test_other_answers_get_only_a_cause_that_they_show(status, body, cause):
     assert PeerRefused("node-2", status, body).cause is cause
+
+
+def test_cut_off_member_is_logged_once_and_forgotten_when_it_answers(settings, tmp_path, caplog):
+    settings.RS3GW_DATA_DIR = tmp_path
+    peers = [SimpleNamespace(node_id="node-2", address="a:1")]
+    for seconds in (400, 401):
+        body = b'{"code": "NotAPeer", "message": "The clock is +%d s off."}' % seconds
+        member_failures.record(peers, {"a:1": PeerRefused("a:1", 401, body)})
+    assert member_failures.read_all()["node-2"].cause == "clock"
+    assert caplog.text.count("node-2 is cut off by a wrong clock") == 1
+
+    member_failures.record(peers, {})
+
+    assert member_failures.read_all() == {}

@@ -6,7 +6,6 @@ import re
 import socket
 import socketserver
 import ssl
-import threading
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -33,6 +32,7 @@ from rs3gw.remote.client import Client
 from rs3gw.s3.sts import oidc_token_checks
 from rs3gw.server.devcluster import dev_authority
 from rs3gw.storage.s3_body_client import S3Endpoint
+from tests.integration.alerts.receivers import MailServer, serving
 
 ROOT = Path(__file__).parents[3]
 BACKEND = "rs3gw.alerts.mail_backend.EmailBackend"
@@ -52,17 +52,6 @@ def _only_public_authorities(node, settings, monkeypatch):
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
     return dev_authority.make(tmp_path_factory.mktemp("tls"))
-
-
-@contextlib.contextmanager
-def serving(handler, **attributes):
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), handler) as server:
-        vars(server).update(attributes, port=server.server_address[1])
-        threading.Thread(target=server.serve_forever, args=(0.005,)).start()
-        try:
-            yield server
-        finally:
-            server.shutdown()
 
 
 class Handshake(socketserver.BaseRequestHandler):
@@ -273,17 +262,6 @@ def test_invalid_ca_bundle_error_names_it(files, monkeypatch):
         monkeypatch.setenv(trusted_authorities.SETTING, str(path))
         with pytest.raises(SettingError, match=f"RS3GW_CA_BUNDLE.*{why}"):
             trusted_authorities.check()
-
-
-class MailServer(socketserver.StreamRequestHandler):
-    def handle(self):
-        self.wfile.write(b"220 ready\r\n")
-        for line in self.rfile:
-            if line.upper().startswith(b"DATA"):
-                self.wfile.write(b"354 go on\r\n")
-                self.server.mails.append(b"".join(iter(self.rfile.readline, b".\r\n")))
-            is_refused = any(address.encode() in line for address in self.server.refused)
-            self.wfile.write(b"550 No such user\r\n" if is_refused else b"250 ok\r\n")
 
 
 def test_rejected_mail_recipient_is_reported_and_others_get_one_mail(settings):

@@ -39,6 +39,8 @@ def probe(region, monkeypatch, settings):
         def request(_client, _method, target, **_):
             if responses is None:
                 raise PeerUnreachable("Connection refused.")
+            if isinstance(responses, Exception):
+                raise responses
             if target not in responses:
                 raise PeerRefused("127.0.0.5:9", 404, b"")
             return PeerResponse(
@@ -76,6 +78,19 @@ def test_silent_region_is_critical_in_every_view(probe, api, console):
     assert [alert.rule.name for alert in alerts.firing_alerts()] == ["Rs3gwRegionLost"]
 
 
+def test_region_that_returns_with_tls_only_is_shown_with_that_cause(probe, api):
+    probe(None)
+    probe(PeerRefused("127.0.0.5:9", 400, b"400 Bad Request"))
+    alert_services.save_mail("people", recipients=["ops@example.com"], author="olga")
+    alert_tasks.watch()
+
+    found = overview(api)
+    assert found["headline"] == "eu-west-1 is cut off by a TLS error"
+    assert "accepts only TLS" in found["detail"] and "fail" not in found["detail"]
+    sent = AlertMessage.objects.get(document__alert__rule=LOST).document
+    assert (sent["text"], sent["alert"]["cause"]) == (found["headline"], "tls")
+
+
 def test_lost_region_stays_lost_over_restart_until_it_answers(probe, api):
     probe(None)
     process_state.reset()
@@ -88,6 +103,7 @@ def test_lost_region_stays_lost_over_restart_until_it_answers(probe, api):
     ("change", "level", "words"),
     [
         ({"reaches_caller": False}, "critical", "cannot reach this region"),
+        ({"reaches_caller": False, "failure_cause": "tls"}, "critical", "a TLS error"),
         ({"has_worker": False}, "critical", "its workers are down"),
         ({"has_paused": True}, "ok", "has paused replication"),
         ({"has_objects_at_risk": True}, "warning", "eu-west-1 has lost copies of some objects"),

@@ -15,8 +15,7 @@ from replication.regions.sync_status import region_watch
 from rs3gw.alerts import mirror_channels, tasks
 from rs3gw.alerts.core.alert_message import signature
 from rs3gw.people import services as people
-from tests.integration.alerts.test_alerts import SECRET, receiver  # noqa: F401
-from tests.integration.common.test_outgoing_tls import MailServer, serving
+from tests.integration.alerts.receivers import MailServer, Receiver, serving
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -26,12 +25,16 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 )
 
 pytestmark = pytest.mark.long
+SECRET = "a secret that both know"
 BORROWED = f"webhook@{US}"
 
 
 @pytest.fixture
-def hook(request):
-    return request.getfixturevalue("receiver")
+def hook(settings):
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    with serving(Receiver, taken=[], status=200) as server:
+        server.url = f"http://127.0.0.1:{server.port}/hook/T0KEN"
+        yield server
 
 
 @pytest.fixture
