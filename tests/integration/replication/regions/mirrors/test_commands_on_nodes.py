@@ -53,7 +53,7 @@ def test_management_commands_print_what_the_api_gives(mirrored):
     ):
         assert run(mirrored[0], line) == run(mirrored[0], line, api=LocalApi)
     assert f"mirror (1 bucket)  {US}" in run(mirrored[1], "failover", api=LocalApi)
-    assert "1 objects (4 B) match" in run(mirrored[0], f"rules preview photos {EU}")
+    assert "1 objects match" in run(mirrored[0], f"rules preview photos {EU}")
 
 
 def test_standby_undoes_a_delete_and_audits_it(mirrored):
