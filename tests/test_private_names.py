@@ -17,6 +17,8 @@ NEEDED = {
     "_rollback": "a database backend of Django overrides it",
     "_endpoint": "boto3 has no option for the class of its connections",
     "_manager": "boto3 has no option for the class of its connections",
+    "_pool_classes_by_scheme": "nor for the class of its connections to a proxy",
+    "_proxy_config": "boto3 cannot send one request of a client past its proxy",
     "_get_ssl_context": "boto3 has no option that adds authorities to those it trusts",
     "_get_socket": "smtplib cannot otherwise connect to one address and check another name",
     "_iterable_class": "Django does not tell otherwise what a queryset yields",

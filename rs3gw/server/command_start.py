@@ -13,6 +13,7 @@ from rs3gw.common import terminal
 from rs3gw.common.environment import folder_node, offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import catalog, help_page, routing
+from rs3gw.server import minio_command
 from rs3gw.server.devcluster import demo_node
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ def run_on_machine(args: list[str]) -> None:
         from rs3gw.setup import command
 
         sys.exit(command.main(args[1:]))
-    args = routing.management_words(args)
+    args = routing.management_words(minio_command.translate(args))
     if not offline_commands.is_offline(args):
         folder_node.use_node_settings(args[0])
     is_demo_shell = demo_node.is_active()

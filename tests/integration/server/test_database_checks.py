@@ -9,8 +9,10 @@ from contextlib import closing
 
 import psycopg
 import pytest
-from django.db import connection
+from django.db import DatabaseError, connection
+from django.db.utils import ConnectionHandler
 
+from rs3gw.common.environment.database_url import database_settings
 from rs3gw.server import database_checks
 from tests.crash.client import Client
 from tests.crash.node import CrashNode
@@ -115,3 +117,18 @@ def test_node_works_with_unusual_postgres_defaults_and_legacy_encoding(server, t
         assert "the encoding SQL_ASCII" in node.log_tail()
     finally:
         node.stop()
+
+
+@needs_postgres
+def test_session_of_a_pooler_keeps_no_cursor_and_stays_writable(server, db):
+    found = database_settings(server.url, connections_max=2, is_read_only=True)
+    del found["OPTIONS"]["pool"]
+    with closing(ConnectionHandler({"default": {}, "pooled": found})["pooled"]) as own:
+        assert not own.is_behind_pooler
+        own.is_behind_pooler = True
+        with own.chunked_cursor() as cursor:
+            cursor.execute("SELECT current_setting('default_transaction_read_only')")
+            assert cursor.fetchone() == ("off",)
+            assert not own.connection.execute("SELECT name FROM pg_cursors").fetchall()
+            with pytest.raises(DatabaseError, match="read-only"):
+                cursor.execute("CREATE TABLE written (number integer)")

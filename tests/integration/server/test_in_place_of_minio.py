@@ -8,7 +8,7 @@ import pytest
 from rs3gw.common import identity
 from rs3gw.common.errors import SettingError
 from rs3gw.s3.models import AccessKey
-from rs3gw.server import first_start, minio_command, minio_root_key
+from rs3gw.server import command_start, first_start, minio_command, minio_root_key
 
 
 @pytest.fixture(autouse=True)
@@ -83,4 +83,4 @@ def test_what_cannot_work_is_refused_with_advice(tmp_path, monkeypatch, words, a
     (tmp_path / "old" / ".minio.sys").mkdir(parents=True)
     monkeypatch.chdir(tmp_path)
     with pytest.raises(SystemExit, match=advice):
-        minio_command.translate(["server", *words.split()])
+        command_start.run_on_machine(["server", *words.split()])

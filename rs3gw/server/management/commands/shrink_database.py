@@ -1,4 +1,4 @@
-"""`rs3gw shrink_database`: gives the unused pages of SQLite's file back to the disk."""
+"""`rs3gw shrink-database`: gives the unused pages of SQLite's file back to the disk."""
 
 from pathlib import Path
 from typing import Any
