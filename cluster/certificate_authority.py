@@ -146,13 +146,13 @@ def load(directory: Path) -> Authority:
         certificate, *rest = x509.load_pem_x509_certificates(data)
     except FileNotFoundError:
         raise AuthorityError(
-            f"{directory} contains no certificate authority. Create one: rs3gw cluster_ca init "
+            f"{directory} contains no certificate authority. Create one: rs3gw cluster-ca init "
             f"--dir {directory}"
         ) from None
     except (OSError, ValueError, TypeError) as error:
         raise AuthorityError(f"{path} cannot be read: {error}") from None
     if not isinstance(key, ec.EllipticCurvePrivateKey) or len(rest) not in {0, 2}:
-        raise AuthorityError(f"{path} is not an authority that `rs3gw cluster_ca` created.")
+        raise AuthorityError(f"{path} is not an authority that `rs3gw cluster-ca` created.")
     return Authority(key, certificate, *rest)
 
 

@@ -1,6 +1,6 @@
 """The TLS certificate of this node, and the authorities that it trusts.
 
-The files are in RS3GW_CLUSTER_TLS_DIR, as `rs3gw cluster_ca issue` writes them. Renewed files are
+The files are in RS3GW_CLUSTER_TLS_DIR, as `rs3gw cluster-ca issue` writes them. Renewed files are
 noticed without a restart (`cluster.file_reload`). With `auto`, see `cluster.auto_certificate`.
 """
 
@@ -125,7 +125,7 @@ def expiry_warning() -> str:
     when = f"expires in {left_days:.0f} days" if left_days > 0 else "has expired"
     return (
         f"This node's certificate for the cluster port {when}. Issue a new one: "
-        f"rs3gw cluster_ca issue {identity.load().node_id}"
+        f"rs3gw cluster-ca issue {identity.load().node_id}"
     )
 
 
@@ -206,5 +206,5 @@ def _load_trusted_cas(context: ssl.SSLContext, path: Path, setting: str) -> None
 
 
 def _certificate_error(path: Path, why: str) -> SettingError:
-    advice = f"create it with: rs3gw cluster_ca issue {identity.load().node_id}"
+    advice = f"create it with: rs3gw cluster-ca issue {identity.load().node_id}"
     return SettingError(DIRECTORY_SETTING, str(path.parent), f"{why}; {advice}")

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from replication.core.events import EventKind
+from rs3gw.remote.catalog import FORMER_NAMES
 from tests.setting_names import ROOT, read_settings, text_of
 
 PACKAGES = ("rs3gw", "cluster", "replication")
@@ -66,10 +67,12 @@ def test_every_event_kind_is_in_the_wire_protocol(kind):
     assert f"`{kind.value}`" in text_of("docs/internals/wire-protocol.md")
 
 
-def test_every_management_command_is_documented():
-    paths = [path for path in code() if path.parent.name == "commands"]
-    commands = {path.stem for path in paths if path.stem != "__init__"}
-    assert commands - set(re.findall(r"`(\w+)", text_of("docs/reference/commands.md"))) == set()
+def test_manual_and_hints_use_todays_names_of_commands():
+    former = re.compile(rf"rs3gw ({'|'.join(FORMER_NAMES)})(?![\w-])")
+    # Management commands keep what they print into a pipe.
+    sources = [path for path in code() if path.parent.name != "commands"]
+    paths = [*sources, *(ROOT / "docs").rglob("*.md"), *(ROOT / "templates").rglob("*.html")]
+    assert [path for path in paths if former.search(path.read_text(encoding="utf-8"))] == []
 
 
 def test_every_make_target_in_a_document_exists():

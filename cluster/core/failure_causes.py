@@ -72,7 +72,7 @@ UNPROVEN_CERTIFICATE = Diagnosis(
     f"{_UNTRUSTED}: it is not that of the node",
     "A proxy between nodes must pass TCP through.",
 )
-_ISSUE = "`rs3gw cluster_ca issue`"
+_ISSUE = "`rs3gw cluster-ca issue`"
 _SET_CLOCKS = "Set the clocks of both machines, best with NTP."
 _SAME_AUTHORITY = "Give all nodes certificates of one authority, in RS3GW_CLUSTER_TLS_DIR."
 # OpenSSL's results of checking a certificate.

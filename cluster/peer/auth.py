@@ -81,8 +81,8 @@ class SecretReplaced(SignatureError):
 
     code = "SecretReplaced"
     default_message = (
-        "The sender signs with a cluster secret that was replaced. Run `rs3gw cluster_secret "
-        "export` on a member, and give its output to `rs3gw cluster_secret take` on the sender. A "
+        "The sender signs with a cluster secret that was replaced. Run `rs3gw cluster-secret "
+        "export` on a member, and give its output to `rs3gw cluster-secret take` on the sender. A "
         "new node joins with a token."
     )
 
@@ -300,7 +300,7 @@ def _require_certificate(request: HttpRequest, peer: PeerRequest) -> None:
         )
         raise WrongCertificate(
             f"{peer.node_id} signed a request over a connection with {presented}. Give the node "
-            f"its own certificate: rs3gw cluster_ca issue {peer.node_id}"
+            f"its own certificate: rs3gw cluster-ca issue {peer.node_id}"
         )
 
 

@@ -64,7 +64,7 @@ def rotate(*, author: str) -> ClusterSecret:
         )
     if not progress().is_over:
         raise ClusterConflict(
-            "The last rotation is not finished. `rs3gw cluster_secret status` shows which nodes "
+            "The last rotation is not finished. `rs3gw cluster-secret status` shows which nodes "
             "it waits for. Remove a member that does not come back."
         )
     secret = create_secret(author=author)
@@ -203,14 +203,14 @@ def export() -> list[dict[str, object]]:
 
 
 def import_secrets(text: str) -> Progress:
-    """Import what `rs3gw cluster_secret export` printed on a member, and sign with it."""
+    """Import what `rs3gw cluster-secret export` printed on a member, and sign with it."""
     try:
         received = signing_secrets.secrets_from_json(json.loads(text))
     except (ValueError, MalformedMessage):
         received = ()
     if not any(map(signing_keys.decrypt_secret, received)):
         raise ClusterConflict(
-            "This is not what `rs3gw cluster_secret export` prints on a member of this cluster."
+            "This is not what `rs3gw cluster-secret export` prints on a member of this cluster."
         )
     merge_secrets(received)
     newest = max(received, key=ClusterSecret.order)

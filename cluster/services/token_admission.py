@@ -28,7 +28,7 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SignatureError
 
-RECREATE_HINT = "Create a new token on any member: `rs3gw join_token create`."
+RECREATE_HINT = "Create a new token on any member: `rs3gw join-token create`."
 
 
 class UnknownToken(SignatureError):

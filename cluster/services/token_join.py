@@ -35,7 +35,7 @@ UNREACHABLE_SECONDS_MAX = 60.0
 UNKNOWN_TOKEN_SECONDS_MAX = 10.0
 WAITING_MESSAGE = (
     "Waiting for approval. Compare the fingerprint, then approve this node on a member: on the "
-    "admin page Join tokens, or with `rs3gw join_token approve`."
+    "admin page Join tokens, or with `rs3gw join-token approve`."
 )
 
 Report = Callable[[str], object]

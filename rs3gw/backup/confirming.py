@@ -210,7 +210,7 @@ def _describe_effects(effects: Effects) -> Iterator[str]:
     if unknown.files:
         yield (
             f"The node keeps {unknown.amount()} that its index does not know, until you delete "
-            "them under Unknown files or with `rs3gw unknown --delete`."
+            "them under Unknown files or with `rs3gw unknown-files delete`."
         )
     if unknown.unsearched:
         yield f"The node keeps unknown files that it finds in: {', '.join(unknown.unsearched)}."

@@ -55,7 +55,7 @@ def load() -> Identity:
         identity = Identity(**json.loads(path().read_text(encoding="utf-8")))
     except FileNotFoundError:
         raise IdentityError(
-            f"{path()} does not exist: run `rs3gw init_node` for a new node"
+            f"{path()} does not exist: run `rs3gw init-node` for a new node"
         ) from None
     except (OSError, ValueError, TypeError) as error:
         raise IdentityError(f"{path()} cannot be read: {error}") from None

@@ -74,7 +74,9 @@ class ImportForm(forms.Form):
             self.kept["secret_key"] = given["secret_key"]
         for name in filter(given.get, ARCHIVES):
             if given[name].size > ARCHIVE_BYTES_MAX:
-                self.add_error(name, "Import files over 1 MiB with `rs3gw import_minio`.")
+                self.add_error(
+                    name, "Import files over 1 MiB with `rs3gw imports start-minio` on a node."
+                )
             else:
                 self.kept[name] = base64.b64encode(given[name].read()).decode()
         archives = {name: base64.b64decode(self.kept.get(name, "")) for name in ARCHIVES}

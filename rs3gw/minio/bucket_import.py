@@ -64,7 +64,7 @@ def _earlier_job(spec: ImportRequest, name: str) -> CopyJob | None:
 def _check_importable(
     spec: ImportRequest, name: str, bucket: Bucket | None, job: CopyJob | None
 ) -> None:
-    rename = "Import it under another name with `rs3gw import_bucket`."
+    rename = "Import it under another name with `rs3gw imports start`."
     if bucket is None:
         if problem := check_new_bucket_name(name):
             raise Skipped(f"{problem} {rename}")

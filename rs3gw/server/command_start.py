@@ -63,6 +63,7 @@ def _prepare_django(args: list[str], *, is_demo_shell: bool) -> None:
 def _open_local_api(command: str, *, is_demo_shell: bool) -> "Api":
     import click
     import django
+    from django.conf import settings
 
     _prepare_django(command.split(), is_demo_shell=is_demo_shell)
     if not routing.is_on_node(os.environ):
@@ -78,6 +79,8 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "Api":
     from rs3gw.server.local_api import LocalApi
 
     logging.disable(logging.INFO)
+    # That limit protects web processes. The exports of a MinIO may be larger.
+    settings.DATA_UPLOAD_MAX_MEMORY_SIZE = None
     # A command may be the first to run on a copied data directory.
     data_location.detect_copy()
     if not data_location.may_be_in_use():

@@ -21,7 +21,7 @@ class TablesMissing(Rs3gwError):
     code = "TablesMissing"
     default_message = (
         "The tables of this node are missing or from an older release, or its database does not "
-        "answer. `rs3gw serve --init` or `rs3gw init_node` creates the tables."
+        "answer. `rs3gw serve --init` or `rs3gw init-node` creates the tables."
     )
 
 

@@ -169,7 +169,7 @@ def _node_outage_check(verdict: Verdict, found: str, **texts: str) -> Check:
 
 
 def _unknown_outage_check(why: str) -> Check:
-    advice = "Ask a running node: rs3gw cluster_status, and rs3gw outage."
+    advice = "Ask a running node: rs3gw nodes, and rs3gw outage."
     return _node_outage_check(Verdict.WARNING, f"not known: {why}", advice=advice)
 
 

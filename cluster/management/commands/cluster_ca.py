@@ -59,7 +59,8 @@ class Command(ReportCommand):
         self.stdout.write(
             f"The authority is in {directory / certificate_authority.FILE_NAME}. Anyone who has "
             "this file can join the cluster. Keep it safe, and do not copy it to any node.\nNow "
-            "create a certificate for each node: rs3gw cluster_ca issue NODE"
+            "create a certificate for each node: "
+            f"rs3gw {'cluster-ca' if self.stdout.isatty() else 'cluster_ca'} issue NODE"
         )
 
     def _issue(self, directory: Path, options: dict[str, Any]) -> None:

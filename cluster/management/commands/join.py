@@ -41,7 +41,7 @@ class Command(ReportCommand):
         if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:
             raise CommandError(
                 "This node has no cluster secret. Pass --token and --seed; create the token on a "
-                "member with `rs3gw join_token create`."
+                "member with `rs3gw join-token create`."
             )
         node = joining.join()
         self.stdout.write(

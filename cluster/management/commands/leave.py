@@ -30,9 +30,8 @@ class Command(ReportCommand):
             return
         run = leaving.request_leave("rs3gw leave")
         if options["no_wait"]:
-            self._report(
-                "The worker is removing this node from the cluster. See rs3gw cluster_status."
-            )
+            nodes = "nodes" if self.stdout.isatty() else "cluster_status"
+            self._report(f"The worker is removing this node from the cluster. See rs3gw {nodes}.")
             return
         self._wait(run)
         names = ", ".join(sorted(run.told)) or "none, there is no other node"

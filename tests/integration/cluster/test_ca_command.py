@@ -22,7 +22,7 @@ def ca(tmp_path):
 
 
 def test_ca_command_creates_issues_and_rotates(ca, tmp_path, settings):
-    with pytest.raises(CommandError, match="cluster_ca init"):
+    with pytest.raises(CommandError, match="cluster-ca init"):
         ca("issue", "node-1")
     ca("init")
     with pytest.raises(CommandError, match="already"):

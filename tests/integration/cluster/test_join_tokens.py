@@ -144,7 +144,7 @@ def test_rejected_node_receives_reason(seeded, make, act, said):
     answer = new.ask()
     assert answer.status_code == 409
     assert said in answer.json()["message"]
-    assert "join_token create" in answer.json()["message"]
+    assert "join-token create" in answer.json()["message"]
 
 
 def test_expired_token_is_refused(seeded, make):

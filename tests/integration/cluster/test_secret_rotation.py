@@ -103,7 +103,7 @@ def test_node_that_missed_rotation_accepts_secret_manually(seeded, settings, mon
     assert conf.keys.signing() != settings.RS3GW_CLUSTER_SECRET
     for text in ("nonsense", "[]", '[{"name": "abcdefgh", "sealed": "v1.x"}]'):
         monkeypatch.setattr(sys, "stdin", io.StringIO(text))
-        with pytest.raises(CommandError, match="cluster_secret export"):
+        with pytest.raises(CommandError, match="cluster-secret export"):
             run_command("take")
 
 

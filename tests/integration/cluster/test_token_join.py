@@ -207,7 +207,7 @@ def test_join_preconditions_are_checked_before_any_request(member, settings):
 def test_join_command_requires_token_and_joins_new_node(member, settings):
     member.answers = [grant_response]
     out = StringIO()
-    with pytest.raises(CommandError, match="join_token create"):
+    with pytest.raises(CommandError, match="join-token create"):
         call_command("join")
 
     call_command("join", "--token", TOKEN, "--seed", "node-2:9001", stdout=out)

@@ -146,7 +146,7 @@ def test_create_user_on_uninitialized_node_suggests_init_node(quiet_node):
     identity.path().unlink()
     identity.load.cache_clear()
 
-    with pytest.raises(CommandError, match="init_node"):
+    with pytest.raises(CommandError, match="init-node"):
         create(**ALICE)
 
 

@@ -53,7 +53,7 @@ class ConnectForm(forms.Form):
         label="Pairing token",
         widget=SecretText(attrs={"rows": 3, "spellcheck": "false", "autocomplete": "off"}),
         help_text=(
-            "Create it on this page in the other region, or with rs3gw region_pair. Single use."
+            "Create it on this page in the other region, or with rs3gw regions invite. Single use."
         ),
     )
     name = forms.CharField(
