@@ -9,6 +9,7 @@ from django.conf import settings
 
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import identity
+from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment import generated_key, join_grant
 from rs3gw.common.private_file import write_durably
 
@@ -19,11 +20,20 @@ def stored_grant() -> dict[str, Any] | None:
     return None if grant is None else asdict(grant)
 
 
+def _takes_key(secret_key: str) -> bool:
+    """A key that the node has generated is a part of the data that a restore replaces."""
+    if secret_key in secretbox.node_secrets() or join_grant.exists(settings.RS3GW_DATA_DIR):
+        return False
+    return settings.RS3GW_HAS_OWN_KEY or (
+        settings.RS3GW_AWAITS_KEY and not identity.path().exists()
+    )
+
+
 @contextmanager
 def adopted(manifest: Mapping[str, Any]) -> Iterator[None]:
-    """Use the backup's secret key and grant if this node has none; store them after the block."""
+    """Use the backup's secret key and grant unless others are set; store them after the block."""
     secrets, folder = manifest["secrets"], settings.RS3GW_DATA_DIR
-    takes_key = settings.RS3GW_AWAITS_KEY and not identity.path().exists()
+    takes_key = _takes_key(secrets["RS3GW_SECRET_KEY"])
     grant = None if settings.RS3GW_CLUSTER_SECRET else manifest.get("grant")
     if (takes_key or grant) and manifest["region"] != settings.RS3GW_REGION:
         raise BackupError(

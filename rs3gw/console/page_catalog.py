@@ -241,7 +241,12 @@ CHAPTERS = {
             "Schedules, and the last backup of each node.",
             keywords="back up snapshot",
         ),
-        Page("Schedule backups", "admin:backup-schedule", "To a folder or an S3 endpoint."),
+        Page(
+            "Schedule backups",
+            "admin:backup-schedule",
+            "To a folder or an S3 endpoint.",
+            permission=ADMIN_ONLY,
+        ),
         Page(
             "Objects that were on failed disks",
             "admin:lost-objects",
