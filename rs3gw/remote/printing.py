@@ -52,7 +52,8 @@ def checklist(response: Mapping[str, Any]) -> Iterator[str]:
         yield format_cell(f"{state:<11}{item['id']}: {item['title']}")
         if state == "to do":
             advice = textwrap.wrap(format_cell(item["advice"]), 85, break_on_hyphens=False)
-            yield from (" " * 13 + line for line in (*advice, "  " + format_cell(item["command"])))
+            yield from (" " * 13 + line for line in advice)
+            yield from (" " * 15 + format_cell(line) for line in item["command"].splitlines())
 
 
 def trace(response: Mapping[str, Any]) -> Iterator[str]:

@@ -152,3 +152,13 @@ def test_rule_schedule_is_set_by_dragging_over_week_grid(busy_node, open_page):
     page.get_by_role("button", name="Wed 10:00 10 MiB/s", pressed=True).wait_for()
     assert page.input_value("#id_schedule") == "Tue-Thu 09:00-13:00, 10 MiB/s"
     shoot(page, "rule-week")
+
+
+def test_list_with_long_names_fits_a_laptop_screen(busy_node, open_page):
+    BucketReplicationConfig.objects.update(
+        name="photos-of-the-marketing-department-to-dublin",
+        destination_bucket="copies-of-the-photos-of-the-marketing-department",
+        filter={"prefix": "2026/campaigns/", "tags": {"tier": "premium"}},
+    )
+    page = open_page("/admin/replication/bucketreplicationconfig/", width=1360)
+    assert page.locator("#changelist .results").evaluate("e => e.scrollWidth - e.clientWidth") <= 0

@@ -30,7 +30,7 @@ NAMES_SHOWN = 5
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """What is missing, and the command or the line of settings that adds it."""
+    """What is missing, and the command or the lines of settings that add it."""
 
     advice: str
     command: str
@@ -45,7 +45,7 @@ def client_tls() -> Remedy | None:
     return Remedy(
         f"Clients reach {_listed(plain)} by plain HTTP. If a proxy ends TLS, set RS3GW_PUBLIC_URL "
         "to its https address, and RS3GW_TRUSTED_PROXIES. Otherwise restart with a certificate.",
-        "RS3GW_TLS_CERT=/etc/rs3gw/cert.pem RS3GW_TLS_KEY=/etc/rs3gw/key.pem",
+        "RS3GW_TLS_CERT=/etc/rs3gw/cert.pem\nRS3GW_TLS_KEY=/etc/rs3gw/key.pem",
     )
 
 

@@ -66,7 +66,7 @@ def test_new_region_has_everything_to_do_and_says_how(console, members):
     assert max(map(len, lines)) <= 100
     for one in found["items"]:
         assert f"<code>{one['command']}</code>" in page
-        assert one["command"] in map(str.strip, lines)
+        assert one["command"] in "\n".join(map(str.strip, lines))
     for one in checklist_items.current(remote_copies.summary()).items:
         assert one.button is None or one.button.label in page
 

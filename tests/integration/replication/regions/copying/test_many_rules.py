@@ -9,7 +9,7 @@ from django.db.models.signals import post_init
 
 from replication.core.filters import ReplicationFilter
 from replication.log import event_log
-from replication.log.sending import drain, lanes, large_transfers, new_rules
+from replication.log.sending import deliveries, drain, lanes, large_transfers, new_rules
 from replication.log.status import rule_backlog, rule_index
 from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig, CopyJob, Lane, ReplicationEventRecord
@@ -161,6 +161,27 @@ def test_rule_for_a_bucket_with_many_changes_gives_others_no_lag(
     assert not lanes.has_pending_events()
     with regions.at(WEST):
         assert set(texts("scans")) == {"2026/a", "2026/b"}
+
+
+def test_running_stream_keeps_what_an_edit_of_its_rule_queues(regions, west, monkeypatch):
+    monkeypatch.setattr(new_rules, "REREAD_EVENTS_MAX", 0)
+    put(add_rule(west, "scans", filter=ReplicationFilter.prefix("a/b")), "k")
+    lanes.ensure_lanes()
+    lane, connect = Lane.objects.get(), deliveries.connect
+    drain.drain(lane.pk)
+    rule = {"name": "scans", "bucket": "scans", "region": west}
+    rule_writes.save_rule(**rule, filter=ReplicationFilter.prefix("a/"))
+
+    def edit_and_connect(*arguments):
+        monkeypatch.setattr(deliveries, "connect", connect)
+        rule_writes.save_rule(**rule)
+        return connect(*arguments)
+
+    monkeypatch.setattr(deliveries, "connect", edit_and_connect)
+    for _ in range(2):
+        large_transfers.send_all_streams(lane.pk, seconds_max=600)
+    with regions.at(WEST):
+        assert texts("scans") == {"k": "x"}
 
 
 def test_rule_added_while_lane_is_leased_takes_effect_immediately(regions, west):
