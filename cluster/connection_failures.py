@@ -5,8 +5,8 @@ import ssl
 from http.client import BadStatusLine
 
 from cluster.connections import AddressRefused, TlsMissing
-from cluster.core import failure_causes
-from cluster.core.failure_causes import Cause, Diagnosis, Link
+from cluster.core import diagnoses
+from cluster.core.diagnoses import Cause, Diagnosis, Link
 from cluster.errors import PeerTimeout, PeerUnreachable
 from rs3gw.common.errors import SettingError
 
@@ -20,24 +20,24 @@ def unreachable(address: str, error: Exception, link: Link) -> PeerUnreachable:
 
 def _tls_failure(error: Exception, link: Link) -> Diagnosis | None:
     if isinstance(error, ssl.SSLCertVerificationError):
-        return failure_causes.of_certificate(error.verify_code, error.verify_message, link)
+        return diagnoses.of_certificate(error.verify_code, error.verify_message, link)
     if isinstance(error, ssl.SSLError) and not isinstance(error, _CLOSED):
-        return failure_causes.of_handshake(getattr(error, "reason", "") or "", link)
+        return diagnoses.of_handshake(getattr(error, "reason", "") or "", link)
     if isinstance(error, SettingError):
         return Diagnosis(Cause.TLS, "cannot be called with this node's TLS files", error.message)
-    return failure_causes.AUTO_TLS_MISSING if isinstance(error, TlsMissing) else None
+    return diagnoses.AUTO_TLS_MISSING if isinstance(error, TlsMissing) else None
 
 
 def _network_failure(error: Exception) -> Diagnosis:
     if isinstance(error, socket.gaierror):
-        return failure_causes.UNKNOWN_HOST
+        return diagnoses.UNKNOWN_HOST
     if isinstance(error, AddressRefused):
         advice = "RS3GW_LOCAL_TARGETS can allow it."
         return Diagnosis(Cause.NETWORK, f"is not allowed: {error}", advice)
     if isinstance(error, _CLOSED):
-        return failure_causes.no_answer("it closed the connection")
+        return diagnoses.no_answer("it closed the connection")
     if isinstance(error, TimeoutError):
-        return failure_causes.no_answer("timed out")
+        return diagnoses.no_answer("timed out")
     if type(error) is BadStatusLine:
-        return failure_causes.OTHER_SERVER
-    return failure_causes.no_answer(getattr(error, "strerror", "") or str(error) or repr(error))
+        return diagnoses.OTHER_SERVER
+    return diagnoses.no_answer(getattr(error, "strerror", "") or str(error) or repr(error))

@@ -2,7 +2,7 @@
 
 from typing import Self
 
-from cluster.core.failure_causes import Cause, Diagnosis, Link, of_refusal
+from cluster.core.diagnoses import Cause, Diagnosis, Link, of_refusal
 from rs3gw.common.errors import Rs3gwError
 
 
@@ -27,7 +27,7 @@ class PeerError(Rs3gwError):
 
     def _explain(self, address: str, diagnosis: Diagnosis) -> None:
         self.cause, self.advice = diagnosis.cause, diagnosis.advice
-        super().__init__(f"{address} {diagnosis.found}. {diagnosis.advice}".rstrip())
+        super().__init__(diagnosis.message(address))
 
 
 class PeerUnreachable(PeerError):

@@ -28,9 +28,9 @@ from cluster import (
     round_trips,
 )
 from cluster.connections import pool
-from cluster.core import failure_causes
+from cluster.core import diagnoses
 from cluster.core import protocol_versions as protocol
-from cluster.core.failure_causes import TLS_ONLY_ANSWER, Link
+from cluster.core.diagnoses import TLS_ONLY_ANSWER, Link
 from cluster.core.node import NodeInfo
 from cluster.core.tls_policy import Plain
 from cluster.errors import (
@@ -391,7 +391,7 @@ class PeerClient:
         )
         if not self._has_expected_certificate(connection):
             connection.close()
-            found = failure_causes.other_node(getattr(connection, "node_id", ""), self._node_id)
+            found = diagnoses.other_node(getattr(connection, "node_id", ""), self._node_id)
             raise PeerUnreachable.at(self.address, found)
         try:
             is_trusted = not self._lacks_proof(connection) or self._ask_for_proof(connection)
@@ -407,7 +407,7 @@ class PeerClient:
 
     def _connect_to_earlier_release(self, timeout_seconds: float) -> http.client.HTTPConnection:
         if self.address.startswith("https://"):
-            raise PeerUnreachable.at(self.address, failure_causes.unknown_authority(self._link))
+            raise PeerUnreachable.at(self.address, diagnoses.unknown_authority(self._link))
         if self._plain is not Plain.ALLOWED:
             raise connections.TlsMissing
         return connections.connect_plain(
@@ -438,11 +438,11 @@ class PeerClient:
         if reader.status == HTTPStatus.UNAUTHORIZED:
             raise PeerRefused(self.address, reader.status, answer, link=self._link)
         if reader.status != HTTPStatus.OK:
-            found = failure_causes.of_refusal(reader.status, answer, self._link)
+            found = diagnoses.of_refusal(reader.status, answer, self._link)
             raise PeerUnreachable.at(self.address, found)
         fingerprint = getattr(connection, "fingerprint", certificate_proofs.PLAIN)
         if not certificate_proofs.accept(secret, headers[HEADER_NONCE], fingerprint, answer):
-            raise PeerUnreachable.at(self.address, failure_causes.UNPROVEN_CERTIFICATE)
+            raise PeerUnreachable.at(self.address, diagnoses.UNPROVEN_CERTIFICATE)
         if not reader.keeps_alive:
             raise ConnectionWasClosed(f"{self.address} closed the connection.")
         return True

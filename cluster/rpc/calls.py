@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any, Generic, TypeVar
 
 from cluster import transport
-from cluster.core.failure_causes import NO_ANSWER_ADVICE, Cause, Diagnosis
+from cluster.core.diagnoses import NO_ANSWER_ADVICE, Cause, Diagnosis
 from cluster.core.node import NodeInfo
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
 from cluster.rpc import recent_failures

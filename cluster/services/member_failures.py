@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from django.conf import settings
 
-from cluster.core.failure_causes import PROBLEMS, is_same_failure
+from cluster.core.diagnoses import PROBLEMS, is_same_failure
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError
 from rs3gw.common import unchanged_files

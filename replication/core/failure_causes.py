@@ -8,6 +8,8 @@ exceptions help only programmers.
 from dataclasses import dataclass
 from enum import StrEnum
 
+from cluster.core import diagnoses
+
 
 class Cause(StrEnum):
     """Why a delivery failed. The first six affect a whole link; the eighth can too."""
@@ -264,7 +266,7 @@ def explain(name: str, message: str = "", *, it: str = "it") -> str:
     """
     if not name:
         return message
-    advice = advice_for(name)
+    advice = advice_for(name, message)
     shown = message.strip().rstrip(".") if advice.shows_message else ""
     return f"{advice.because(it)} ({shown})" if shown else advice.because(it)
 
@@ -272,9 +274,16 @@ def explain(name: str, message: str = "", *, it: str = "it") -> str:
 def explain_with_fix(name: str, message: str = "") -> str:
     """Return in sentences why an event was not delivered, and what to do; see `explain`."""
     clause = explain(name, message)
-    return f"{clause[:1].upper()}{clause[1:]}. {advice_for(name).fix}"
+    return f"{clause[:1].upper()}{clause[1:]}. {advice_for(name, message).fix}"
 
 
-def advice_for(name: str) -> Advice:
-    """Return the advice for a cause; an unknown one gets that of `OTHER`."""
+def advice_for(name: str, message: str = "") -> Advice:
+    """Return the advice for a cause; an unknown one gets that of `OTHER`.
+
+    The `message` of a failed request between nodes may know better than the state of their link.
+    """
+    found, text = diagnoses.split_message(message)
+    if found and name in (Cause.UNREACHABLE, Cause.FAILED, Cause.CONFIG_ERROR):
+        problem = diagnoses.PROBLEMS.get(found, "does not answer")
+        return Advice(f"{{it}} {problem}", f"{text} Waiting changes are then sent automatically.")
     return CATALOGUE[_KNOWN.get(name, Cause.OTHER)]

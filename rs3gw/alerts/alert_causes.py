@@ -1,6 +1,6 @@
 """Says why the node or region of an alert cannot be reached."""
 
-from cluster.core.failure_causes import NO_ANSWER_ADVICE, Cause
+from cluster.core.diagnoses import NO_ANSWER_ADVICE, Cause
 from cluster.services import member_failures
 from cluster.services.member_failures import Failure
 from replication.regions.sync_status import region_watch

@@ -23,11 +23,13 @@ from rs3gw.alerts.models import (
     MessageState,
 )
 from rs3gw.common import clock, identity
+from rs3gw.common.background_tasks import status_socket
 from rs3gw.common.prepared_query import prepared
 from rs3gw.common.units import format_duration
 from rs3gw.conditions.core.condition import TONES, format_value
 
 SAMPLE_AGE_MAX = timedelta(minutes=3)
+WORKER_CHECK_SECONDS = 0.3
 ENDED_SHOWN = 10
 SHOWN_SECONDS = 7 * 86_400
 DEFAULT_NAMES = frozenset(rule.name for rule in DEFAULTS)
@@ -271,9 +273,11 @@ def _channel_state(channel: Channel, messages: Sequence[AlertMessage]) -> Channe
 
 
 def has_recent_measurements() -> bool:
-    """Return whether this node's worker has measured lately."""
+    """Return whether this node's worker has measured lately, or has just started."""
     sample = link_samples.last_sample()
-    return sample is not None and clock.utcnow() - sample.at <= SAMPLE_AGE_MAX
+    if sample is None:
+        return status_socket.is_role_running(status_socket.Role.SCHEDULER, WORKER_CHECK_SECONDS)
+    return clock.utcnow() - sample.at <= SAMPLE_AGE_MAX
 
 
 def _to_datetime(seconds: float) -> datetime:

@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 from django.conf import settings
 
-from cluster.core.failure_causes import Cause
+from cluster.core.diagnoses import Cause
 from replication.log.core.link_report_format import ReportedLink
 from replication.log.status.link_reports import LinkReport
 from replication.regions.agreed import mirror_terms

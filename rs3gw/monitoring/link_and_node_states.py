@@ -5,9 +5,10 @@ from dataclasses import replace
 from itertools import groupby
 
 from cluster import selectors as cluster_selectors
-from cluster.core.failure_causes import PROBLEMS
+from cluster.core.diagnoses import PROBLEMS
 from cluster.core.node import Liveness, NodeInfo, NodeState
 from cluster.services import member_failures
+from replication.core.failure_causes import Cause, explain
 from replication.core.pause import Pause
 from replication.log.core.link_report_format import LinkStatus, ReportedLink
 from replication.log.status import failures
@@ -61,6 +62,10 @@ def _link_from_lanes(
     held = [lane for lane in lanes if lane.state in ("held", "resync")]
     paused = [lane for lane in lanes if lane.state == "paused"]
     successes = [lane.last_success_at for lane in lanes if lane.last_success_at is not None]
+    if failing and cause is NOT_BLOCKED:
+        cause = failures.BlockedLink(
+            why=explain(Cause.UNREACHABLE, failing[0].last_error), blocked=""
+        )
     return LinkFacts(
         destination=destination,
         kind=str(kind),

@@ -73,7 +73,7 @@ class Failure:
 
     @property
     def advice(self) -> Advice:
-        return advice_for(self.cause)
+        return advice_for(self.cause, self.message)
 
     @property
     def title(self) -> str:

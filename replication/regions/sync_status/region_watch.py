@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from django.conf import settings
 
 from cluster import selectors as cluster
-from cluster.core.failure_causes import PROBLEMS, Cause
+from cluster.core.diagnoses import PROBLEMS, Cause
 from cluster.core.node import NodeState
 from cluster.errors import PeerError, PeerRefused
 from cluster.peer.serving import Caller, serve

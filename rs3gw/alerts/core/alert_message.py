@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from cluster.core.failure_causes import PROBLEMS
+from cluster.core.diagnoses import PROBLEMS
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import AlertState, Notification, Transition
 

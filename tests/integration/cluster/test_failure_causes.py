@@ -7,10 +7,12 @@ from types import SimpleNamespace
 import pytest
 
 from cluster import transport
-from cluster.core.failure_causes import Cause, Link, of_handshake
+from cluster.core.diagnoses import Cause, Link, of_handshake
 from cluster.errors import PeerError, PeerRefused
 from cluster.services import member_failures
 from cluster.transport import PeerClient
+from replication.core.failure_causes import explain_with_fix
+from replication.log.sending import link_breakers
 from rs3gw.common import clock
 from rs3gw.server.tls import Certificate
 from tests.integration.cluster import tls_ports
@@ -25,7 +27,9 @@ def failure(cause, address, path=PING, **options):
         PeerClient(address, **options).request("GET", path, timeout_seconds=30)
     error = raised.value
     assert error.cause is cause and error.advice
-    assert {one for one in Cause if re.search(rf"\b{one}", error.message.lower())} == {cause}
+    on_lane = explain_with_fix(link_breakers.classify_error(error), error.message)
+    for text in (error.message, on_lane):
+        assert {one for one in Cause if re.search(rf"\b{one}", text.lower())} == {cause}
     return error.message
 
 

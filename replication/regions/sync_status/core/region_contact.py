@@ -6,7 +6,7 @@ Losing it takes a timeout, and regaining it takes two good rounds, so the state 
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from cluster.core import failure_causes
+from cluster.core import diagnoses
 
 ROUNDS_MIN = 2
 
@@ -37,7 +37,7 @@ class Contact:
     Attributes:
         since_ms: While the contact is lost, when it last worked.
         error: Why the requests failed, and what to do.
-        cause: The `failure_causes.Cause` of that, also of the other region's requests; or "".
+        cause: The `diagnoses.Cause` of that, also of the other region's requests; or "".
         has_paused: Whether that region has paused its replication to this one.
         has_objects_at_risk: Whether objects there lack copies because of a disk, or are damaged.
         has_parked_changes: Whether changes wait there that this region has refused.
@@ -61,15 +61,15 @@ class Contact:
     @property
     def problem(self) -> str:
         """The words that follow the region's name in a sentence; "" if the contact is not lost."""
-        return failure_causes.PROBLEMS.get(self.cause) or _PROBLEMS.get(self.state, "")
+        return diagnoses.PROBLEMS.get(self.cause) or _PROBLEMS.get(self.state, "")
 
     @property
     def is_cut_off(self) -> bool:
         """Whether the region runs, but TLS, a key, a clock or its version stops the requests."""
-        return self.cause in failure_causes.PROBLEMS
+        return self.cause in diagnoses.PROBLEMS
 
     def fails_like(self, other: "Contact") -> bool:
-        is_same = not self.is_cut_off or failure_causes.is_same_failure(self.error, other.error)
+        is_same = not self.is_cut_off or diagnoses.is_same_failure(self.error, other.error)
         return is_same and (self.state, self.cause) == (other.state, other.cause)
 
 

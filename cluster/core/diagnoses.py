@@ -46,7 +46,19 @@ class Diagnosis:
     found: str
     advice: str = ""
 
+    def message(self, address: str) -> str:
+        label = _LABELS[self.cause] if self.cause else ""
+        return f"{label}{address} {self.found}. {self.advice}".rstrip()
 
+
+# A message begins with its cause, because lanes and links store and pass on only its text.
+_LABELS = {
+    Cause.NETWORK: "Network error: ",
+    Cause.TLS: "TLS error: ",
+    Cause.KEY: "Wrong key: ",
+    Cause.CLOCK: "Wrong clock: ",
+    Cause.VERSION: "Other version: ",
+}
 # The causes with which a peer is running, as words that follow its name.
 PROBLEMS: dict[str, str] = {
     Cause.TLS: "is cut off by a TLS error",
@@ -210,6 +222,14 @@ def _code_and_text(body: bytes) -> tuple[str, str]:
         code, text = "", body[:TEXT_CHARS_MAX].decode(errors="replace")
     words = " ".join(text[: 2 * TEXT_CHARS_MAX].split())
     return code, "".join(filter(str.isprintable, words))
+
+
+def split_message(message: str) -> tuple[Cause | None, str]:
+    """Return the cause of a `Diagnosis.message`, and the rest of it; None for any other text."""
+    for cause, label in _LABELS.items():
+        if message.startswith(label):
+            return cause, message.removeprefix(label)
+    return None, message
 
 
 def is_same_failure(first: str, second: str) -> bool:
