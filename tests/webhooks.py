@@ -23,11 +23,11 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def webhook():
+def webhook(address="127.0.0.1"):
     """Yield a server with `url`, `messages`, `records`, and the `status` that it answers with."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as server:
+    with ThreadingHTTPServer((address, 0), _Handler) as server:
         server.messages, server.records, server.status = [], [], 200
-        server.url = f"http://127.0.0.1:{server.server_port}/events"
+        server.url = f"http://{address}:{server.server_port}/events"
         threading.Thread(target=server.serve_forever, args=(0.02,)).start()
         try:
             yield server

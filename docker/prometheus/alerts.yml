@@ -291,13 +291,6 @@ groups:
 # <!-- generated: condition_list prometheus -->
 
 # These read the findings, as the nodes' own alerts do.
-      - alert: Rs3gwWritesFail
-        expr: rs3gw_condition_value{id="writes_fail"} > 0
-        for: 0m
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $labels.instance }} cannot store writes."
-          runbook: docs/alerts.md#rs3gwwritesfail
       - alert: Rs3gwWorkerDown
         expr: max without (instance) (rs3gw_condition_value{id="worker_down"}) > 0
         for: 1m
@@ -431,6 +424,13 @@ groups:
         annotations:
           summary: "Objects that {{ $labels.instance }} still lacks: {{ $value }}."
           runbook: docs/alerts.md#rs3gwrepairslow
+      - alert: Rs3gwWritesFail
+        expr: rs3gw_condition_value{id="writes_fail"} > 0
+        for: 0m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot store writes."
+          runbook: docs/alerts.md#rs3gwwritesfail
       - alert: Rs3gwNodeRefusesWrites
         expr: rs3gw_condition_value{id="node_refuses_writes"} > 0
         for: 15m

@@ -37,9 +37,8 @@ from replication.regions.sharing import share_agreements
 from replication.regions.sync_status import topology
 from replication.regions.sync_status.core.rule_loops import edges_visible_to
 from replication.regions.tracing import key_trace
-from rs3gw.common import disk_check
 from rs3gw.common.errors import SealError
-from rs3gw.storage import blobs, commit, disk_reserve, rows, selectors
+from rs3gw.storage import blobs, commit, disk_reserve, rows, selectors, write_health
 from rs3gw.storage.blobs import open_local
 
 CANARY_BYTES_MAX = 512 * 1024
@@ -120,8 +119,8 @@ def canary(_: Caller, data: bytes) -> str:
     if len(data) > CANARY_BYTES_MAX:
         raise CanaryTooLarge
     if len(data) == CANARY_PROBE_BYTES:
-        disk_check.require_writable(settings.RS3GW_DATA_DIR)
-        if disk_reserve.has_free_space():
+        write_health.require_writable_data_directory()
+        if disk_reserve.has_free_space() and not write_health.problem():
             return hashlib.sha256(data).hexdigest()
     staged = blobs.stage([data])
     staged.install()

@@ -31,7 +31,7 @@ _any_pending = cached_while_quiet(
 )
 
 
-def _origin_fields(now: float) -> dict[str, str]:
+def origin_fields(now: float) -> dict[str, str]:
     return {
         "at": alert_message.iso_time(now),
         "node": identity.load().node_id,
@@ -47,7 +47,7 @@ def enqueue(rule: Rule, step: Transition, listeners: Sequence[Channel], now: flo
     failure = alert_causes.UNKNOWN
     if step.state.fires:
         failure = alert_causes.failure_of(rule.measure, step.state.about)
-    document = alert_message.build_message(rule, step, _origin_fields(now), *failure)
+    document = alert_message.build_message(rule, step, origin_fields(now), *failure)
     for channel in listeners:
         AlertMessage.objects.get_or_create(
             message_id=alert_message.message_id(channel.name, step),
@@ -118,7 +118,7 @@ def send_test(channel: Channel) -> None:
     """Send a test to a channel now; raises `ChannelError` when it was not accepted."""
     now, message_id = clock.now(), secrets.token_hex(alert_message.ID_DIGITS // 2)
     text = f"Test: {identity.load().node_id} reaches this channel"
-    document = {"kind": "test", "text": text, **_origin_fields(now), "alert": None}
+    document = {"kind": "test", "text": text, **origin_fields(now), "alert": None}
     refusal = None
     try:
         deliver(channel, document, message_id)

@@ -3,6 +3,8 @@
 import logging
 from collections.abc import Mapping
 
+from django.db import Error as DatabaseError
+
 from cluster import selectors as cluster
 from replication.log.status import member_progress
 from replication.regions.agreed import mirror_terms
@@ -16,12 +18,13 @@ from rs3gw.alerts import (
     measuring,
     mirror_channels,
     selectors,
+    unstored_alerts,
 )
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.channel_choice import Channel, channels_for_rule
 from rs3gw.alerts.core.decisions import AlertState, EvaluationInput, Key, evaluate_rules
 from rs3gw.alerts.core.firing_periods import CLEAR_DELAY_SECONDS, GAP_SECONDS
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, write_failures
 from rs3gw.common.background_tasks import run_records
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
@@ -32,6 +35,7 @@ from rs3gw.common.errors import Rs3gwError
 logger = logging.getLogger(__name__)
 WATCH_HANGS_AFTER_SECONDS = 60.0
 _share_mail_server = cached_while_quiet(mail.share_local_smtp_server)
+_origin = cached_while_quiet(lambda: alert_delivery.origin_fields(clock.now()))
 
 
 @cached_while_quiet
@@ -46,8 +50,20 @@ def _rules_channels_and_alerts() -> tuple[list[Rule], list[Channel], list[AlertS
 )
 def watch(**_: object) -> NextRun:
     """Evaluate the alert rules, and share this node's mail server with the other nodes."""
-    run_steps(_measure_and_evaluate, _share_mail_server)
+    run_steps(_evaluate_even_without_database, _share_mail_server)
     return AGAIN
+
+
+def _evaluate_even_without_database() -> None:
+    try:
+        rules, _, firing = _rules_channels_and_alerts()
+        unstored_alerts.remember(rules, _channels_by_rule(), firing, _origin())
+        _measure_and_evaluate()
+    except (DatabaseError, OSError):
+        write_failures.suspect()
+        if unstored_alerts.KEY in measuring.measure_in_memory():
+            unstored_alerts.send(clock.now())
+        raise
 
 
 def _measure_and_evaluate() -> None:
@@ -69,6 +85,7 @@ def _evaluate_last_values() -> None:
 def _evaluate(values: Mapping[Key, float]) -> None:
     now = clock.now()
     measuring.store_readings(values, now, _rules_channels_and_alerts()[0])
+    unstored_alerts.store()
     listeners = _channels_by_rule()
     facts = _evaluation_input(values, {name for name in listeners if listeners[name]}, now)
     rules = {rule.name: rule for rule in facts.rules}

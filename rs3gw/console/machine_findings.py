@@ -18,6 +18,7 @@ from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console import nodes
 from rs3gw.console.disk_findings import disk_findings
+from rs3gw.storage import write_health
 
 CERTIFICATE_WARNING_SECONDS = 14 * 86_400
 _last_scrub_at = cached_while_quiet(body_health.last_scrub_at)
@@ -26,6 +27,7 @@ _last_scrub_at = cached_while_quiet(body_health.last_scrub_at)
 def machine_findings() -> list[Finding]:
     return [
         *_unconfirmed_findings(),
+        *write_findings(),
         *disk_findings(),
         *_space_findings(),
         *_certificate_findings(),
@@ -37,6 +39,11 @@ def _unconfirmed_findings() -> Iterator[Finding]:
     if (mark := node_confirmation.unconfirmed_mark()) is not None:
         button = Button("Show what would start", "admin:confirmation")
         yield declared.NODE_UNCONFIRMED.finding(advice=mark.obstacle or None, buttons=[button])
+
+
+def write_findings() -> Iterator[Finding]:
+    if problem := write_health.problem():
+        yield declared.WRITES_FAIL.finding(detail=problem.reason)
 
 
 def _space_findings() -> Iterator[Finding]:

@@ -9,12 +9,11 @@ from replication.regions.sync_status import region_watch
 from replication.regions.sync_status.core.region_contact import Contact
 from rs3gw.common import identity
 from rs3gw.common.background_tasks import task_states
-from rs3gw.common.background_tasks.task_states import TaskStatus
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding, Unit
 from rs3gw.console import assessment
-from rs3gw.console.machine_findings import machine_findings
+from rs3gw.console.machine_findings import machine_findings, write_findings
 from rs3gw.console.task_findings import task_findings
 from rs3gw.monitoring import member_findings, task_list
 
@@ -24,7 +23,7 @@ MEMBERS_ASKED_MAX = 3
 def current() -> list[Finding]:
     """Return this node's findings, and what only other members find about the region."""
     node, contacts = identity.load().node_id, tuple(region_watch.contacts().items())
-    found = [*_stored(contacts), *machine_findings(), *in_memory(), *_stopped_workers()]
+    found = [*_stored(contacts), *machine_findings(), *_task_findings(), *_stopped_workers()]
     found = [one.found_by(node) for one in found]
     member_findings.announce(found)
     return [*found, *member_findings.news(found, is_of_region=True)]
@@ -32,14 +31,15 @@ def current() -> list[Finding]:
 
 def in_memory() -> list[Finding]:
     """Return the findings that need no database."""
-    found = task_findings(_tasks(), reports_stopped=True)
+    found = [*write_findings(), *_task_findings()]
     return [one.found_by(identity.load().node_id) for one in found]
 
 
-def _tasks() -> list[TaskStatus]:
+def _task_findings() -> Iterator[Finding]:
     tasks = task_states.local_statuses()
     # The scheduler runs this, so it is not stopped; it has only failed to report.
-    return [] if task_states.is_scheduler_stopped(tasks) else tasks
+    if not task_states.is_scheduler_stopped(tasks):
+        yield from task_findings(tasks, reports_stopped=True)
 
 
 def _read_stored(contacts: tuple[tuple[str, Contact], ...]) -> list[Finding]:

@@ -11,6 +11,7 @@ from cluster.core.node import NodeState
 from replication.repair import catch_up
 from rs3gw.common import stopping
 from rs3gw.common.identity import IdentityError
+from rs3gw.storage import write_health
 
 
 @never_cache
@@ -24,9 +25,15 @@ def liveness(request: HttpRequest) -> HttpResponse:
 @require_safe
 def readiness(request: HttpRequest) -> HttpResponse:
     """Return 200 while this node accepts clients, else 503 and the reason."""
-    reason = why_not_ready()
+    reason = why_not_ready() or _broken_storage()
     status = 503 if reason else 200
     return HttpResponse(reason or "ok", status=status, content_type="text/plain")
+
+
+def _broken_storage() -> str:
+    """A node that only lacks room stays ready: clients must reach it to delete objects."""
+    problem = write_health.problem()
+    return "writes fail" if problem and problem.is_broken else ""
 
 
 def why_not_ready() -> str:

@@ -21,7 +21,7 @@ from rs3gw.common.slots import Slot
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import finding_lists
 from rs3gw.conditions.core.condition import Condition, Finding
-from rs3gw.conditions.core.declared import CONDITIONS
+from rs3gw.conditions.core.declared import CONDITIONS, WORKER_DOWN
 
 logger = logging.getLogger(__name__)
 SECTION = "findings"
@@ -114,8 +114,14 @@ def silent_nodes() -> list[str]:
 
 def news(known: Sequence[Finding], *, is_of_region: bool = False) -> list[Finding]:
     """Return what other members find and this node does not; optionally only about the region."""
-    recent = [(node, report) for node, age, report in _last_reports() if age <= REPORT_KEPT_SECONDS]
     known = [one for one in known if one.is_problem]
+    # A worker that is down does not withdraw its last report.
+    stopped = {name for one in known if one.condition is WORKER_DOWN for name in one.subjects}
+    recent = [
+        (node, report)
+        for node, age, report in _last_reports()
+        if age <= REPORT_KEPT_SECONDS and node.node_id not in stopped
+    ]
 
     def unknown(node: NodeInfo, report: Report) -> list[Finding]:
         found = (_finding_of(node, one) for one in report)

@@ -19,7 +19,7 @@ from rs3gw.common.cache import cached
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import operation, serializer_of
 from rs3gw.monitoring.health_checks import why_not_ready
-from rs3gw.storage import disk_reserve, selectors
+from rs3gw.storage import disk_reserve, selectors, write_health
 from rs3gw.storage.incoming_files import folders_for_writing
 from rs3gw.storage.models import Bucket
 
@@ -50,6 +50,8 @@ def _bucket_health(buckets: Sequence[Bucket]) -> list[BucketHealth]:
     full = [] if disk_reserve.has_free_space() else ["The disk of this node is full."]
     if not folders_for_writing():
         full.append("No disk of this node takes writes.")
+    if not full and (problem := write_health.problem()):
+        full.append(problem.reason)
     # It is not notified of a fail-over, so load balancers must not send it writes.
     unconfirmed = [] if node_confirmation.is_confirmed() else ["This node is unconfirmed."]
     healths = []
@@ -88,7 +90,7 @@ def _evaluate_requirements(name: str) -> dict[str, bool] | None:
     )
     return {
         "fresh": all(one.is_fresh for one in healths),
-        "writable": all(one.is_writable for one in healths),
+        "writable": all(one.is_writable for one in healths) and not write_health.problem(),
     }
 
 

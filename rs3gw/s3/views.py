@@ -14,7 +14,7 @@ from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefu
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
 from replication.regions.agreed import mirror_terms
 from replication.repair import catch_up, index_repair
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, write_failures
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_ids, request_log, spans
 from rs3gw.common.web.plain_response import add_headers
@@ -35,6 +35,7 @@ from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import S3Response
 from rs3gw.s3.sts import endpoint_actions
+from rs3gw.storage import write_health
 from rs3gw.storage.core.bucket_name_rules import PAST_MARK
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.usage import request_rates
@@ -78,7 +79,10 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
                 response = _run_operation(s3_request, operation)
             except EntryDamaged as damage:
                 response = _repair_and_retry(s3_request, operation, damage)
+            if operation in WRITES and write_failures.has_failures():
+                write_failures.count_success(_size_class(s3_request, operation))
     except Exception as error:  # noqa: BLE001  (logged there if it is unexpected)
+        _count_failed_write(s3_request, operation, error)
         response = _exception_response(s3_request, error)
     if "origin" in s3_request.headers and s3_request.method != "OPTIONS":
         cors.add_cors_headers(s3_request, response)
@@ -92,6 +96,19 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     traffic.record_request(s3_request, operation, response, clock.monotonic() - started)
     _log_when_sent(s3_request, operation, response, started)
     return response
+
+
+def _count_failed_write(request: S3Request, operation: str, error: Exception) -> None:
+    if operation in WRITES and write_health.is_fault_of_node(error):
+        write_failures.count_failure(write_health.describe(error), _size_class(request, operation))
+
+
+def _size_class(request: S3Request, operation: str) -> int:
+    """Deletes may work while small objects fail, and those while objects with a file fail."""
+    if operation.startswith("Delete"):
+        return 0
+    size = request.headers.get("content-length", "")[:18]
+    return 1 if size.isdecimal() and int(size) <= settings.RS3GW_INLINE_BODY_MAX_BYTES else 2
 
 
 def slow_down(request: HttpRequest) -> HttpResponse:

@@ -15,9 +15,9 @@ from contextvars import copy_context
 from operator import attrgetter
 from typing import Any, TypeVar
 
-from django.db import DatabaseError, OperationalError, transaction
+from django.db import DatabaseError, InternalError, OperationalError, transaction
 
-from rs3gw.common import clock
+from rs3gw.common import clock, write_failures
 from rs3gw.common.database import thread_connection
 from rs3gw.common.returning_writers import ReturningWriters
 from rs3gw.common.sqlite.wal_sync import HAS_FAILED, SYNCED, WalSync
@@ -183,6 +183,8 @@ def _commit_with_savepoints(group: list[_Job]) -> None:
                     job.result = job.context.run(job.change)
             except Exception as error:  # its caller raises it
                 job.error = error
+                if isinstance(error, OperationalError):
+                    write_failures.suspect()
                 # After some errors of the disk, SQLite has rolled back the whole transaction.
                 if transaction.get_rollback():
                     raise
@@ -205,6 +207,7 @@ def _sync_group(wal: WalSync, commit: int, group: list[_Job]) -> None:
 
 
 def _fail(group: list[_Job], error: Exception) -> None:
+    write_failures.suspect()
     for job in group:
         job.error = error
         job.done.release()
@@ -215,8 +218,9 @@ def _run_in_own_transaction(change: Callable[[], T], *, tries_max: int) -> T:
         try:
             with transaction.atomic():
                 return change()
-        except OperationalError as error:
+        except (OperationalError, InternalError) as error:
             sqlstate = getattr(error.__cause__, "sqlstate", None)
             if sqlstate not in _RETRYABLE_SQLSTATES or attempt == tries_max - 1:
+                write_failures.suspect()
                 raise
     raise StorageBusy

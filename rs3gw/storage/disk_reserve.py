@@ -1,6 +1,7 @@
 """Keep some of the data disk free of objects: the database needs room to record a delete."""
 
 import errno
+import os
 import shutil
 from functools import lru_cache
 from pathlib import Path
@@ -12,6 +13,8 @@ from rs3gw.common import database, process_state
 
 RESERVE_BYTES = 256 * 2**20
 RESERVE_FRACTION = 0.05
+# For the files that a start makes.
+RESERVE_INODES = 100
 _UNUSED = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size"
 
 
@@ -33,11 +36,22 @@ def has_free_space(reserves: float = 1, *, more_bytes: int = 0) -> bool:
     return _spare_bytes(settings.RS3GW_DATA_DIR, reserves) + more_bytes >= 0
 
 
+def has_free_inodes(directory: Path | str, reserves: float = 1) -> bool:
+    """Return whether more than `reserves` times the reserve of inodes is free."""
+    status = os.statvfs(directory)
+    reserve = min(RESERVE_INODES, RESERVE_FRACTION * status.f_files)
+    # Some file systems have no fixed number.
+    return not status.f_files or status.f_favail > reserves * reserve
+
+
 def require_space(directory: str, size_bytes: int = 0) -> None:
     """Raise `OSError` unless so many more bytes leave the reserve of a directory's disk free."""
     spare_bytes = _spare_bytes(directory)
     if spare_bytes < 0:
         raise disk_full_error()
+    # Half of them, so that the disk counts as full before uploads are refused.
+    if not has_free_inodes(directory, 0.5):
+        raise OSError(errno.ENOSPC, "the disk of this node has no inodes left")
     if spare_bytes < size_bytes:
         raise OSError(errno.EFBIG, "no disk of this node has room for a body of this size")
 

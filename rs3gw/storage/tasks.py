@@ -2,12 +2,20 @@
 
 from django.conf import settings
 
-from rs3gw.common import clock, disk_check
+from rs3gw.common import clock
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
-from rs3gw.storage import commit, conflicts, move_bodies, unused_bodies, usage, versions
+from rs3gw.storage import (
+    commit,
+    conflicts,
+    move_bodies,
+    unused_bodies,
+    usage,
+    versions,
+    write_health,
+)
 from rs3gw.storage.disks import disk_probes
 
 MOVE_SECONDS = 60.0
@@ -76,6 +84,6 @@ def free_disk_space(**_: object) -> NextRun:
     hangs_after_seconds=60,
 )
 def check_data_directory(**_: object) -> NextRun:
-    """Check that the data directory is there and writable, without writing to it."""
-    disk_check.require_writable(settings.RS3GW_DATA_DIR)
+    """Check that the data directory is writable. It writes only after another write has failed."""
+    run_steps(write_health.require_writable_data_directory, write_health.try_write_if_suspected)
     return AGAIN

@@ -21,7 +21,7 @@ from rs3gw.storage import backup_holds, blobs, disk_reserve, rows, s3_bodies, un
 from rs3gw.storage.core.disk_states import DiskState
 from rs3gw.storage.disks import body_locations, disk_list
 from rs3gw.storage.disks.blind_periods import BODY_STORE
-from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, working_folders
+from rs3gw.storage.disks.body_folders import PREFIXES, Folder, Wait, data_folder, working_folders
 from rs3gw.storage.disks.body_locations import BodyLock, names_with_prefix
 from rs3gw.storage.errors import BodyStoreDown, DiskUnavailable
 from rs3gw.storage.models import InlineBody
@@ -113,7 +113,8 @@ def collect_if_disk_full(*, now: float) -> int:
 
 def _is_nearly_full(folder: Folder) -> bool:
     if folder.disk is None:
-        return not disk_reserve.has_free_space(FULL_DISK_RESERVES)
+        has_inodes = disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR, FULL_DISK_RESERVES)
+        return not (has_inodes and disk_reserve.has_free_space(FULL_DISK_RESERVES))
     reserve_bytes = disk_reserve.reserve_bytes(folder.disk.total_bytes)
     is_full = folder.disk.state == DiskState.FULL
     return is_full or folder.disk.free_bytes < FULL_DISK_RESERVES * reserve_bytes
@@ -127,7 +128,12 @@ def _skip_if_disk_fails(folder: Folder) -> AbstractContextManager[None]:
 def create_lock_file() -> None:
     """Create it at the start, so that the first sweep of an idle node writes nothing."""
     with suppress(OSError), try_collector_lock():
-        pass
+        # Without a free inode, no trash could be made, and so no file deleted.
+        data_folder().make_directory(data_folder().trash_path(""))
+
+
+def lock_path() -> Path:
+    return Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
 
 
 def pause_collection() -> AbstractContextManager[bool]:
@@ -143,9 +149,8 @@ def try_collector_lock() -> AbstractContextManager[bool]:
 @contextmanager
 def _collector_flock(flags: int) -> Iterator[bool]:
     """Take the lock that keeps sweeps and users of `pause_collection` apart."""
-    path = Path(settings.RS3GW_DATA_DIR) / LOCK_NAME
     # NFS gives a shared lock only to a reader, and an exclusive one only to a writer.
-    with path.open("a+") as file:
+    with lock_path().open("a+") as file:
         try:
             fcntl.flock(file, flags)
         except BlockingIOError:

@@ -161,7 +161,11 @@ def test_views_agree_while_other_region_fails(regions):
         regions.expect(us, "warning", f"{EU} did not store", out_of_sync=[EU])
     with regions.frozen(eu):
         regions.expect_lost(us, EU, "has not answered")
-        assert "Rs3gwRegionLost" in str(regions.api(us, "GET", "/api/alerts/"))
+        wait_until(
+            lambda: "Rs3gwRegionLost" in str(regions.api(us, "GET", "/api/alerts/")["firing"]),
+            3 * SECONDS,
+            "the alert fires",
+        )
         regions.api(us, "POST", f"/api/regions/{EU}/pause/")
         regions.expect(us, "ok", f"{EU} is paused", out_of_sync=[EU])
         regions.api(us, "POST", f"/api/regions/{EU}/resume/")

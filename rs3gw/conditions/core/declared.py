@@ -16,14 +16,6 @@ NODE_UNCONFIRMED = Condition(
     advice="Confirm it only if it replaces the original for good.",
     why_no_alert="An unconfirmed node sends nothing. Prometheus raises Rs3gwNodeUnconfirmed.",
 )
-WRITES_FAIL = Condition(
-    id="writes_fail",
-    tone="bad",
-    sentence="{node} cannot store writes",
-    advice="Check the data directory's free space and inodes, the kernel's log and the database. "
-    "This ends by itself when a write succeeds.",
-    alerts=[Alert("Rs3gwWritesFail", "Writes keep failing", _CRITICAL, for_seconds=0.0)],
-)
 REGION_LOST = Condition(
     id="region_lost",
     tone="bad",
@@ -619,6 +611,15 @@ DISK_USED = Condition(
             clears_at=85.0,
         )
     ],
+)
+# After the disks, which may name its cause.
+WRITES_FAIL = Condition(
+    id="writes_fail",
+    tone="bad",
+    sentence="{node} cannot store writes",
+    advice="Check the data directory's free space and inodes, the kernel's log and the database. "
+    "This ends by itself when a write succeeds.",
+    alerts=[Alert("Rs3gwWritesFail", "Writes keep failing", _CRITICAL, for_seconds=0.0)],
 )
 QUOTA_USED = Condition(
     id="quota_used",

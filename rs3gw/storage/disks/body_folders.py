@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 from django.conf import settings
 
-from rs3gw.common import clock, process_state
+from rs3gw.common import clock, process_state, write_failures
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage.core.disk_states import Disk, DiskState
 from rs3gw.storage.disks import disk_list
@@ -145,6 +145,7 @@ class Folder:
             disk_list.report_problem(self.disk.id, state, problem)
 
     def report_write_error(self, error: OSError) -> None:
+        write_failures.suspect()
         self.report(state_after_write_error(error), f"A write failed: {error.strerror}.")
 
     def report_read_error(self, sha256: str, error: OSError) -> None:

@@ -174,7 +174,8 @@ def _check_writes(disk: Disk, marker: Marker | None) -> None:
     directory = Path(disk_folder(disk).root if is_own else disk.path)
     os.close(os.open(directory, os.O_RDONLY | os.O_DIRECTORY))
     disk_check.require_writable(directory)
-    if os.statvfs(directory).f_favail == 0 < os.statvfs(directory).f_files:
+    disk_check.require_not_halted(Path(disk.path, MARKER_NAME))
+    if not disk_reserve.has_free_inodes(directory):
         raise OSError(errno.ENOSPC, "it has no inodes left")
     if is_own and disk.state not in {DiskState.OK, DiskState.FULL}:
         test_file = directory / "write-test"

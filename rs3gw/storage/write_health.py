@@ -1,0 +1,99 @@
+"""Whether this node can store writes.
+
+The kernel is asked first. After a write has failed, the worker makes test writes until one
+succeeds, so a healthy idle node writes nothing. Failures that a test write does not meet are
+counted in `rs3gw.common.write_failures`.
+"""
+
+import errno
+import hashlib
+import math
+from typing import NamedTuple
+
+from django.conf import settings
+from django.db import DataError
+from django.db import Error as DatabaseError
+
+from rs3gw.common import clock, disk_check, live_columns, write_failures
+from rs3gw.storage import blobs, commit, disk_reserve, rows, unused_bodies
+from rs3gw.storage.errors import BodyStoreDown, NotSynced, StorageFull
+
+REASON_CHARS_MAX = 200
+# A worker that has stopped does not withdraw its last result.
+RESULT_KEPT_SECONDS = 120.0
+_RESULT = "test write"
+_FILE_ERRORS = (errno.EIO, errno.EROFS, errno.ENOSPC, errno.EDQUOT, errno.EACCES, errno.EMFILE)
+_TEST_BYTES = b"rs3gw tests whether it can write."
+
+
+class Problem(NamedTuple):
+    """Why writes fail. `is_broken` if deletes fail too, and not for lack of room."""
+
+    reason: str
+    is_broken: bool = False
+
+
+def problem() -> Problem | None:
+    """Return why writes keep failing, if they do. It uses neither disk nor database."""
+    try:
+        require_writable_data_directory()
+    except OSError as error:
+        return Problem(describe(error), is_broken=True)
+    if not disk_reserve.has_free_inodes(settings.RS3GW_DATA_DIR):
+        return Problem("The file system of the data directory has no inodes left.")
+    tested_at, found = _last_test()
+    if found and clock.monotonic() - tested_at < RESULT_KEPT_SECONDS:
+        return found
+    reason = write_failures.lasting_reason()
+    return Problem(reason) if reason else None
+
+
+def require_writable_data_directory() -> None:
+    disk_check.require_writable(settings.RS3GW_DATA_DIR)
+    disk_check.require_not_halted(unused_bodies.lock_path())
+
+
+def try_write_if_suspected() -> None:
+    now, (tested_at, former) = clock.monotonic(), _last_test()
+    if former or write_failures.is_suspected(since=tested_at):
+        found = _try_write()
+        live_columns.keep_value(_RESULT, (now, found))
+        if former and not found:
+            write_failures.forget_failures()
+
+
+def _last_test() -> tuple[float, Problem | None]:
+    tested_at, found = live_columns.find_value(_RESULT) or (-math.inf, None)
+    return tested_at, Problem(*found) if found else None
+
+
+def _try_write() -> Problem | None:
+    """Write a row and a file. Nothing refers to the row, so the collector removes it."""
+    try:
+        commit.run(lambda: rows.upsert_inline(hashlib.sha256(_TEST_BYTES).hexdigest(), _TEST_BYTES))
+    except (DatabaseError, OSError, NotSynced) as error:
+        return Problem(describe(error), is_broken=disk_reserve.has_free_space())
+    try:
+        for size_bytes in (1, settings.RS3GW_INLINE_BODY_MAX_BYTES + 1):
+            blobs.stage([bytes(size_bytes)]).discard()
+    except StorageFull as error:
+        return Problem(describe(error))
+    return None
+
+
+def is_fault_of_node(error: Exception) -> bool:
+    """Return whether a write has failed because of this node's storage, and not its request."""
+    if isinstance(error, StorageFull):
+        # A client may announce a body for which no disk has room.
+        return getattr(error.__cause__, "errno", None) != errno.EFBIG
+    if isinstance(error, OSError):
+        return error.errno in _FILE_ERRORS
+    is_ours = isinstance(error, DatabaseError | NotSynced | BodyStoreDown)
+    return is_ours and not isinstance(error, DataError)
+
+
+def describe(error: Exception) -> str:
+    # Further lines of a database's error may quote a row.
+    text = str(getattr(error, "strerror", None) or error).partition("\n")[0][:REASON_CHARS_MAX]
+    prefix = "The database reports: " if isinstance(error, DatabaseError) else ""
+    return f"{prefix}{text.rstrip('.')}."
