@@ -6,6 +6,7 @@ import os
 from contextlib import suppress
 
 import pytest
+from botocore.exceptions import ClientError
 from django.db import DatabaseError, OperationalError, connection, transaction
 
 from rs3gw.alerts import services, tasks
@@ -13,6 +14,7 @@ from rs3gw.common import cache, clock, write_failures
 from rs3gw.storage import blobs, unused_bodies, write_health
 from rs3gw.storage.errors import StorageFull
 from rs3gw.storage.tasks import check_data_directory
+from tests.integration.s3.in_process import client_of_views
 from tests.webhooks import webhook
 
 HEALTHY = ("all_clear", 200, 200)
@@ -80,6 +82,29 @@ def test_alert_is_sent_once_and_ends_although_the_database_fails(console, settin
             assert run_worker() == ["node-1 cannot store writes"]
         assert state(console) == ("writes_fail", 503, 503)
         assert run_worker()[1:] == ["Resolved: node-1 cannot store writes"]
+    assert state(console) == HEALTHY
+
+
+@pytest.mark.long
+def test_uploads_that_keep_failing_count_until_one_of_their_size_succeeds(console, monkeypatch):
+    def fail(*_):
+        raise OSError(errno.EIO, "Input/output error")
+
+    def put(size_bytes):
+        s3.put_object(Bucket="photos", Key="a", Body=bytes(size_bytes))
+
+    monkeypatch.setattr(write_failures, "FAILING_AFTER_SECONDS", 0)
+    s3 = client_of_views()
+    s3.create_bucket(Bucket="photos")
+    with monkeypatch.context() as patch:
+        patch.setattr(blobs, "install_file", fail)
+        for _ in range(write_failures.FAILING_AFTER_WRITES):
+            with pytest.raises(ClientError):
+                put(100_000)
+        put(10)
+        check_data_directory()
+        assert state(console) == ("writes_fail", 200, 503)
+    put(100_000)
     assert state(console) == HEALTHY
 
 

@@ -26,6 +26,7 @@ from rs3gw.common import clock
 from rs3gw.storage import selectors
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import Bucket
+from tests.integration.alerts.due_alerts import due_alerts
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
 from tests.mirrors import activate_mirror, fail_over
 
@@ -195,6 +196,7 @@ def test_promoting_second_standby_needs_force_and_reports_conflict(pair):
             report_exchange.exchange_reports(OTHER[site])
             (conflict,) = mirror_reports.split_brain_warnings()
             assert conflict.startswith(f"{THIRD} and {WEST} have both taken over")
+            assert "Rs3gwTwoMainRegions" in due_alerts()
     pair.promote(EAST, force=True)
     assert (mirror_reports.split_brain_warnings(), pair.writable(WEST)) == ([], set())
 

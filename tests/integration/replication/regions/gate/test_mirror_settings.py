@@ -23,6 +23,7 @@ from rs3gw.s3.lifecycle import expiry_run
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage.models import ObjectVersion
 from rs3gw.storage.selectors import find_bucket, find_entry, get_bucket
+from tests.integration.alerts.due_alerts import due_alerts
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
 from tests.mirrors import activate_mirror, fail_over
 
@@ -254,6 +255,7 @@ def test_approval_applies_only_to_the_change_that_was_shown(mirrored, admin_clie
     deliver(WEST)
     with mirrored.at(WEST):
         [shown] = admin_client.get("/api/held-changes/").json()["results"]
+        assert "Rs3gwWeakeningHeld" in due_alerts()
     assert shown["description"] == "Shorten history from 30 days to 29 days."
     keep_history(1)
     deliver(WEST)

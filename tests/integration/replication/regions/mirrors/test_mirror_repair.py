@@ -15,6 +15,7 @@ from rs3gw.backup import services as backups
 from rs3gw.common import commit_detection
 from rs3gw.common.background_tasks.next_run import IDLE
 from rs3gw.storage.models import Bucket
+from tests.integration.alerts.due_alerts import due_alerts
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -112,6 +113,8 @@ def test_lost_changes_are_counted_until_all_nodes_are_upgraded(mirrored, network
         repair(us, eu, rounds=2)
     assert (us.get("photos/old"), eu.get("photos/old")) == ("old", 404)
     assert all("lost the last change of 1 object" in findings(one) for one in (us, eu))
+    with us.entered():
+        assert "Rs3gwWritesLost" in due_alerts()
     repair(us, eu, rounds=3)
     assert us.get("photos/old") == 404
     assert "has lost" not in findings(us) + findings(eu)
@@ -140,6 +143,8 @@ def test_standby_restored_from_before_the_mirror_is_critical(regions, network, m
     monkeypatch.setattr(state_exchange, "KNOWN_AFTER_MS", 0)
     synchronize(us)
     assert "eu-west-1 does not know its mirror" in findings(us)
+    with us.entered():
+        assert "Rs3gwMirrorForgotten" in due_alerts()
 
 
 def test_missed_key_deletion_is_sent_again_and_comparisons_then_stop(mirrored, network):
