@@ -115,9 +115,15 @@ def expiry_seconds() -> float:
     return node_tls().get().expires_at.timestamp()
 
 
+def is_renewal_overdue() -> bool:
+    if not tls_mode().is_automatic:
+        return False
+    return node_tls().get().expires_at - clock.utcnow() < auto_certificate.OVERDUE_BEFORE
+
+
 def expiry_warning() -> str:
-    """Return a warning if this node's certificate expires soon, else ""."""
-    if tls_mode() is TlsMode.OFF:
+    """Return a warning if a person must soon renew this node's certificate, else ""."""
+    if tls_mode() is TlsMode.OFF or tls_mode().is_automatic:
         return ""
     left_days = (node_tls().get().expires_at - clock.utcnow()).total_seconds() / 86_400
     if left_days >= WARNING_DAYS:

@@ -72,7 +72,6 @@ class _Pool:
                 connection.close()
         _sessions.clear()
         _plain_until.clear()
-        _tls_addresses.clear()
 
 
 def _was_closed(connection: http.client.HTTPConnection) -> bool:
@@ -86,7 +85,7 @@ pool = process_state.resettable(_Pool())
 _sessions: dict[tuple[str, int], tuple[ssl.SSLContext, ssl.SSLSession]] = {}
 _plain_until: dict[str, float] = {}
 # Where a node itself, not a proxy, has last spoken TLS or asked for it.
-_tls_addresses: set[str] = set()
+_tls_addresses: set[str] = process_state.resettable(set())
 
 
 class TlsMissing(OSError):

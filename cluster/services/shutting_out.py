@@ -20,6 +20,8 @@ from rs3gw.common import clock
 
 # Begins the `made_by` of such a secret. No login has spaces.
 AUTHOR = "the removal of "
+# It takes about three minutes if all members and regions answer.
+LATE_AFTER_MS = 600_000
 _UNUSED = (TokenState.OPEN, TokenState.WAITING, TokenState.APPROVED)
 
 
@@ -52,6 +54,12 @@ def exposed_until_ms() -> int | None:
     if any(one.is_accepted(clock.now_ms()) for one in older):
         return None
     return max([last.made_at_ms, *(one.ends_at_ms for one in older)])
+
+
+def should_be_over() -> bool:
+    """Return whether a node was removed, and long enough ago for all its secrets to have ended."""
+    last = _last_replacement()
+    return last is not None and clock.now_ms() > last.made_at_ms + LATE_AFTER_MS
 
 
 def secrets_closed_to(node_id: str) -> list[str]:

@@ -312,6 +312,20 @@ groups:
         annotations:
           summary: "A seed node of {{ $labels.instance }} belongs to another cluster."
           runbook: docs/alerts.md#rs3gwwrongseed
+      - alert: Rs3gwRenewalFails
+        expr: rs3gw_condition_value{id="renewal_fails"} > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not renew its certificate for the cluster port."
+          runbook: docs/alerts.md#rs3gwrenewalfails
+      - alert: Rs3gwRemovedNodeHasKeys
+        expr: max without (instance) (rs3gw_condition_value{id="removed_node_has_keys"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A removed node still has keys that work."
+          runbook: docs/alerts.md#rs3gwremovednodehaskeys
       - alert: Rs3gwSettingsDiffer
         expr: max without (instance) (rs3gw_condition_value{id="settings_differ"}) > 0
         for: 30m

@@ -18,6 +18,7 @@ from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console import nodes
 from rs3gw.console.disk_findings import disk_findings
+from rs3gw.console.tls_findings import tls_findings
 from rs3gw.storage import write_health
 
 CERTIFICATE_WARNING_SECONDS = 14 * 86_400
@@ -31,6 +32,7 @@ def machine_findings() -> list[Finding]:
         *disk_findings(),
         *_space_findings(),
         *_certificate_findings(),
+        *tls_findings(),
         *_scrub_readings(),
     ]
 

@@ -6,7 +6,8 @@ from typing import Any
 from django.conf import settings
 from django.core.management.base import CommandError
 
-from cluster.services import joining, token_join
+from cluster import selectors
+from cluster.services import joining, shutting_out, token_join
 from rs3gw.common import node_confirmation
 from rs3gw.common.management_command import ReportCommand
 
@@ -43,9 +44,15 @@ class Command(ReportCommand):
                 "This node has no cluster secret. Pass --token and --seed; create the token on a "
                 "member with `rs3gw join-token create`."
             )
+        was_removed = selectors.own_removal_record() is not None
         node = joining.join()
         self.stdout.write(
             f"{node.node_id} is {node.state}. The worker connects it to the other nodes."
         )
+        if was_removed and shutting_out.is_enabled():
+            self.stdout.write(
+                "Its removal has replaced the region's secret. Run `rs3gw cluster-secret export` "
+                "on a member,\nand give its output to `rs3gw cluster-secret take` here."
+            )
         if not node_confirmation.is_confirmed():
             self.stdout.write(node_confirmation.NOTHING_SENT)

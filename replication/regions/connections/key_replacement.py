@@ -13,12 +13,13 @@ from cluster import conf
 from cluster import selectors as cluster
 from cluster.services import shutting_out
 from replication.log.errors import ControlError
-from replication.models import RegionKind, ReplicationRegion
+from replication.models import ReplicationRegion
 from replication.regions.agreed import pairing_keys
-from replication.regions.connections import pairing
+from replication.regions.connections import member_exchange, pairing
 from replication.regions.core.pairing_tokens import PairingKeys
 from rs3gw.common import clock
 from rs3gw.common.crypto.secretbox import derive_key
+from rs3gw.common.errors import SealError
 
 logger = logging.getLogger(__name__)
 AUTHOR = "the removal of a node"
@@ -42,8 +43,15 @@ def exposed_regions() -> list[ReplicationRegion]:
     until_ms = shutting_out.exposed_until_ms()
     if until_ms == 0:
         return []
-    paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exclude(sealed_pairing_key="")
+    paired = member_exchange.paired_regions()
     return [one for one in paired if until_ms is None or _is_exposed(one.name, until_ms)]
+
+
+def late_regions() -> list[str]:
+    """Return the exposed regions whose replacement makes no progress."""
+    long_ago_ms = clock.now_ms() - shutting_out.LATE_AFTER_MS
+    names = (region.name for region in exposed_regions())
+    return [name for name in names if _made_at_ms(pairing_keys.load_keys(name)) < long_ago_ms]
 
 
 def require_turn(region: str) -> None:
@@ -53,7 +61,11 @@ def require_turn(region: str) -> None:
 
 
 def _is_exposed(region: str, until_ms: int) -> bool:
-    keys = pairing_keys.load_keys(region)
+    try:
+        keys = pairing_keys.load_keys(region)
+    except SealError:
+        # The contact probes report a key that cannot be read.
+        return False
     return _made_at_ms(keys) < until_ms or len(keys.accepted(clock.now_ms())) > 1
 
 

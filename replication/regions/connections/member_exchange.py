@@ -92,14 +92,14 @@ class _Schedule:
 
 
 _schedules: dict[str, _Schedule] = process_state.resettable({})
-_paired = cached_while_quiet(
+paired_regions = cached_while_quiet(
     prepared(ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exclude(sealed_pairing_key=""))
 )
 
 
 def follow_regions() -> bool:
     """Call the regions that are due; return whether there is a paired region."""
-    regions = _paired()
+    regions = paired_regions()
     address_file.keep_only([region.name for region in regions])
     if regions and (own := _own_members()):
         run_steps(*(partial(_follow, region, own) for region in regions))
@@ -199,7 +199,7 @@ def handle_exchange(region: str, reported: MemberList) -> MemberList:
     own = _own_members()
     if own is None:
         raise NotServing
-    for row in (row for row in _paired() if row.name == region):
+    for row in (row for row in paired_regions() if row.name == region):
         # A node with a full disk still answers.
         with suppress(OSError):
             address_file.update(row, partial(_with_added, reported))

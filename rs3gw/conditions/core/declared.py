@@ -137,6 +137,24 @@ CERTIFICATE_ENDS = Condition(
     title="A certificate expires in 14 days or less",
     alerts=[Alert("Rs3gwCertificateEnds", "A certificate expires soon")],
 )
+RENEWAL_FAILS = Condition(
+    id="renewal_fails",
+    tone="warn",
+    sentence="{node} does not renew its certificate for the cluster port",
+    advice="Make its data directory writable, check that its worker runs, and restart the node.",
+    alerts=[Alert("Rs3gwRenewalFails", "A certificate is not renewed", for_seconds=30 * _MINUTE)],
+)
+REMOVED_NODE_HAS_KEYS = Condition(
+    id="removed_node_has_keys",
+    tone="warn",
+    sentence="A removed node still has keys that work",
+    advice="They are replaced once all members and paired regions answer. Start those that are "
+    "down, or remove them.",
+    is_of_region=True,
+    alerts=[
+        Alert("Rs3gwRemovedNodeHasKeys", "A removed node is not shut out", for_seconds=5 * _MINUTE)
+    ],
+)
 SETTINGS_DIFFER = Condition(
     id="settings_differ",
     tone="bad",

@@ -11,6 +11,7 @@ from cluster.models import ClusterSecret, JoinToken, Node
 from cluster.services import join_tokens, joining, leaving, member_table, secret_rotation
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
 from rs3gw.common import clock
+from rs3gw.console.machine_findings import machine_findings
 from rs3gw.server.app import cluster_port_app
 from rs3gw.server.web_process import NodeEncryption
 from tests.integration.cluster.peer_caller import PeerCaller
@@ -128,7 +129,19 @@ def test_certificate_is_renewed_while_the_port_serves(listen, monkeypatch, days,
 
     assert ping(address) == 200
     assert paths.count(PROOF) == 1 + is_renewed
-    assert not certificates.expiry_warning()
+    assert "renewal_fails" not in str(machine_findings())
+
+
+def test_node_that_cannot_renew_starts_and_warns(listen, monkeypatch, request):
+    issue_days_ago(100, monkeypatch)
+    obstacle = auto_certificate.path().with_suffix(".new")
+    obstacle.mkdir()
+    request.addfinalizer(obstacle.rmdir)
+
+    certificates.validate_certificates()
+
+    assert ping(listen()[0]) == 200
+    assert "renewal_fails" in str(machine_findings())
 
 
 def test_damaged_certificate_is_replaced_at_the_start(listen):

@@ -2,13 +2,18 @@
 
 import http.client
 import ssl
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
 from cluster import certificates, connections
+from cluster.certificate_proofs import OWN_FINGERPRINT
 from cluster.transport import PeerClient, PeerUnreachable
+from replication.models import ReplicationRegion
 from rs3gw.common import clock
-from rs3gw.server.tls import Certificate
+from rs3gw.common.crypto import secretbox
+from rs3gw.server.tls import Certificate, TlsChannel
 from tests.integration.cluster import tls_ports
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.cluster.tls_ports import PING, Region
@@ -131,6 +136,22 @@ def test_remote_region_needs_our_ca_but_no_client_certificate(
         far.request("GET", PING)
     settings.RS3GW_REGION_CA = str(region.directory / "node-1" / "ca.crt")
     assert far.request("GET", PING).status == 200
+
+
+def test_region_without_tls_goes_on_when_the_other_requires_it(use, listen, settings):
+    use("require")
+    tls = certificates.node_tls().get()
+    environ = {OWN_FINGERPRINT: tls.fingerprint}
+    port = listen(
+        SimpleNamespace(channel=partial(TlsChannel, context=tls.serving, tls_environ=environ))
+    )
+    settings.RS3GW_CLUSTER_TLS = "off"
+    sealed = secretbox.seal(b"p" * 40, purpose="pairing")
+    ReplicationRegion.objects.create(name="eu-west-1", sealed_pairing_key=sealed)
+
+    far = PeerClient(f"127.0.0.1:{port}", scope="pair:eu-west-1", secret="p" * 40)
+
+    assert far.request("GET", PING, timeout_seconds=60).status == 200
 
 
 def test_only_valid_renewed_certificate_is_reloaded(region, use, listen):

@@ -10,6 +10,7 @@ from replication.regions import tasks
 from replication.regions.agreed import pairing_keys
 from replication.regions.connections import key_replacement, pairing
 from rs3gw.common import clock
+from rs3gw.console.tls_findings import tls_findings
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US
 
 OLD = "k" * 32
@@ -59,6 +60,7 @@ def assert_replaced(regions):
     for region in regions:
         with region.entered():
             assert not key_replacement.exposed_regions()
+            assert not list(tls_findings())
 
 
 @pytest.mark.parametrize("count", [1, 2])
@@ -82,7 +84,9 @@ def test_replacement_survives_a_cut_line_and_a_lost_answer(regions, run, network
 
     remove_a_node(regions[0])
     network.is_cut = True
-    run(200)
+    run(620)
+    with regions[0].entered():
+        assert "removed_node_has_keys" in str(list(tls_findings()))
     network.is_cut = False
     with monkeypatch.context() as patch:
         patch.setattr(pairing, "accept_next_key", accept_only_there)
