@@ -109,7 +109,8 @@ class FolderDestination:
 
     def _require_lasting(self) -> None:
         path = Path(os.path.realpath(self._path))
-        for own in (settings.RS3GW_DATA_DIR, *(d.path for d in disk_list.all_disks() if d.path)):
+        disks = [disk.path for disk in disk_list.all_disks() if disk.path]
+        for own in (str(settings.RS3GW_DATA_DIR), *disks):
             if path.is_relative_to(os.path.realpath(own)):
                 raise BackupError(
                     f"{self._path} is inside {own}, which holds the node's data. Choose a folder "

@@ -28,11 +28,12 @@ def prepared_disks(node_id: str) -> Iterator[None]:
     """
     refused: dict[str, Disk] = {}
     try:
-        for disk in disk_probes.check_all(node_id):
-            marker = None if disk.has_marker else disk_probes.probe_path(disk.path).marker
-            if marker and marker.node_id == node_id and not disk_list.find(marker.disk_id):
-                refused[marker.disk_id] = disk
-                disk_list.update_disk(disk.id, id=marker.disk_id, use=DiskUse.IN_USE)
+        with _without_disk_log():
+            for disk in disk_probes.check_all(node_id):
+                marker = None if disk.has_marker else disk_probes.probe_path(disk.path).marker
+                if marker and marker.node_id == node_id and not disk_list.find(marker.disk_id):
+                    refused[marker.disk_id] = disk
+                    disk_list.update_disk(disk.id, id=marker.disk_id, use=DiskUse.IN_USE)
         for disk in disk_probes.check_all(node_id):
             if not disk.has_marker and disk.state != DiskState.OK:
                 raise DiskError(f"{disk.path} of RS3GW_BODY_DIRS cannot be used. {disk.problem}")
@@ -42,6 +43,16 @@ def prepared_disks(node_id: str) -> Iterator[None]:
         if refused:
             disk_list.update(lambda disks: [refused.get(disk.id, disk) for disk in disks])
         raise
+
+
+@contextmanager
+def _without_disk_log() -> Iterator[None]:
+    """Disks are refused for a moment before they are taken over, which is no error."""
+    disk_list.logger.disabled = True
+    try:
+        yield
+    finally:
+        disk_list.logger.disabled = False
 
 
 def require_surviving_disks(node_id: str, paths: Sequence[str]) -> None:

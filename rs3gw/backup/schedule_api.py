@@ -16,8 +16,6 @@ from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
 
-WAIT_SECONDS_MAX = 45
-
 
 @dataclass(frozen=True, kw_only=True)
 class BackupSchedule(Plan):
@@ -37,6 +35,7 @@ class Backups:
 
 serializer_of(
     NodeBackup,
+    is_up="False while the node is down, joining or unconfirmed.",
     state="Of the latest attempt.",
     total_bytes="An estimate while it is written; 0 if there is none.",
     problem="Why the last backup failed or is incomplete. It stays until one succeeds.",
@@ -50,15 +49,6 @@ BackupsSerializer = serializer_of(
 
 def _text(help_text: str) -> serializers.CharField:
     return serializers.CharField(required=False, allow_blank=True, help_text=help_text)
-
-
-def _wait_field() -> serializers.FloatField:
-    return serializers.FloatField(
-        default=0,
-        min_value=0,
-        max_value=WAIT_SECONDS_MAX,
-        help_text="Answer when the nodes have finished, or after this time.",
-    )
 
 
 class BackupScheduleNameSerializer(Serializer):
@@ -80,15 +70,15 @@ class SaveBackupScheduleSerializer(BackupScheduleNameSerializer):
     access_key = _text("For the S3 endpoint.")
     secret_key = _text("For the S3 endpoint.")
     key = _text("Encrypts the backups; at least 32 characters. By default it is generated.")
-    wait_seconds = _wait_field()
 
 
 class BackupOrderSerializer(Serializer):
     """Which backups to start or stop."""
 
-    name = serializers.CharField(default="", help_text="A schedule; by default all.")
-    node = serializers.CharField(default="", help_text="A node; by default all.")
-    wait_seconds = _wait_field()
+    name = serializers.CharField(
+        default="", allow_blank=True, help_text="A schedule; by default all."
+    )
+    node = serializers.CharField(default="", allow_blank=True, help_text="A node; by default all.")
 
 
 def _backups(*, name: str = "", node: str = "", generated_key: str = "") -> Backups:
@@ -110,7 +100,6 @@ def _backups(*, name: str = "", node: str = "", generated_key: str = "") -> Back
 def _order(data: Data, *, is_stop: bool) -> Backups:
     chosen = {"name": data["name"], "node": data["node"]}
     scheduling.order(is_stop=is_stop, **chosen)
-    scheduling.wait_for_backups(data["wait_seconds"], **chosen)
     return _backups(**chosen)
 
 
@@ -130,7 +119,6 @@ class ScheduleView(APIView):
     def post(self, request: Request, data: Data) -> Backups:
         """Create or change a schedule for all nodes. A new destination gets a backup at once."""
         key = scheduling.save(data["name"], data, author=request.user.get_username())
-        scheduling.wait_for_backups(data["wait_seconds"], name=data["name"])
         return _backups(name=data["name"], generated_key=key)
 
 

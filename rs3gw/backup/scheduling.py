@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from cluster import selectors as cluster
-from replication.log.writes.register_writes import write_register
+from replication.log.writes.register_writes import delete_register, write_register
 from rs3gw.backup.backup_encryption import KEY_BYTES_MIN
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import Destination, FolderDestination
@@ -15,8 +15,8 @@ from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
 from rs3gw.backup_status.core import backup_plans
 from rs3gw.backup_status.core.backup_plans import Plan, Schedule
-from rs3gw.backup_status.core.backup_states import BackupState, Order
-from rs3gw.common import clock, database, node_confirmation
+from rs3gw.backup_status.core.backup_states import Order
+from rs3gw.common import clock, node_confirmation
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.text_files import BOM
@@ -33,7 +33,6 @@ PURPOSE = "backup-schedule"
 SCHEDULES_MAX = 8
 KEY_CHARS_MAX = 4096
 TEST_TIMEOUT_SECONDS = 8.0
-POLL_SECONDS = 0.5
 
 
 class NoSuchSchedule(BackupError):
@@ -138,7 +137,7 @@ def remove(name: str, *, author: str) -> None:
         for kind in (ORDERS, REPORTS):
             for key in kind.read_all():
                 if key.startswith(key_of(schedule, "")):
-                    write_register(kind, key, None)
+                    delete_register(scope=kind.scope, name=key)
 
 
 def order(*, is_stop: bool, name: str = "", node: str = "") -> None:
@@ -161,21 +160,6 @@ def _give_orders(
     with audit_trail.collect_changes():
         for node_id in node_ids:
             write_register(ORDERS, key_of(schedule, node_id), given)
-
-
-def wait_for_backups(seconds: float, *, name: str = "", node: str = "") -> None:
-    """Wait until the nodes that are up have finished, or for so long."""
-    deadline = clock.monotonic() + seconds
-    while clock.monotonic() < deadline:
-        awaited = {one.node_id for one in cluster.routable() if node in ("", one.node_id)}
-        if not any(
-            one.state in (BackupState.WAITING, BackupState.WRITING, BackupState.CHECKING)
-            for one in node_backups.statuses()
-            if one.node_id in awaited and name in ("", one.schedule)
-        ):
-            return
-        database.release_while_waiting()
-        clock.sleep(POLL_SECONDS)
 
 
 def _chosen(name: str) -> dict[str, Schedule]:

@@ -8,7 +8,7 @@ from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key
 from rs3gw.backup_status.core import backup_states
 from rs3gw.backup_status.core.backup_plans import Schedule
 from rs3gw.backup_status.core.backup_states import BackupState, Order, Report
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
 
 
@@ -18,6 +18,7 @@ class NodeBackup:
 
     schedule: str
     node_id: str
+    is_up: bool
     state: BackupState
     done_bytes: int
     total_bytes: int
@@ -66,10 +67,12 @@ def _status(
     now = clock.now()
     report = known or Report(since=now)
     last, due_at = report.last, backup_states.due_at(schedule, known, order, now)
-    is_waiting = not report.is_running and backup_states.is_ordered(report, order)
+    is_up = node_confirmation.is_confirmed() and node_id in {n.node_id for n in cluster.routable()}
+    is_waiting = not is_up if report.is_running else backup_states.is_ordered(report, order)
     return NodeBackup(
         schedule=name,
         node_id=node_id,
+        is_up=is_up,
         state=BackupState.WAITING if is_waiting else report.state,
         done_bytes=report.done_bytes,
         total_bytes=report.total_bytes and max(report.total_bytes, report.done_bytes),

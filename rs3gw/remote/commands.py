@@ -21,6 +21,7 @@ from rs3gw.remote.declaring import Procedure, common_options
 from rs3gw.remote.operations import OPERATIONS
 from rs3gw.remote.procedures import (
     api_commands,
+    backup_commands,
     bucket_commands,
     config_commands,
     node_commands,
@@ -30,6 +31,7 @@ from rs3gw.remote.routing import COMPLETION_VARIABLE
 
 PROCEDURES: Sequence[Procedure] = (
     *api_commands.COMMANDS,
+    *backup_commands.COMMANDS,
     *bucket_commands.COMMANDS,
     *config_commands.COMMANDS,
     *node_commands.COMMANDS,

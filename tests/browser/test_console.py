@@ -21,6 +21,7 @@ PAGES = [
     "/admin/nodes/",
     "/admin/nodes/node-1/leave/",
     "/admin/nodes/maintenance/",
+    "/admin/backups/schedule/",
     "/admin/disks/",
     "/admin/disks/new/add/",
     "/admin/disks/lost-objects/",

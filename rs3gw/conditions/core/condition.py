@@ -47,6 +47,7 @@ class Subject(StrEnum):
     STORAGE_CLASS = "storage class"
     TARGET = "notification target"
     CHANNEL = "channel"
+    BACKUP = "backup schedule"
 
 
 @dataclass(frozen=True, slots=True)

@@ -191,7 +191,7 @@ def _usage_lines(backup: serve_backup.OpenBackup) -> Iterator[str]:
 
 def _unreadable_objects() -> Iterator[str]:
     entries = body_inventory.entries_without_files()
-    if first := [entry.row_id for entry in islice(entries, KEYS_SHOWN)]:
+    if first := [entry.row_id or 0 for entry in islice(entries, KEYS_SHOWN)]:
         yield (
             f"Objects whose files are on no disk of this node: "
             f"{len(first) + sum(1 for _ in entries):,}. They are listed, but cannot be read. Add "

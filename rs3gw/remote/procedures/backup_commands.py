@@ -1,0 +1,158 @@
+"""Commands that schedule, start, stop and show the backups of a region."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, BinaryIO
+
+import click
+
+from rs3gw.common import clock, terminal
+from rs3gw.common.units import format_bytes, format_exact_duration
+from rs3gw.remote import invocation
+from rs3gw.remote.client import RemoteError
+from rs3gw.remote.declaring import flag, option, procedure
+from rs3gw.remote.for_people import cell
+
+PATH = "/api/backups"
+RUNNING = ("writing", "checking")
+START_SECONDS_MAX = 180
+Backups = Mapping[str, Any]
+_FIELDS = {"every": "interval_seconds", "at": "start_time"}
+_NAME = option("--name", "The schedule, if there are several.", default="default")
+_CHOICE = (option("--name", "Only this schedule."), option("--node", "Only this node."))
+_NO_WAIT = flag("--no-wait", "Do not wait for the backups.")
+
+
+@procedure(
+    "backup schedule",
+    click.Argument(["destination"], default=""),
+    option("--every", "The interval, such as 6h; default 1d."),
+    option("--at", "The time of day in UTC from which it counts; default 02:00."),
+    option("--keep", "Backups to keep of each node; default 7."),
+    option("--contents", "everything (default), index or settings."),
+    click.Option(["--key-file"], type=click.File("rb"), help="Your own backup key."),
+    _NAME,
+    option("--endpoint", "For s3://, the address of the S3 endpoint."),
+    option("--signing-region", "Its region; default us-east-1."),
+    option("--access-key", "The access key there."),
+    click.Option(["--secret-key-file"], type=click.File("rb"), help="A file with its secret key."),
+    _NO_WAIT,
+)
+def schedule(
+    key_file: BinaryIO | None, secret_key_file: BinaryIO | None, *, no_wait: bool, **given: str
+) -> None:
+    """Back up every node regularly, and now.
+
+    DESTINATION is a folder, or s3://bucket/prefix. Run it again to change single options.
+    """
+    fields = {_FIELDS.get(name, name): value for name, value in given.items() if value}
+    for name, file in (("key", key_file), ("secret_key", secret_key_file)):
+        if file is not None:
+            fields[name] = invocation.read_file(file).strip()
+            if not fields[name]:
+                raise RemoteError(f"{file.name} is empty.")
+    saved = invocation.api().send("POST", f"{PATH}/schedule", body=fields)
+    if saved["generated_key"] and not invocation.is_json():
+        click.echo(
+            f"Backup key: {saved['generated_key']}\n"
+            "It is shown only now. Keep it off these machines: nobody can restore without it.\n"
+        )
+    _show_outcome(saved, no_wait=no_wait)
+
+
+@procedure("backup status")
+def status() -> None:
+    """Show the schedules, and the last backup of every node."""
+    invocation.show(invocation.api().send("GET", PATH), _lines)
+
+
+@procedure("backup now", *_CHOICE, _NO_WAIT)
+def now(*, no_wait: bool, **choice: str) -> None:
+    """Make the scheduled backups now."""
+    _show_outcome(invocation.api().send("POST", f"{PATH}/now", body=choice), no_wait=no_wait)
+
+
+@procedure("backup stop", *_CHOICE)
+def stop(**choice: str) -> None:
+    """Stop the running backups."""
+    told = invocation.api().send("POST", f"{PATH}/stop", body=choice)
+    invocation.show(told, lambda _: ["Running backups stop. The next ones come as scheduled."])
+
+
+@procedure("backup unschedule", _NAME)
+def unschedule(name: str) -> None:
+    """Remove a schedule; its backups stay."""
+    left = invocation.api().send("POST", f"{PATH}/unschedule", body={"name": name})
+    invocation.show(left, lambda _: [f"Removed the schedule {name}. Its backups stay."])
+
+
+def _show_outcome(backups: dict[str, Any], *, no_wait: bool) -> None:
+    try:
+        if not no_wait:
+            _wait(backups)
+    finally:
+        # With --json, this is the only time that a generated key is printed.
+        invocation.show(backups, _lines)
+    lacking = {
+        one["node_id"] for one in backups["nodes"] if one["state"] != "done" or one["problem"]
+    }
+    if lacking and not no_wait:
+        raise RemoteError(
+            f"There is no complete new backup of {', '.join(sorted(lacking))} yet. The schedule "
+            "stays; `rs3gw backup status` shows how it goes on."
+        )
+
+
+def _wait(backups: dict[str, Any]) -> None:
+    """Renew `nodes` until those that are up have finished, or nothing moves any more."""
+    chosen = {(one["schedule"], one["node_id"]) for one in backups["nodes"]}
+    moved_at = clock.monotonic()
+    if _open_states(backups) and terminal.is_terminal():
+        click.echo("Waiting for the backups. They go on after Ctrl-C.", err=True)
+    while states := _open_states(backups):
+        seconds_max = START_SECONDS_MAX if states == {"waiting"} else invocation.STALL_SECONDS
+        if clock.monotonic() - moved_at > seconds_max:
+            raise RemoteError("The backups make no progress. Check the workers: `rs3gw tasks`.")
+        clock.sleep(invocation.POLL_SECONDS)
+        found = invocation.api().send("GET", PATH)["nodes"]
+        nodes = [one for one in found if (one["schedule"], one["node_id"]) in chosen]
+        if nodes != backups["nodes"]:
+            backups["nodes"], moved_at = nodes, clock.monotonic()
+
+
+def _open_states(backups: Backups) -> set[str]:
+    return {one["state"] for one in backups["nodes"] if one["is_up"]} & {"waiting", *RUNNING}
+
+
+def _lines(backups: Backups) -> Iterator[str]:
+    if not backups["schedules"]:
+        yield "No backups are scheduled. Begin with: rs3gw backup schedule /var/backups/rs3gw"
+    for one in backups["schedules"]:
+        yield (
+            f"{one['name']}: {one['contents']}, every "
+            f"{format_exact_duration(one['interval_seconds'])} from {one['start_time']} UTC, to "
+            f"{one['destination']}; keeps {one['keep']}"
+        )
+        for node in backups["nodes"]:
+            if node["schedule"] == one["name"]:
+                yield from _node_lines(node)
+
+
+def _node_lines(node: Mapping[str, Any]) -> Iterator[str]:
+    facts = ["checked" if node["state"] == "done" else node["state"]]
+    if node["state"] in RUNNING:
+        total = f" of about {format_bytes(node['total_bytes'])}" if node["total_bytes"] else ""
+        facts.append(f"{format_bytes(node['done_bytes'])}{total}")
+    if node["is_overdue"]:
+        facts.append("overdue")
+    if not node["is_up"]:
+        facts.append("the node is not in service")
+    last = "No backup yet"
+    if node["last_backup_at"]:
+        size = format_bytes(node["last_size_bytes"])
+        last = f"Last backup: {cell('at', node['last_backup_at'])}, {size}"
+    yield f"  {node['node_id']}: {', '.join(facts)}. {last}"
+    details = node["last_file"], node["problem"], *node["notes"]
+    yield from (f"    {text}" for text in details if text)
+
+
+COMMANDS = (schedule, status, now, stop, unschedule)
