@@ -473,5 +473,19 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} did not store a test write."
           runbook: docs/alerts.md#rs3gwtestwritefails
+      - alert: Rs3gwBackupFailed
+        expr: rs3gw_condition_value{id="backup_failed"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup “{{ $labels.subject }}” of {{ $labels.instance }} has failed."
+          runbook: docs/alerts.md#rs3gwbackupfailed
+      - alert: Rs3gwBackupOverdue
+        expr: rs3gw_condition_value{id="backup_overdue"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup “{{ $labels.subject }}” of {{ $labels.instance }} is overdue."
+          runbook: docs/alerts.md#rs3gwbackupoverdue
 
 # <!-- end -->

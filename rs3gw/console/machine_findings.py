@@ -17,6 +17,7 @@ from rs3gw.common.web.buttons import OPEN_NODES, Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console import nodes
+from rs3gw.console.backup_findings import backup_findings
 from rs3gw.console.disk_findings import disk_findings
 from rs3gw.console.tls_findings import tls_findings
 from rs3gw.storage import write_health
@@ -33,6 +34,7 @@ def machine_findings() -> list[Finding]:
         *_space_findings(),
         *_certificate_findings(),
         *tls_findings(),
+        *backup_findings(),
         *_scrub_readings(),
     ]
 

@@ -846,6 +846,22 @@ CHANNEL_FAILS = Condition(
     changes_with_time=True,
     alerts=[Alert("Rs3gwChannelFails", "Alerts cannot be sent", for_seconds=_MINUTE)],
 )
+BACKUP_FAILED = Condition(
+    id="backup_failed",
+    tone="warn",
+    sentence="The backup “{about}” of {node} has failed",
+    advice="`rs3gw backup status` says why. Correct that, and run `rs3gw backup now`.",
+    subject=Subject.BACKUP,
+    alerts=[Alert("Rs3gwBackupFailed", "A backup has failed", for_seconds=2 * _MINUTE)],
+)
+BACKUP_OVERDUE = Condition(
+    id="backup_overdue",
+    tone="warn",
+    sentence="The backup “{about}” of {node} is overdue",
+    advice="Check the worker, and run `rs3gw backup now`. Slow backups need a longer interval.",
+    subject=Subject.BACKUP,
+    alerts=[Alert("Rs3gwBackupOverdue", "A backup is overdue")],
+)
 TOMBSTONES_HELD = Condition(
     id="tombstones_held",
     tone="info",

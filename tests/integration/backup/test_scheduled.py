@@ -28,9 +28,11 @@ from rs3gw.common import clock, identity
 from rs3gw.common.environment import generated_key, join_grant
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
+from rs3gw.console.machine_findings import machine_findings
 from rs3gw.server import secret_key_change
 from rs3gw.storage import blobs, clock_shards, disk_reserve, selectors, unused_bodies
 from rs3gw.storage.disks import disk_list, disk_probes
+from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
 from tests.integration.storage.disks.disk_helpers import entry, put, put_many, read_all
@@ -86,6 +88,10 @@ def command(folder, *words):
     return said.getvalue()
 
 
+def conditions():
+    return {one.id for one in machine_findings() if one.id.startswith("backup")}
+
+
 def delete(key):
     object_writes.delete_object(bucket=selectors.find_bucket("photos"), key=key)
 
@@ -129,7 +135,29 @@ def test_backup_that_reads_back_wrong_fails_and_replaces_nothing(folder, monkeyp
         failed = back_up()
     assert (failed.state, failed.last_file) == ("failed", good) and "read back" in failed.problem
     assert list(folder.iterdir()) == [Path(good)]
-    assert back_up().problem == ""
+    assert conditions() == {"backup_failed"}
+    assert back_up().problem == "" and not conditions()
+
+
+def test_old_backup_is_overdue(folder):
+    schedule(folder)
+    work()
+    [(name, report)] = REPORTS.read_all().items()
+    last = replace(report.last, ended_at=clock.now() - 2 * 86_400)
+    write_register(REPORTS, name, replace(report, last=last))
+    assert conditions() == {"backup_overdue"} and not node_backups.is_region_backed_up()
+
+
+def test_commands_print_the_key_and_say_why_a_backup_fails(folder):
+    code, said = run(f"backup schedule {folder} --every 6h --no-wait")
+    assert not code and "Backup key: " in said
+    folder.rmdir(), folder.touch()
+    work()
+    assert "failed. No backup yet" in run("backup status")[1]
+    assert "waiting" in run("backup now --no-wait")[1]
+    assert not run("backup stop")[0]
+    assert run("backup schedule --keep 3")[0] == 1
+    assert not run("backup unschedule")[0] and "No backups" in run("backup status")[1]
 
 
 @pytest.mark.long
@@ -168,6 +196,7 @@ def test_interrupted_backup_is_cleaned_up_and_made_again(folder):
     assert [Path(work().last_file)] == list(folder.iterdir())
 
 
+@pytest.mark.long
 def test_index_backup_restores_objects_that_were_changed_after_it(folder):
     before = put_many(3) | {"small": put("small", b"x"), "big": put("big", os.urandom(2**20))}
     schedule(folder, contents="index")
@@ -197,6 +226,7 @@ def test_held_files_are_released(folder, monkeypatch, cause):
     assert not path.exists()
 
 
+@pytest.mark.long
 def test_index_restore_needs_the_disks_and_names_what_they_lack(folder, settings):
     before = put_many(2)
     command(folder, "create", folder, "--with-index")
