@@ -8,7 +8,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.alerts import channel_list, mail, webhook
+from rs3gw.alerts import alert_causes, channel_list, mail, webhook
 from rs3gw.alerts.core import alert_message
 from rs3gw.alerts.core.alert_message import RETRY_PERIOD_SECONDS
 from rs3gw.alerts.core.alert_rules import Rule
@@ -31,7 +31,7 @@ _any_pending = cached_while_quiet(
 )
 
 
-def _origin_fields(now: float) -> dict[str, str]:
+def origin_fields(now: float) -> dict[str, str]:
     return {
         "at": alert_message.iso_time(now),
         "node": identity.load().node_id,
@@ -44,7 +44,10 @@ def enqueue(rule: Rule, step: Transition, listeners: Sequence[Channel], now: flo
     """Store a message for each channel; one that is stored already is not repeated."""
     old = AlertMessage.objects.filter(created_at__lt=now - SHOWN_SECONDS)
     old.exclude(state=MessageState.WAITING).delete()
-    document = alert_message.build_message(rule, step, _origin_fields(now))
+    failure = alert_causes.UNKNOWN
+    if step.state.fires:
+        failure = alert_causes.failure_of(rule.measure, step.state.about)
+    document = alert_message.build_message(rule, step, origin_fields(now), *failure)
     for channel in listeners:
         AlertMessage.objects.get_or_create(
             message_id=alert_message.message_id(channel.name, step),
@@ -115,7 +118,7 @@ def send_test(channel: Channel) -> None:
     """Send a test to a channel now; raises `ChannelError` when it was not accepted."""
     now, message_id = clock.now(), secrets.token_hex(alert_message.ID_DIGITS // 2)
     text = f"Test: {identity.load().node_id} reaches this channel"
-    document = {"kind": "test", "text": text, **_origin_fields(now), "alert": None}
+    document = {"kind": "test", "text": text, **origin_fields(now), "alert": None}
     refusal = None
     try:
         deliver(channel, document, message_id)
@@ -140,6 +143,7 @@ def _mail_text(document: Mapping[str, Any]) -> str:
     lines = [f"{document['text']}.", ""]
     if alert is not None:
         lines += [f"{alert['title']} ({alert['severity']}), since {alert['since']}."]
+        lines += [alert["detail"]] if alert.get("detail") else []
         lines += [f"It ended at {alert['ended_at']}."] if alert["ended_at"] else []
     lines += [f"Reported by {document['node']} in {document['region']}."]
     return "\n".join([*lines, document["page"], ""])

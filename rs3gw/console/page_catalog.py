@@ -249,6 +249,12 @@ CHAPTERS = {
             keywords="back up snapshot",
         ),
         Page(
+            "Schedule backups",
+            "admin:backup-schedule",
+            "To a folder or an S3 endpoint.",
+            permission=ADMIN_ONLY,
+        ),
+        Page(
             "Objects that were on failed disks",
             "admin:lost-objects",
             "What a failed disk of this node had, and has not been restored.",

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from cluster.core.diagnoses import PROBLEMS
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import AlertState, Notification, Transition
-from rs3gw.alerts.core.measures import format_value
 
 # A message that could not be delivered for this long expires.
 RETRY_PERIOD_SECONDS = 86_400.0
@@ -22,17 +22,20 @@ _PREFIXES = {
 }
 
 
-def alert_text(rule: Rule, state: AlertState) -> str:
-    value = format_value(rule.measure_spec.unit, state.value)
-    return rule.measure_spec.sentence.format(node=state.node, about=state.about, value=value)
+def alert_text(rule: Rule, state: AlertState, cause: str = "") -> str:
+    if cause in PROBLEMS:
+        return f"{state.about} {PROBLEMS[cause]}"
+    return rule.measure_spec.describe(node=state.node, about=state.about, value=state.value)
 
 
-def build_message(rule: Rule, step: Transition, origin: Mapping[str, str]) -> dict[str, Any]:
+def build_message(
+    rule: Rule, step: Transition, origin: Mapping[str, str], cause: str = "", detail: str = ""
+) -> dict[str, Any]:
     """Return the message about a transition; `origin` says when and where it was written."""
     state, notification = step.state, step.notification or Notification.FIRES
     return {
         "kind": str(notification),
-        "text": f"{_PREFIXES[notification]}{alert_text(rule, state)}",
+        "text": f"{_PREFIXES[notification]}{alert_text(rule, state, cause)}",
         **origin,
         "alert": {
             "rule": rule.name,
@@ -40,6 +43,8 @@ def build_message(rule: Rule, step: Transition, origin: Mapping[str, str]) -> di
             "severity": str(rule.severity),
             "node": state.node,
             "about": state.about,
+            "cause": cause,
+            "detail": detail,
             "measure": rule.measure,
             "value": state.value,
             "unit": str(rule.measure_spec.unit),
