@@ -47,6 +47,10 @@ def middleware(
     return respond
 
 
+def request() -> HttpRequest | None:
+    return _request.get()
+
+
 def person() -> Any:
     request = _request.get()
     return request.user if request else AnonymousUser()

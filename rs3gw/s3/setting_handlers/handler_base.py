@@ -51,6 +51,7 @@ class SettingHandler:
         has_preview: Whether the form shows the result of `preview` while it is filled in.
         is_exported: Whether an export of the configuration contains it.
         is_reset_if_omitted: Whether a configuration file that omits it sets its default.
+        is_for_team_owners: Whether the owners of the bucket's team may see and change it.
     """
 
     title: str
@@ -61,6 +62,7 @@ class SettingHandler:
     has_preview = False
     is_exported = True
     is_reset_if_omitted = False
+    is_for_team_owners = False
 
     def __init__(self, setting: BucketSetting) -> None:
         self.setting, self.name = setting, setting.name

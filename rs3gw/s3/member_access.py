@@ -1,0 +1,185 @@
+"""What members of teams may do with buckets and objects in the admin and the REST API.
+
+A rule admits a member to a bucket of their team. `Actor` then passes each action through
+`authorization`, as an S3 request of the membership's user.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from django.conf import settings
+from django.db.models import QuerySet
+from django.http import Http404
+from rest_framework.permissions import SAFE_METHODS
+
+from rs3gw.common.rest.api_access import MemberRule
+from rs3gw.common.web import proxy_headers
+from rs3gw.people import current_login, members
+from rs3gw.people.core.roles import TeamRole
+from rs3gw.s3 import access_check, authorization
+from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.accounts.core import member_users
+from rs3gw.s3.core import operation_routing
+from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies.actions import ACTIONS
+from rs3gw.s3.core.policies.request_facts import RequestDocument
+from rs3gw.s3.request import Identity, S3Request
+from rs3gw.storage import selectors
+from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.errors import NoSuchBucket
+from rs3gw.storage.listing import Visible
+from rs3gw.storage.models import Bucket
+
+_READ = frozenset({"storage.view_bucket", "storage.view_objectversion"})
+_WRITE = _READ | {"storage.change_objectversion", "storage.add_bucket"}
+PERMISSIONS = {
+    TeamRole.READER: _READ,
+    TeamRole.WRITER: _WRITE,
+    TeamRole.OWNER: _WRITE | {"storage.change_bucket", "storage.delete_bucket"},
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Actor:
+    """Who acts, and from where. Without a `member_id` it is staff, to whom no policy applies."""
+
+    member_id: str = ""
+    address: str = ""
+    scheme: str = ""
+
+    def caller(self, account: str) -> Identity:
+        """Return the member as a user of an account, with the rights that they have now."""
+        user = cached_users.find_user(member_users.user_id(self.member_id, account))
+        if user is None or not user.is_enabled:
+            raise members.NotForMember("You are not in this team, or it is disabled. Ask an admin.")
+        return access_check.identity_of(user)
+
+    def request(self, bucket: Bucket, operation: str, key: str = "") -> S3Request:
+        """Return the S3 request that a member's key would send."""
+        # HEAD, so that looking for the object stores nothing.
+        request = S3Request("HEAD", "", "", {}, {}, caller=self.caller(bucket.owner))
+        request.operation, request.bucket = operation, bucket
+        request.target = operation_routing.Target(bucket.name, key)
+        request.client = proxy_headers.Client(self.address, self.scheme, "")
+        request.document = b"", RequestDocument()
+        return request
+
+    def require(
+        self,
+        bucket: Bucket,
+        operation: str,
+        target: Entry | str = "",
+        version_id: str | None = None,
+        *,
+        headers: Mapping[str, str] | None = None,
+    ) -> None:
+        """Refuse an S3 operation on a bucket, a key or a listed entry that a member may not do."""
+        if not self.member_id:
+            return
+        request = self.request(bucket, operation, target if isinstance(target, str) else target.key)
+        request.version_id, request.headers = version_id, headers or {}
+        if not isinstance(target, str):
+            request.remember(target, version_id)
+        authorize(request)
+
+    def may(
+        self,
+        bucket: Bucket,
+        operation: str,
+        target: Entry | str = "",
+        version_id: str | None = None,
+    ) -> bool:
+        try:
+            self.require(bucket, operation, target, version_id)
+        except members.NotForMember:
+            return False
+        return True
+
+    def listing_filter(
+        self, bucket: Bucket, prefix: str, delimiter: str = "", *, has_versions: bool = False
+    ) -> Visible | None:
+        """Refuse a listing that a member may not see; else return which versions it may show."""
+        if not self.member_id:
+            return None
+        request = self.request(bucket, "ListObjectVersions" if has_versions else "ListObjects")
+        request.query = {"prefix": prefix} | ({"delimiter": delimiter} if delimiter else {})
+        authorize(request)
+        return authorization.listing_filter(request, ACTIONS[request.operation])
+
+
+def authorize(request: S3Request) -> None:
+    try:
+        authorization.authorize(request, request.operation)
+    except S3Error as error:
+        if error.code != "AccessDenied":
+            raise
+        raise members.NotForMember(
+            f"Your role or a policy does not allow {request.operation} here. Ask an owner of the "
+            "team."
+        ) from None
+
+
+def current_actor() -> Actor:
+    """Return who sent this request. Keep the result for work that outlasts the view."""
+    request = current_login.request()
+    if request is None or not (member_id := members.member_id_of(request.user)):
+        return Actor()
+    client = proxy_headers.resolve_client(request.META, settings.RS3GW_TRUSTED_PROXIES)
+    return Actor(member_id, client.address, client.scheme)
+
+
+def visible_buckets(user: Any) -> QuerySet[Bucket]:
+    buckets = Bucket.objects.filter(state__in=selectors.SERVED_STATES)
+    accounts = members.visible_accounts(user)
+    return buckets if accounts is None else buckets.filter(owner__in=list(accounts))
+
+
+def get_bucket(user: Any, name: str) -> Bucket:
+    """Return a bucket; for a member, one of another account is missing."""
+    if user.is_staff:
+        return selectors.get_bucket(name)
+    bucket = selectors.find_bucket(name)
+    if bucket is None or bucket.owner not in members.accounts_of(user):
+        raise NoSuchBucket(f"The bucket {name!r} does not exist.")
+    return bucket
+
+
+def require_role(user: Any, bucket_name: str, lowest: TeamRole) -> Collection[str]:
+    """Return a member's permissions in a bucket, if their role there is at least `lowest`."""
+    account = get_bucket(user, bucket_name).owner
+    Actor(members.member_id_of(user)).caller(account)
+    role = members.accounts_of(user).get(account)
+    if role is None or not PERMISSIONS[role] >= PERMISSIONS[lowest]:
+        raise members.NotForMember
+    return PERMISSIONS[role]
+
+
+def _page_rule(lowest: TeamRole) -> MemberRule:
+    def admit(request: Any, **_: Any) -> Collection[str]:
+        try:
+            return require_role(request.user, request.GET.get("bucket", ""), lowest)
+        except NoSuchBucket:
+            raise Http404("There is no such bucket.") from None
+
+    return admit
+
+
+def _rest_rule(read: TeamRole, change: TeamRole) -> MemberRule:
+    def admit(request: Any, name: str, **_: Any) -> Collection[str]:
+        require_role(request.user, name, read if request.method in SAFE_METHODS else change)
+        # The role has decided, whichever of these permissions the operation asks of staff.
+        return PERMISSIONS[TeamRole.OWNER]
+
+    return admit
+
+
+# For pages with `?bucket=`: the lowest role that may open them.
+READER_PAGE = _page_rule(TeamRole.READER)
+WRITER_PAGE = _page_rule(TeamRole.WRITER)
+OWNER_PAGE = _page_rule(TeamRole.OWNER)
+# For REST paths with a bucket's `name`.
+ALL_ROLES = _rest_rule(TeamRole.READER, TeamRole.READER)
+WRITERS_CHANGE = _rest_rule(TeamRole.READER, TeamRole.WRITER)
+OWNERS_CHANGE = _rest_rule(TeamRole.READER, TeamRole.OWNER)
+OWNERS_ONLY = _rest_rule(TeamRole.OWNER, TeamRole.OWNER)
