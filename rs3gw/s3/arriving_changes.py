@@ -8,10 +8,11 @@ from typing import Any
 from replication.regions.gate.core.weakening import DefaultLock
 from rs3gw.common import clock
 from rs3gw.s3 import bucket_settings
+from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core import object_lock
 from rs3gw.s3.core.policies import acl, replication
 from rs3gw.s3.core.policies.decision import AccessQuery, decide
-from rs3gw.s3.core.policies.model import Policy, Principal
+from rs3gw.s3.core.policies.model import Policy
 from rs3gw.storage.models import Bucket
 
 
@@ -70,7 +71,7 @@ def _replication_policy(bucket: Bucket) -> Policy | None:
 def _access_query(bucket: Bucket, account: str, action: str, key: str) -> AccessQuery:
     now = clock.utcnow()
     return AccessQuery(
-        principal=Principal(account),
+        principal=cached_users.principal_of(account),
         action=action,
         resource=f"arn:aws:s3:::{bucket.name}/{key}",
         bucket_owner=bucket.owner,

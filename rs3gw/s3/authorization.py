@@ -73,7 +73,7 @@ def authorize(request: S3Request, operation: str) -> None:
         return
     bucket, headers = request.bucket, request.headers
     expected = headers.get("x-amz-expected-bucket-owner")
-    if expected is not None and expected != bucket.owner:
+    if expected is not None and not cached_users.is_same_account(expected, bucket.owner):
         raise S3Error("AccessDenied", DENIED)
     if operation in _CHECKED_ELSEWHERE:
         return
@@ -262,7 +262,7 @@ def _access_query(
 def require_source_access(request: S3Request, target: Target, entry: Entry | None) -> None:
     """Refuse a copy from an object that the caller may not read."""
     expected = request.headers.get("x-amz-source-expected-bucket-owner")
-    if expected is not None and expected != target.bucket.owner:
+    if expected is not None and not cached_users.is_same_account(expected, target.bucket.owner):
         raise S3Error("AccessDenied", DENIED)
     actions = ["s3:GetObject"]
     if entry is not None and entry.headers.tags:
@@ -279,7 +279,11 @@ def is_denied(
     rights = request.caller.rights or _default_rights(request.caller)
     facts = policy_context.request_facts(request, rights, "")
     facts.action, facts.query = action, parameters
-    policy_query = PolicyQuery(rights.principal, action, resource, RequestContext(facts))
+    principal = rights.principal
+    by_number = resource.replace(f"::{principal.account}:", f"::{principal.number}:", 1)
+    policy_query = PolicyQuery(
+        principal, action, resource, RequestContext(facts), resource_alias=by_number
+    )
     return any(
         policy.decide(policy_query) == "deny" for policy in chain(rights.policies, *rights.limits)
     )
@@ -293,7 +297,7 @@ def condition_context(request: S3Request) -> Context:
 
 
 def _default_rights(caller: Identity) -> Rights:
-    return Rights(Principal(caller.owner, caller.user_id, caller.user_id))
+    return Rights(cached_users.principal_of(caller.owner, caller.user_id))
 
 
 def _authorize_without_bucket(request: S3Request, operation: str) -> None:

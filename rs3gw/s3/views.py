@@ -29,6 +29,7 @@ from rs3gw.s3 import (
 )
 from rs3gw.s3.core import known_headers, name_checks, operation_routing, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
+from rs3gw.s3.iam import iam_endpoint
 from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import history_reads
 from rs3gw.s3.operations import OPERATIONS
@@ -69,7 +70,8 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
             and not s3_request.target.bucket
             and endpoint_actions.is_sts(s3_request)
         ):
-            operation, response = endpoint_actions.handle_request(s3_request)
+            service = iam_endpoint if iam_endpoint.is_iam(s3_request) else endpoint_actions
+            operation, response = service.handle_request(s3_request)
         elif s3_request.method == "OPTIONS":
             operation = PREFLIGHT
             response = cors.preflight(s3_request)

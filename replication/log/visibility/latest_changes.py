@@ -80,17 +80,21 @@ _stalled_at: dict[int, int] = process_state.resettable({})
 _skipped_until: dict[str, float] = process_state.resettable({})
 
 
-def fetch_settings(*, is_read: bool, renews: bool = True) -> None:
+def fetch_settings(*, is_read: bool, renews: bool = True) -> Sequence[str]:
     """Fetch buckets, their settings, access keys and everything else that is not an object.
 
     Args:
         renews: Whether to keep the members' promises for further requests.
+
+    Returns:
+        The members of which some changes may still be missing.
     """
     if members := _members():
         if renews:
             promise_requests.renewer.record_client(clock.monotonic())
         if not promise_table.has_all_changes(members):
-            _fetch(members, _SETTINGS, SETTINGS_SLOT, is_read=is_read)
+            return _fetch(members, _SETTINGS, SETTINGS_SLOT, is_read=is_read)
+    return ()
 
 
 def fetch_key(bucket_name: str, key: str, *, is_read: bool = True) -> Sequence[str]:

@@ -34,21 +34,36 @@ RENEW_SECONDS = 1.5
 CLAIMS_MAX = 100_000
 
 
-@contextlib.contextmanager
-def lock_key_at_live_members(bucket: Bucket, key: str) -> Iterator[None]:
+def lock_key_at_live_members(bucket: Bucket, key: str) -> contextlib.AbstractContextManager[None]:
     """Lock a key for a client at the members that are up, and fetch their changes of it.
 
     Raises:
         KeyClaimed: Others hold the key for too long.
         ReadRefused: A member is up, but its changes of the key cannot be fetched.
     """
+    return _lock_at_live_members(
+        bucket.name, key, partial(latest_changes.fetch_key, bucket.name, key)
+    )
+
+
+def lock_settings_at_live_members(name: str) -> contextlib.AbstractContextManager[None]:
+    """Do the same for registers that a client reads and writes back; `name` stands for them."""
+    return _lock_at_live_members(
+        "@settings", name, partial(latest_changes.fetch_settings, is_read=True)
+    )
+
+
+@contextlib.contextmanager
+def _lock_at_live_members(
+    scope: str, key: str, fetch: Callable[[], Sequence[str]]
+) -> Iterator[None]:
     if not change_notes.is_client_request() or not promise_table.members():
         yield
         return
     # This waits for all silent members at once.
-    latest_changes.fetch_key(bucket.name, key)
+    fetch()
     members, token = promise_table.members(), secrets.token_hex(12)
-    request = ClaimRequest(bucket=bucket.name, key=key, token=token, seconds=ASYNC_CLAIM_SECONDS)
+    request = ClaimRequest(bucket=scope, key=key, token=token, seconds=ASYNC_CLAIM_SECONDS)
     asked: dict[str, Member] = {}
     answered: set[str] = set()
 
@@ -71,13 +86,13 @@ def lock_key_at_live_members(bucket: Bucket, key: str) -> Iterator[None]:
         for node_id in sorted(attempts):
             _retry_until_granted(attempts[node_id], deadline)
         with _renewing(request, [member.client for member in asked.values()]):
-            unfetched = answered.intersection(latest_changes.fetch_key(bucket.name, key))
+            unfetched = answered.intersection(fetch())
             if not all(map(member_progress.is_evicted_or_removed, unfetched)):
                 raise ReadRefused(latest_changes.STILL_FETCHING)
             yield
             change_notes.send_now()
     finally:
-        claims.release(bucket.name, key, token)
+        claims.release(scope, key, token)
         start_calls(RELEASE_KEY, [(member.client, request) for member in asked.values()])
 
 

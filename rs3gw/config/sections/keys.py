@@ -7,7 +7,7 @@ from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import SECRET, Section, check_fields, check_policy, compact_json
 from rs3gw.s3.accounts import access_keys
-from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.accounts.core.member_users import USER_ID_PATTERN
 from rs3gw.s3.models import AccessKey
 
@@ -36,6 +36,7 @@ def _format_time(moment: datetime | None) -> str:
 
 
 def _read() -> dict[str, Fields]:
+    from_iam = {name for name, key in access_keys.KEYS.read_all().items() if key.get("is_from_iam")}
     return {
         key.access_key_id: {
             "owner": key.owner,
@@ -45,6 +46,7 @@ def _read() -> dict[str, Fields]:
             "policy": json.loads(key.policy or "{}"),
         }
         for key in AccessKey.objects.exclude(owner__regex=USER_ID_PATTERN)
+        if key.access_key_id not in from_iam and not iam_records.is_iam_user(key.owner)
     }
 
 

@@ -6,7 +6,7 @@ from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import Section, check_policy, compact_json, sorted_names
 from rs3gw.s3.accounts import groups_and_policies, users
-from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.models import S3Group, S3Policy
 
 
@@ -34,7 +34,11 @@ POLICIES = Section(
         section="policies", noun="policy", defaults={"policy": {}}, check=_check_policy
     ),
     permission="s3.change_s3policy",
-    read=lambda: {row.name: {"policy": json.loads(row.document)} for row in S3Policy.objects.all()},
+    read=lambda: {
+        row.name: {"policy": json.loads(row.document)}
+        for row in S3Policy.objects.all()
+        if not iam_records.owner_of(row.name)
+    },
     save=_save_policy,
     remove=lambda name, author: groups_and_policies.delete_policy(name, author=author),
 )
@@ -50,6 +54,7 @@ GROUPS = Section(
     read=lambda: {
         row.name: {"attached_policies": row.attached_policies, "is_enabled": row.is_enabled}
         for row in S3Group.objects.all()
+        if not iam_records.owner_of(row.name)
     },
     save=_save_group,
     remove=lambda name, author: groups_and_policies.delete_group(name, author=author),

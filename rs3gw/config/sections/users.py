@@ -1,4 +1,4 @@
-"""Accounts, their users and inline policies."""
+"""Accounts, their users and inline policies. What came through IAM is left as it is."""
 
 import json
 from typing import Any
@@ -7,7 +7,7 @@ from rs3gw.config.core.document import Fields, SectionSchema
 from rs3gw.config.core.plan import Action, Change
 from rs3gw.config.sections.section import Section, check_policy, compact_json, sorted_names
 from rs3gw.s3.accounts import users
-from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.accounts.core.member_users import USER_ID_PATTERN
 from rs3gw.s3.models import S3User
 from rs3gw.storage.core.quotas import NO_QUOTA, quota_of
@@ -55,15 +55,26 @@ def _check_policy(name: Any, policy: Any) -> None:
 def _read() -> dict[str, Fields]:
     # The account root has no row until it is used.
     objects: dict[str, Fields] = {checks.ROOT: USERS.kind.defaults_of(checks.ROOT)}
+    stored = users.USERS.read_all()
     for user in S3User.objects.exclude(user_id__regex=USER_ID_PATTERN):
+        if iam_records.is_iam_user(user.user_id):
+            continue
+        from_iam = iam_records.inline_names(stored.get(user.user_id))
         objects[user.user_id] = {
             "account_id": user.account_id or user.user_id,
             "display_name": user.display_name or user.user_id,
             "email": user.email,
             "is_enabled": user.is_enabled,
             **{name: getattr(user, name) or 0 for name in NO_QUOTA},
-            **{name: getattr(user, name) for name in _LISTS},
-            "policies": {name: json.loads(text) for name, text in user.policies.items()},
+            **{
+                name: [one for one in getattr(user, name) if not iam_records.is_of_iam(one)]
+                for name in _LISTS
+            },
+            "policies": {
+                name: json.loads(text)
+                for name, text in user.policies.items()
+                if name not in from_iam
+            },
         }
     return objects
 
@@ -84,6 +95,8 @@ def _save(change: Change, author: str) -> None:
         plain_fields = wanted.keys() & {"display_name", "email", "is_enabled", *_LISTS}
     if plain_fields:
         values = {name: wanted[name] for name in plain_fields}
+        for name in plain_fields & _LISTS.keys():
+            values[name] = [*values[name], *filter(iam_records.is_of_iam, getattr(user, name))]
         user = users.update_user(user, **values, author=author)
     if wanted.keys() & NO_QUOTA:
         user = users.update_user(user, quota=quota_of(change.after), author=author)

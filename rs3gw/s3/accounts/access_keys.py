@@ -32,6 +32,7 @@ class KeyValue(TypedDict):
     ends_at_ms: NotRequired[int]
     revoked: NotRequired[int]
     created_at_ms: NotRequired[int]
+    is_from_iam: NotRequired[bool]
 
 
 class AccessKeyError(Rs3gwError):
@@ -48,6 +49,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
     stored_policy: str = "",
     is_enabled: bool = True,
     ends_at: datetime | None = None,
+    is_from_iam: bool = False,
     author: str = "",
 ) -> tuple[AccessKey, str]:
     """Create an access key; return it with its secret, which cannot be read again.
@@ -57,6 +59,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         access_key_id: Random when None, like the secret.
         policy: Limits the key to a part of what its user may do; "" for no limit.
         stored_policy: The policy of the key being rotated; it is not validated again.
+        is_from_iam: Keeps the key out of the configuration file.
 
     Raises:
         AccessKeyError: The id or the secret cannot be used, or the id is in use.
@@ -76,6 +79,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         "secret": secretbox.seal_for_cluster(secret.encode(), purpose=PURPOSE),
         "is_enabled": is_enabled,
         **({"ends_at_ms": clock.to_ms(ends_at)} if ends_at else {}),
+        **({"is_from_iam": True} if is_from_iam else {}),
         "revoked": 0,
         "created_at_ms": _creation_ms(key_id),
     }
@@ -113,7 +117,12 @@ def rotate_access_key(
     if not 0 <= overlap_seconds <= OVERLAP_SECONDS_MAX:
         raise AccessKeyError("Both keys can be accepted for at most 366 days.")
     new_key = create_access_key(
-        name=key.name, owner=key.owner, policy=key.policy, stored_policy=key.policy, author=author
+        name=key.name,
+        owner=key.owner,
+        policy=key.policy,
+        stored_policy=key.policy,
+        is_from_iam=bool(_read_register(key).get("is_from_iam")),
+        author=author,
     )
     ends_at = now + timedelta(seconds=overlap_seconds)
     set_access_key_expiry(key, min(key.ends_at or ends_at, ends_at), author=author)

@@ -5,10 +5,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
+from typing import Any
 
+from replication.log import registers
 from rs3gw.common import database
 from rs3gw.common.cache import cached
+from rs3gw.s3.accounts.core import iam_records
 from rs3gw.s3.accounts.core.checks import ROOT
+from rs3gw.s3.core.policies.account_numbers import derive_number
 from rs3gw.s3.core.policies.acl_documents import AccountDirectory
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.model import Policy, Principal
@@ -97,6 +101,31 @@ def display_name(canonical_id: str) -> str:
     return canonical_id if facts is None else facts.display_name or canonical_id
 
 
+@cached
+def account_number(account: str) -> str:
+    """Return an account's number; never the ID of another, which older releases could create."""
+    number = derive_number(account)
+    while number != account and (other := find_user(number)) and other.is_account():
+        number = derive_number(f"{account}/{number}")
+    return number
+
+
+def is_same_account(id_or_number: str, account: str) -> bool:
+    return id_or_number == account or id_or_number == account_number(account)
+
+
+def principal_of(account: str, user_id: str = "") -> Principal:
+    # Policies name users by id: display names are not unique, and anyone may choose any.
+    iam_name = _iam_name(user_id) if user_id.startswith(iam_records.USER_PREFIX) else ""
+    return Principal(account, user_id, user_id, account and account_number(account), iam_name)
+
+
+@cached
+def _iam_name(user_id: str) -> str:
+    details: Any = (registers.read(registers.ACCOUNT_SCOPE, user_id) or {}).get("iam", {})
+    return f"{details.get('path', '/')[1:]}{details.get('name', '')}"
+
+
 def user_exists(canonical_id: str) -> bool:
     return find_user(canonical_id) is not None
 
@@ -145,35 +174,63 @@ def build_rights(
     key_policy: str = "",
 ) -> Rights:
     """Return the rights of a user with its policies, and with that of one of its keys."""
+    from_iam = iam_records.inline_names(
+        registers.read(registers.ACCOUNT_SCOPE, user_id) if inline else None
+    )
     own = (
-        replace(parse_cached_policy(text), title=f"the inline policy {name}")
+        replace(
+            parse_cached_policy(text),
+            title=f"the inline policy {name}",
+            is_from_iam=name in from_iam,
+        )
         for name, text in inline.items()
     )
     limit = key_policy and replace(
         parse_cached_policy(key_policy), title="the policy of the access key"
     )
-    # Policies name users by id: display names are not unique, and anyone may choose any.
-    principal = Principal(account_id, user_id, user_id)
+    principal = principal_of(account_id, user_id)
     return Rights(principal, (*own, *named), limits=((limit,),) if limit else ())
 
 
 def policies_of(names: Iterable[str], groups: Iterable[str] = ()) -> tuple[Policy, ...]:
     """Return named policies, and those of groups."""
     wanted = set(names)
-    for attached in map(group_policy_names, groups):
+    inline: list[Policy] = []
+    for group in groups:
+        attached = group_policy_names(group)
         if attached is None:
             return (_DENY_ALL,)
         wanted.update(attached)
-    return tuple(find_policy(name) or _DENY_ALL for name in wanted)
+        inline += _inline_policies_of_group(group)
+    return (*inline, *(find_policy(name) or _DENY_ALL for name in wanted))
+
+
+@cached
+def _inline_policies_of_group(group: str) -> tuple[Policy, ...]:
+    value: Any = iam_records.owner_of(group) and registers.read("s3_group", group)
+    texts = value.get("policies", {}) if value and value["is_enabled"] else {}
+    return tuple(
+        replace(
+            parse_cached_policy(text),
+            title=f"the inline policy {name} of {group}",
+            is_from_iam=True,
+        )
+        for name, text in texts.items()
+    )
 
 
 @cached
 def find_policy(name: str) -> Policy | None:
-    row = database.fetch_one(_FIND_POLICY, (name,))
+    built_in = iam_records.BUILT_IN_POLICIES.get(name)
+    row = (built_in,) if built_in else database.fetch_one(_FIND_POLICY, (name,))
     return (
         None
         if row is None
-        else replace(parse_cached_policy(row[0]), title=f"the named policy {name}")
+        else replace(
+            parse_cached_policy(row[0]),
+            title=f"the named policy {name}",
+            is_from_iam=iam_records.is_of_iam(name),
+        )
     )
 
 

@@ -12,7 +12,7 @@ from replication.log.writes import register_writes
 from replication.regions.core.shares import Share
 from rs3gw.common import cache
 from rs3gw.s3.accounts import users
-from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.models import S3Group, S3Policy, S3User
 
 POLICY_SCOPE = "s3_policy"
@@ -21,12 +21,16 @@ GROUP_SCOPE = "s3_group"
 
 class PolicyValue(TypedDict):
     document: str
+    iam: NotRequired[iam_records.Details]
+    versions: NotRequired[dict[str, iam_records.PolicyVersion]]
 
 
 class GroupValue(TypedDict):
     is_enabled: bool
     attached_policies: NotRequired[list[str]]
     revoked: NotRequired[int]
+    iam: NotRequired[iam_records.Details]
+    policies: NotRequired[dict[str, str]]
 
 
 def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
@@ -36,6 +40,8 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
         UserError: The name cannot be used, or a node runs an older release.
         S3Error: MalformedPolicy.
     """
+    if account := iam_records.owner_of(name):
+        raise users.UserError(f"This policy belongs to {account}. Change it through IAM.")
     users.raise_if_problem(checks.policy_name_problem(name))
     stored = S3Policy.objects.filter(name=name).values_list("document", flat=True).first()
     checks.check_user_policy(document, stored=stored or "")
@@ -70,16 +76,23 @@ def put_group(
     """
     users.raise_if_problem(checks.group_name_problem(name))
     users.require_nodes_upgraded("groups")
+    account = iam_records.owner_of(name)
+    if account and GROUPS.read(name) is None:
+        raise users.UserError("Names of this form are for groups of IAM. Choose another.")
     wanted = set(members or ())
     changed = set() if members is None else wanted ^ set(members_by_group().get(name, ()))
     joining_or_leaving = [users.get_user(user_id) for user_id in sorted(changed)]
     for user in joining_or_leaving:
         users.reject_account_user(user)
+        if account:
+            users.require_existing_names(S3Group, [name], user.account_id)
     with users.change_lock():
         former = GROUPS.read(name)
         value = dict(former or {"attached_policies": [], "is_enabled": True})
         if attached_policies is not None:
-            value["attached_policies"] = users.require_existing_names(S3Policy, attached_policies)
+            value["attached_policies"] = users.require_existing_names(
+                S3Policy, attached_policies, account
+            )
         if is_enabled is not None and is_enabled != value["is_enabled"]:
             value = {**value, "is_enabled": True} if is_enabled else users.as_revoked(value)
         if value != former:
@@ -128,12 +141,26 @@ def _update_name_list(
         if value is None:
             raise users.UserConflict(f"{holder} was deleted meanwhile.")
         others = sorted(set(users.list_field(value, field)) - {name})
-        names = users.require_existing_names(model, [*others, name]) if is_listed else others
+        account = users.account_id_of(value) or iam_records.owner_of(str(holder))
+        names = (
+            users.require_existing_names(model, [*others, name], account) if is_listed else others
+        )
         value = {**value, field: names}
         if isinstance(holder, S3User):
             users.write_user_register(holder.user_id, value, author)
         else:
             register_writes.put_register(scope=scope, name=holder.name, value=value, author=author)
+
+
+def names_of_admins(model: type[S3Policy | S3Group]) -> set[str]:
+    """Return the policies or groups that belong to no account."""
+    names = model.objects.values_list("name", flat=True)
+    return {name for name in names if not iam_records.owner_of(name)}
+
+
+def inline_policies_of(group: str) -> dict[str, str]:
+    value = GROUPS.read(group) if iam_records.owner_of(group) else None
+    return value.get("policies", {}) if value else {}
 
 
 def members_by_group() -> dict[str, list[str]]:

@@ -30,7 +30,6 @@ from rs3gw.common.errors import SealError
 from rs3gw.s3.accounts import access_keys, cached_users, group_claim, users
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import Rights
-from rs3gw.s3.core.policies.model import Principal
 
 # As for a signature. A session from a clock that was a year ahead would work for a year.
 ISSUED_AHEAD_MS_MAX = 15 * 60_000
@@ -162,7 +161,7 @@ def as_access_key(access_key_id: str, token: str) -> cached_users.CachedKey:
     session = read_token(access_key_id, token)
     source = validate_session(session)
     rights = (source and source.rights) or Rights(
-        Principal(session.account_id, session.user_id, session.user_id),
+        cached_users.principal_of(session.account_id, session.user_id),
         cached_users.policies_of(session.policies, session.groups),
         context={name: tuple(values) for name, values in session.claims.items()},
     )

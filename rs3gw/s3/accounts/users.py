@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import NotRequired, TypedDict
 
 from django.conf import settings
-from django.db.models import Count, Max, Q
+from django.db.models import Count, F, Max, Q
 
 from cluster import selectors as cluster
 from replication.core.register_sharing import Comparison, Sharing
@@ -22,8 +22,9 @@ from replication.regions.core.shares import Share
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets
-from rs3gw.s3.accounts import former_access
-from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts import cached_users, former_access, iam_entities
+from rs3gw.s3.accounts.core import checks, iam_records
+from rs3gw.s3.core.policies.account_numbers import NUMBER, derive_number
 from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import Bucket, BucketState
@@ -48,6 +49,9 @@ class UserValue(TypedDict):
     groups: NotRequired[list[str]]
     revoked: NotRequired[int]
     created_at_ms: NotRequired[int]
+    iam: NotRequired[iam_records.Details]
+    iam_account: NotRequired[str]
+    iam_policies: NotRequired[dict[str, str]]
 
 
 def has_newer_revocation(current: registers.Value, incoming: registers.Value) -> bool:
@@ -70,7 +74,9 @@ def list_field(value: Mapping[str, object], field: str) -> list[str]:
 
 def account_id_of(value: Mapping[str, object]) -> str:
     """Return the account from the value of a user's register; see `LIMITED`."""
-    return str(value.get("limited_account", value.get("account_id", "")))
+    return str(
+        value.get("iam_account") or value.get("limited_account", value.get("account_id", ""))
+    )
 
 
 def as_revoked(value: Mapping[str, object]) -> dict[str, object]:
@@ -173,6 +179,8 @@ def create_user(
     """
     wanted = ids.new_canonical_id() if user_id is None else user_id
     raise_if_problem(checks.user_id_problem(wanted))
+    if iam_records.is_iam_user(wanted):
+        raise UserError("IDs of this form are for users that are made through IAM. Choose another.")
     account = account_id or wanted
     with change_lock():
         if wanted == checks.ROOT or S3User.objects.filter(user_id=wanted).exists():
@@ -181,6 +189,7 @@ def create_user(
             _check_account(wanted, account)
         else:
             _check_no_inherited_access(wanted)
+            _check_number_is_free(wanted)
         value = {
             "account_id": account,
             "display_name": _checked_display_name(display_name or wanted),
@@ -230,9 +239,11 @@ def update_user(  # noqa: PLR0913  (one for each field)
         if attached_policies or groups:
             reject_account_user(user)
         if attached_policies is not None:
-            value["attached_policies"] = require_existing_names(S3Policy, attached_policies)
+            value["attached_policies"] = require_existing_names(
+                S3Policy, attached_policies, user.account_id
+            )
         if groups is not None:
-            value["groups"] = require_existing_names(S3Group, groups)
+            value["groups"] = require_existing_names(S3Group, groups, user.account_id)
         write_user_register(user.user_id, value, author)
     return S3User.objects.get(user_id=user.user_id)
 
@@ -252,6 +263,8 @@ def delete_user(user: S3User, *, author: str = "") -> None:
         ("buckets", buckets.values_list("name", flat=True)),
         ("access keys", keys.values_list("access_key_id", flat=True)),
         ("users", users.values_list("user_id", flat=True)),
+        ("groups", [one.name for one in iam_entities.entities_of(user.user_id, "group")]),
+        ("policies", [one.name for one in iam_entities.entities_of(user.user_id, "policy")]),
     ):
         if owned := list(names[: NAMES_SHOWN_MAX + 1]):
             first = abbreviate_names(owned)
@@ -317,8 +330,14 @@ def apply_user(name: str, value: UserValue | None) -> None:
 
 def write_user_register(user_id: str, value: dict[str, object], author: str) -> None:
     """Write the register of a user."""
-    value["account_id"] = value.pop("limited_account", value["account_id"])
-    if value.get("attached_policies") or value.get("groups"):
+    account = value["account_id"] = account_id_of(value)
+    value.pop("limited_account", None)
+    value.pop("iam_account", None)
+    has_iam_group = any(map(iam_records.owner_of, list_field(value, "groups")))
+    if has_iam_group or iam_records.is_iam_user(user_id):
+        # A release without IAM would miss a Deny of this user's name, or in its group.
+        value |= {"account_id": LIMITED, "limited_account": LIMITED, "iam_account": account}
+    elif value.get("attached_policies") or value.get("groups"):
         value |= {"account_id": LIMITED, "limited_account": value["account_id"]}
     register_writes.put_register(scope=USER_SCOPE, name=user_id, value=value, author=author)
 
@@ -351,6 +370,27 @@ def _check_account(user_id: str, account_id: str) -> None:
         raise UserError(f"{account_id} is a user of {account.account_id} and cannot have users.")
     if Bucket.objects.filter(owner=user_id).exclude(state=BucketState.DELETED).exists():
         raise UserConflict(f"{user_id} owns buckets already, so it can only be an account.")
+    namesakes = iam_entities.users_of(account_id).filter(
+        user_id__startswith=iam_records.USER_PREFIX, display_name__iexact=user_id
+    )
+    if namesakes.exists():
+        raise UserConflict(
+            f"{account_id} has made a user {user_id} through IAM. Choose another ID."
+        )
+
+
+def _check_number_is_free(account: str) -> None:
+    number = derive_number(account)
+    accounts = S3User.objects.filter(account_id=F("user_id")).values_list("user_id", flat=True)
+    others = {checks.ROOT, *accounts}
+    if NUMBER.fullmatch(account):
+        # Policies may still name a deleted account by its number.
+        deleted = Register.objects.filter(scope=USER_SCOPE, is_deleted=True)
+        others.update(deleted.values_list("name", flat=True))
+    for other in others - {account}:
+        taken = derive_number(other)
+        if number == (cached_users.account_number(other) if taken in others else taken):
+            raise UserConflict(f"{number} is the number of the account {other}. Choose another ID.")
 
 
 def _check_no_inherited_access(account: str) -> None:
@@ -397,12 +437,20 @@ def require_nodes_upgraded(feature: str) -> None:
         raise UserConflict(f"Upgrade {', '.join(older)} first: its release has no {feature}.")
 
 
-def require_existing_names(model: type[S3Policy | S3Group], wanted: Iterable[str]) -> list[str]:
-    """Return names of policies or groups, sorted; refuse unknown ones."""
+def require_existing_names(
+    model: type[S3Policy | S3Group], wanted: Iterable[str], account: str = ""
+) -> list[str]:
+    """Return names of policies or groups, sorted; refuse unknown ones and another account's."""
     unique = set(wanted)
     if len(unique) > checks.ATTACHED_MAX:
         raise UserError(f"Choose at most {checks.ATTACHED_MAX} {model._meta.verbose_name_plural}.")
-    if missing := unique - set(model.objects.values_list("name", flat=True)):
+    for name in unique:
+        if (owner := iam_records.owner_of(name)) not in ("", account):
+            raise UserError(f"{name} is only for the users and groups of the account {owner}.")
+    known = set(model.objects.values_list("name", flat=True))
+    if model is S3Policy and account:
+        known.update(iam_records.BUILT_IN_POLICIES)
+    if missing := unique - known:
         raise UserError(f"There is no {model._meta.verbose_name} {min(missing)}. Create it first.")
     return sorted(unique)
 

@@ -14,7 +14,8 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.s3.accounts import access_keys, sessions, users
+from rs3gw.s3.accounts import access_keys, cached_users, sessions, users
+from rs3gw.s3.accounts.iam_entities import label_of
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, require_permission
 from rs3gw.s3.admin.forms import GrantForm, UserWithKeyForm
@@ -71,8 +72,8 @@ def show_users(request: HttpRequest) -> HttpResponse:
             "mark": policy_warnings.warning_badge(map(review, summary.user.policies.values())),
             "permissions": [
                 *(grant.summary or grant.name for grant in _inline_policy_rows(summary.user)),
-                *(f"policy {name}" for name in summary.user.attached_policies),
-                *(f"group {name}" for name in summary.user.groups),
+                *(f"policy {label_of('policy', name)}" for name in summary.user.attached_policies),
+                *(f"group {label_of('group', name)}" for name in summary.user.groups),
             ],
         }
         for summary in summaries
@@ -120,9 +121,13 @@ def show_user(request: HttpRequest) -> HttpResponse:
 
 def _render_user(request: HttpRequest, user: S3User, form: GrantForm) -> HttpResponse:
     now, keys = clock.utcnow(), AccessKey.objects.filter(owner=user.user_id)
+    principal = cached_users.principal_of(user.account_id or user.user_id, user.user_id)
     context = {
         "title": user.display_name or user.user_id,
         "user_shown": user,
+        "arn": principal.arn_in(principal.number),
+        "group_labels": [(name, label_of("group", name)) for name in user.groups],
+        "policy_labels": [(name, label_of("policy", name)) for name in user.attached_policies],
         "grants": _inline_policy_rows(user),
         "warnings": _policy_warnings(user),
         "keys": [_key_row(key, now) for key in keys.order_by("-created_at")],

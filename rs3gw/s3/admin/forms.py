@@ -8,7 +8,8 @@ from django import forms
 from django.db.models import F, QuerySet
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts import iam_entities
+from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.core.policies.templates import TEMPLATES
 from rs3gw.s3.models import S3Group, S3Policy, S3User
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
@@ -64,6 +65,13 @@ def names_field(rows: QuerySet[Any], label: str) -> forms.MultipleChoiceField:
         widget=forms.CheckboxSelectMultiple,
         help_text=f"All {rows.model._meta.verbose_name_plural} that you create are offered here.",
     )
+
+
+def offer_only_usable(field: Any, kind: iam_entities.Kind, account: str, chosen: list[str]) -> None:
+    """Limit a `names_field` to the groups or policies of admins and of one account."""
+    names = {name for name, _ in field.choices if iam_records.owner_of(name) in ("", account)}
+    names.update(iam_records.BUILT_IN_POLICIES.keys() & chosen)
+    field.choices = [(name, iam_entities.label_of(kind, name)) for name in sorted(names)]
 
 
 def _user_id_field() -> forms.CharField:
@@ -123,6 +131,14 @@ class ChangeUserForm(_UserForm, QuotaForm):
     class Meta:
         model = S3User
         fields = ["display_name", "email"]
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        user = self.instance
+        offer_only_usable(self.fields["groups"], "group", user.account_id, user.groups)
+        offer_only_usable(
+            self.fields["attached_policies"], "policy", user.account_id, user.attached_policies
+        )
 
     def clean(self) -> dict[str, Any]:
         """Check that a new policy has both a name and a text."""

@@ -9,10 +9,11 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rs3gw.common.web.admin import ServiceModelAdmin, badge, truncated_cell
-from rs3gw.s3.accounts import groups_and_policies
+from rs3gw.common.web.admin import ServiceModelAdmin, badge, table, truncated_cell
+from rs3gw.s3.accounts import groups_and_policies, iam_entities
+from rs3gw.s3.accounts.core import iam_records
 from rs3gw.s3.admin import policy_warnings
-from rs3gw.s3.admin.forms import PolicyField, names_field
+from rs3gw.s3.admin.forms import PolicyField, names_field, offer_only_usable
 from rs3gw.s3.core.policies.review import review
 from rs3gw.s3.core.policies.templates import describe_template_policy, policy_text, summarize
 from rs3gw.s3.models import S3Group, S3Policy, S3User
@@ -38,6 +39,9 @@ class GroupForm(forms.ModelForm):  # type: ignore[type-arg]
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.initial["members"] = groups_and_policies.members_by_group().get(self.instance.name, [])
+        if field := self.fields.get("attached_policies"):
+            account = iam_records.owner_of(self.instance.name)
+            offer_only_usable(field, "policy", account, self.instance.attached_policies)
 
 
 class _NamedAdmin(ServiceModelAdmin):
@@ -48,8 +52,12 @@ class _NamedAdmin(ServiceModelAdmin):
     search_help_text = "Search by name"
     viewer_fields: list[str]
 
+    @admin.display(description="Name", ordering="name")
+    def label(self, row: S3Group | S3Policy) -> str:
+        return iam_entities.label_of("group" if isinstance(row, S3Group) else "policy", row.name)
+
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return self.fields if self.has_change_permission(request) else self.viewer_fields
+        return self.fields if self.has_change_permission(request, obj) else self.viewer_fields
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         return [*self.readonly_fields, "name"] if obj else self.readonly_fields
@@ -58,7 +66,7 @@ class _NamedAdmin(ServiceModelAdmin):
 @admin.register(S3Policy)
 class S3PolicyAdmin(_NamedAdmin):
     form = PolicyForm
-    list_display = ["name", "allows"]
+    list_display = ["label", "allows"]
     fields = ["name", "document", "attached_to"]
     viewer_fields = ["name", "text", "attached_to"]
     readonly_fields = ["text", "attached_to", "warnings"]
@@ -66,6 +74,10 @@ class S3PolicyAdmin(_NamedAdmin):
     def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         name, *others = super().get_fields(request, obj)
         return [name, *(["warnings"] if obj and review(obj.document).warnings else []), *others]
+
+    def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        is_of_account = obj is not None and iam_records.owner_of(obj.name)
+        return not is_of_account and super().has_change_permission(request, obj)
 
     def warnings(self, policy: S3Policy) -> SafeString:
         return policy_warnings.warning_notices(review(policy.document))
@@ -100,14 +112,24 @@ class S3PolicyAdmin(_NamedAdmin):
 @admin.register(S3Group)
 class S3GroupAdmin(_NamedAdmin):
     form = GroupForm
-    list_display = ["name", "policy_names", "status"]
+    list_display = ["label", "policy_names", "status"]
     fields = ["name", "attached_policies", "members", "is_enabled"]
     viewer_fields = ["name", "policy_names", "member_names", "status"]
-    readonly_fields = viewer_fields[1:]
+    readonly_fields = [*viewer_fields[1:], "inline_policies"]
+
+    def get_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        has_inline = obj and groups_and_policies.inline_policies_of(obj.name)
+        return [*super().get_fields(request, obj), *(["inline_policies"] if has_inline else [])]
+
+    def inline_policies(self, group: S3Group) -> SafeString:
+        texts = groups_and_policies.inline_policies_of(group.name)
+        return table(["Name", "Text"], sorted(texts.items()), "none")
 
     @admin.display(description="Policies")
     def policy_names(self, group: S3Group) -> str:
-        return truncated_cell(", ".join(group.attached_policies), 2000)
+        names = [iam_entities.label_of("policy", name) for name in group.attached_policies]
+        names += [f"{name} (inline)" for name in groups_and_policies.inline_policies_of(group.name)]
+        return truncated_cell(", ".join(names), 2000)
 
     @admin.display(description="Members")
     def member_names(self, group: S3Group) -> str:

@@ -4,15 +4,40 @@ from functools import cached_property
 
 from rest_framework import mixins, serializers, viewsets
 from rest_framework.decorators import action
+from rest_framework.fields import SkipField
 from rest_framework.request import Request
 from rest_framework.response import Response
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
 from rs3gw.s3.accounts import groups_and_policies, users
+from rs3gw.s3.accounts.core import iam_records
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.api.users import PolicyTextSerializer, PolicyWarningsField, names_field
 from rs3gw.s3.models import S3Group, S3Policy, S3User
+
+
+class IamDetailsSerializer(Serializer):
+    """Only for a group or policy that an account has made through IAM."""
+
+    account = serializers.CharField()
+    name = serializers.CharField()
+    path = serializers.CharField()
+    policies = serializers.DictField(
+        child=serializers.CharField(), required=False, help_text="The inline policies of a group."
+    )
+
+    def get_attribute(self, instance: S3Group | S3Policy) -> Data:
+        account = iam_records.owner_of(instance.name)
+        kind = (
+            groups_and_policies.GROUPS
+            if isinstance(instance, S3Group)
+            else groups_and_policies.POLICIES
+        )
+        value = kind.read(instance.name) if account else None
+        if value is None or "iam" not in value:
+            raise SkipField
+        return {**value, **value["iam"], "account": account}
 
 
 class S3PolicySerializer(Serializer):
@@ -21,6 +46,7 @@ class S3PolicySerializer(Serializer):
     name = serializers.CharField()
     policy = serializers.CharField(source="document")
     warnings = PolicyWarningsField(source="document")
+    iam = IamDetailsSerializer(required=False)
 
 
 class PolicyHolderSerializer(Serializer):
@@ -50,6 +76,7 @@ class S3GroupSerializer(Serializer):
     attached_policies = names_field("Names of its policies.")
     members = serializers.SerializerMethodField(help_text="IDs of its users.")
     is_enabled = serializers.BooleanField()
+    iam = IamDetailsSerializer(required=False)
 
     @cached_property
     def _members(self) -> dict[str, list[str]]:

@@ -11,7 +11,7 @@ from rest_framework.response import Response
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
-from rs3gw.s3.accounts import users
+from rs3gw.s3.accounts import cached_users, users
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.core.policies import review
 from rs3gw.s3.models import S3User
@@ -44,12 +44,14 @@ class S3UserSerializer(QuotaSerializer, serializers.ModelSerializer[S3User]):
     policies = serializers.SerializerMethodField(help_text="Names of the inline policies.")
     attached_policies = names_field("Names of its named policies.")
     groups = names_field("Names of its groups.")
+    account_number = serializers.SerializerMethodField(help_text="The 12 digits of its account.")
 
     class Meta:
         model = S3User
         fields = [
             "user_id",
             "account_id",
+            "account_number",
             "display_name",
             "email",
             "is_enabled",
@@ -61,6 +63,9 @@ class S3UserSerializer(QuotaSerializer, serializers.ModelSerializer[S3User]):
             "created_at",
         ]
         read_only_fields = fields
+
+    def get_account_number(self, user: S3User) -> str:
+        return cached_users.account_number(user.account_id or user.user_id)
 
     def get_policies(self, user: S3User) -> list[str]:
         return sorted(user.policies)

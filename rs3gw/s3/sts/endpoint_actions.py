@@ -10,10 +10,10 @@ from cluster import selectors as cluster
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authentication, authorization, ignored_headers, policy_notices
-from rs3gw.s3.accounts import cached_users, group_claim, sessions
+from rs3gw.s3.accounts import cached_users, group_claim, groups_and_policies, iam_entities, sessions
+from rs3gw.s3.accounts.core import iam_records, member_users
 from rs3gw.s3.accounts.sessions import Session
 from rs3gw.s3.core import known_headers, signature_v4, xml
-from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.models import S3Group, S3Policy
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.request_body import read_document
@@ -50,10 +50,10 @@ def handle_request(request: S3Request) -> tuple[str, S3Response]:
     action = request.operation = "Unknown"
     headers = {**_HEADERS, "x-amzn-RequestId": request.request_id}
     try:
-        body = read_document(request, bytes_max=BODY_BYTES_MAX)
-        request.declared_sha256 = hashlib.sha256(body).hexdigest()
-        form_pairs = signature_v4.parse_query(body.decode(errors="replace"))
-        parameters = dict(request.query_pairs + form_pairs)
+        parameters = read_parameters(request, bytes_max=BODY_BYTES_MAX)
+        is_unsigned = "authorization" not in request.headers and "X-Amz-Signature" not in parameters
+        if is_unsigned and parameters.get("Version") == parameters_and_responses.IAM_VERSION:
+            raise _unsigned()
         action = parameters_and_responses.action_of(parameters)
         content = parameters_and_responses.response_xml(
             action, _run_action(request, action, parameters), request.request_id
@@ -71,6 +71,13 @@ def handle_request(request: S3Request) -> tuple[str, S3Response]:
     return action, S3Response(content, headers=headers)
 
 
+def read_parameters(request: S3Request, *, bytes_max: int) -> dict[str, str]:
+    """Return the parameters in the URL and the form, and note the hash that must be signed."""
+    body = read_document(request, bytes_max=bytes_max)
+    request.declared_sha256 = hashlib.sha256(body).hexdigest()
+    return dict(request.query_pairs + signature_v4.parse_query(body.decode(errors="replace")))
+
+
 def _run_action(request: S3Request, action: str, parameters: Mapping[str, str]) -> str:
     if action == "AssumeRoleWithWebIdentity":
         source, result = _web_identity_session(parameters)
@@ -78,7 +85,7 @@ def _run_action(request: S3Request, action: str, parameters: Mapping[str, str]) 
         source, result = _caller_session(request), ""
     if action == "GetCallerIdentity":
         arn, user_id = _arn_and_user_id(source)
-        return xml.tags(Arn=arn, UserId=user_id, Account=source.account_id)
+        return xml.tags(Arn=arn, UserId=user_id, Account=_reported_account(source))
     if older := cluster.nodes_without("sts"):
         message = f"Upgrade {', '.join(older)} first: its release refuses temporary credentials."
         raise StsError("ServiceUnavailable", message, 503)
@@ -121,7 +128,7 @@ def _caller_session(request: S3Request) -> Session:
     caller = request.caller = authentication.authenticate(request, service="sts")
     # Signatures of version 2 have no scope, and do not cover the parameters.
     if not caller.claim.scope:
-        raise StsError("MissingAuthenticationToken", "Sign the request (AWS4-HMAC-SHA256).", 403)
+        raise _unsigned()
     if cached_users.find_key(caller.access_key_id) is None:
         return sessions.read_token(caller.access_key_id, authentication.session_token_of(request))
     return Session(
@@ -150,9 +157,9 @@ def _web_identity_session(parameters: Mapping[str, str]) -> tuple[Session, str]:
         raise _denied("RS3GW_STS_ACCOUNT does not name an enabled account.")
     policy_claim, group_claim = settings.RS3GW_STS_POLICY_CLAIM, settings.RS3GW_OIDC_CLAIM
     policies = claim_rules.policy_names(claims.get(policy_claim))
-    policies &= set(S3Policy.objects.values_list("name", flat=True))
+    policies &= groups_and_policies.names_of_admins(S3Policy)
     groups = claim_rules.group_names(claims.get(group_claim))
-    groups &= set(S3Group.objects.values_list("name", flat=True))
+    groups &= groups_and_policies.names_of_admins(S3Group)
     if not cached_users.policies_of(policies, groups):
         raise _denied(
             f"The token names no policy in its claim {policy_claim}, and no enabled group with a "
@@ -172,29 +179,52 @@ def _web_identity_session(parameters: Mapping[str, str]) -> tuple[Session, str]:
 def _narrow_to_role(source: Session, asked: parameters_and_responses.SessionRequest) -> Session:
     """Narrow a session to the policy that has the name of its role, and to its session policies."""
     limits, role = list(source.limits), DEFAULT_ROLE
-    is_known_account = cached_users.user_exists(asked.role_account)
-    if is_known_account and asked.role_account != source.account_id:
+    is_own_account = cached_users.is_same_account(asked.role_account, source.account_id)
+    is_known_account = is_own_account or cached_users.user_exists(asked.role_account)
+    if is_known_account and not is_own_account:
         raise _denied(f"{source.user_id} can assume only roles of the account {source.account_id}.")
     if cached_users.find_policy(asked.role):
         role = asked.role
         limits.append(([role], ""))
     elif is_known_account and asked.role != DEFAULT_ROLE:
         raise _denied(f"There is no policy {asked.role}. Name one as the role, or {DEFAULT_ROLE}.")
-    for name in asked.policy_names:
-        if cached_users.find_policy(name) is None:
-            raise StsError("MalformedPolicyDocument", f"There is no policy {name}.")
-    if asked.policy or asked.policy_names:
-        limits.append((asked.policy_names, asked.policy))
+    names = [_session_policy(source.account_id, *one) for one in asked.policy_names_by_arn.items()]
+    if asked.policy or names:
+        limits.append((names, asked.policy))
     return replace(source, limits=limits, role=role, name=asked.name or "session")
+
+
+def _session_policy(account: str, arn: str, name: str) -> str:
+    """Return a policy's stored name. An admin's comes first, unless the ARN is an account's own."""
+    managed = iam_entities.find_policy(account, arn)
+    is_own = managed and not managed.is_built_in and managed.arn.lower() == arn.lower()
+    if not is_own and cached_users.find_policy(name):
+        return name
+    if managed is None:
+        raise StsError("MalformedPolicyDocument", f"There is no policy {name}.")
+    return managed.entity_id
+
+
+def _reported_account(session: Session) -> str:
+    """Return the account's number, or its ID to the kinds of callers that have always got that."""
+    if iam_records.is_iam_user(session.user_id) or member_users.member_id_in(session.user_id):
+        return cached_users.account_number(session.account_id)
+    return session.account_id
 
 
 def _arn_and_user_id(session: Session) -> tuple[str, str]:
     """Return the ARN and the user id that STS reports."""
+    account = _reported_account(session)
     if not session.role:
-        return Principal(session.account_id, session.user_id).arn, session.user_id
-    arn = f"arn:aws:sts::{session.account_id}:assumed-role/{session.role}/{session.name}"
+        principal = cached_users.principal_of(session.account_id, session.user_id)
+        return principal.arn_in(account), session.user_id
+    arn = f"arn:aws:sts::{account}:assumed-role/{session.role}/{session.name}"
     return arn, f"{session.user_id}:{session.name}"
 
 
 def _denied(message: str) -> StsError:
     return StsError("AccessDenied", message, 403)
+
+
+def _unsigned() -> StsError:
+    return StsError("MissingAuthenticationToken", "Sign the request (AWS4-HMAC-SHA256).", 403)

@@ -1,8 +1,10 @@
 """Chooses steps at random, with a bias to those that collide, and shortens failing sequences."""
 
 import os
+import random
 
 from tests.property.regions.sites import ACCOUNTS, NAMES, OTHER
+from tests.property.regions.team_steps import IAM_CALLS, ROLES
 from tests.property.regions.world import KEYS
 
 VERSIONING = ("versioned", "versioned", "versioned", "unversioned")
@@ -58,6 +60,8 @@ class Chooser:
         self._world, self._rng = world, rng
         self._source, self._target = PLACES[0], PLACES[-1]
         self._last = ("",)
+        # Its own, so that steps of teams do not change which collisions a seed meets.
+        self._team_rng = random.Random(str(rng.getstate()))
 
     def steps(self, count):
         """Yield steps; the world takes each before the next is chosen."""
@@ -73,7 +77,17 @@ class Chooser:
             step = self._choose_step(weights) if world.buckets else "create"
             self._last = step, *self._arguments(step)
             yield self._last
+            yield from self._team_steps()
         yield "set_link", "up"
+
+    def _team_steps(self):
+        rng = self._team_rng
+        place, chance = rng.choice((self._source, self._source, self._target)), rng.random()
+        if chance < 0.15:
+            yield "set_role", place, rng.choice(ROLES)
+            yield "make_personal_key", place
+        elif chance < 0.3:
+            yield "call_iam", place, rng.choice(IAM_CALLS)
 
     def _choose_pair(self):
         rules = self._world.oracle.rules.values()

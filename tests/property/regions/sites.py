@@ -38,7 +38,7 @@ from rs3gw.s3 import tasks as s3_tasks
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import clock_shards
-from tests.integration.s3.signing import RawResponse, Signed
+from tests.integration.s3.signing import RawResponse, Signed, sha256
 
 US, EU = "us-east-1", "eu-west-1"
 OTHER = {US: EU, EU: US}
@@ -139,17 +139,27 @@ class Site:
         """A value that differs after each change of the database."""
         return self, self.database.total_changes
 
-    def s3(self, key, method, path, query=None, *, body="", headers=None):
+    def s3(self, key, method, path, query=None, *, body="", headers=None, secret=SECRET):
         """Send an S3 request, signed with the access key `key` unless that is empty."""
         data, query = body.encode(), query or {}
         headers = {"content-md5": b64encode(md5(data).digest()).decode(), **(headers or {})}
         if key:
-            signed = Signed(path, method, headers, query, region=self.region, secret=SECRET)
+            signed = Signed(path, method, headers, query, region=self.region, secret=secret)
             signed.access_key = key
             headers = signed.sign().headers
         with self.entered():
             response = endpoint(_request(method, f"{path}?{urlencode(query)}", headers, data))
             return RawResponse(response.status_code, response.headers, _content(response))
+
+    def iam(self, key, action, **parameters):
+        """Send an IAM request; `key` is an ID and its secret."""
+        form = urlencode({"Action": action, "Version": "2010-05-08", **parameters}).encode()
+        headers = {"content-type": "application/x-www-form-urlencoded"}
+        signed = Signed("/", "POST", headers, payload=sha256(form), service="iam")
+        signed.access_key, signed.secret = key
+        with self.entered():
+            response = endpoint(_request("POST", "/", signed.sign().headers, form))
+            return RawResponse(response.status_code, response.headers, response.content)
 
     def api(self, method, path, value=None):
         """Call the REST API as the admin; it must succeed."""

@@ -82,6 +82,19 @@ KNOWN = {
         ("put", LOGS, "b/1"),
         ("save_rule", APP, "app", "", "keep"),
     ],
+    "keys of a team follow roles and policies, and not the name of a bucket": [
+        ("create", APP, "alice"),
+        ("set_role", APP, "owner"),
+        ("make_personal_key", APP),
+        ("call_iam", APP, "attach"),
+        ("set_role", APP, "reader"),
+        ("call_iam", APP, "rename"),
+        ("set_role", APP, ""),
+        ("set_role", APP, "owner"),
+        ("delete_bucket", APP),
+        ("create", APP, "bob"),
+        ("call_iam", APP, "destroy"),
+    ],
     "a restored node leaves the live copies alone": [*COPIED, ("try_backup", APP)],
 }
 

@@ -21,6 +21,7 @@ from tests.property.regions.sites import (
     etag_of,
     key_of,
 )
+from tests.property.regions.team_steps import TEAM_STEPS, Teams
 
 ROUNDS_MAX = 4
 KEYS = ("a/1", "b/1")
@@ -62,6 +63,7 @@ class World:
     def __init__(self, network, directory):
         self.network, self.sites = network, network.sites
         self.oracle = Oracle()
+        self.teams = Teams(self.sites, self.oracle.met)
         self.link = "up"
         self.buckets: dict[tuple, Seen] = {}
         self._directory = directory
@@ -75,6 +77,11 @@ class World:
         on_bucket = step not in ("create", "grant", "revoke", "set_link")
         if on_bucket and arguments[0] not in self.buckets:
             return
+        if step in TEAM_STEPS:
+            place, *others = arguments
+            self.teams.take(step, place[0], self.buckets[place].owner, *others)
+            self.teams.check(self.buckets)
+            return
         before = self.buckets
         getattr(self, step)(*arguments)
         self._look()
@@ -87,6 +94,8 @@ class World:
         if self.link != "slow" and self.buckets:
             self._work()
         self._check_reads()
+        if step in ("restore", "set_policy", "open") or self.buckets.keys() != before.keys():
+            self.teams.check(self.buckets)
         if self.link == "up":
             self.oracle.check_arrival(self.buckets)
 

@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.policies import account_numbers
 from rs3gw.s3.core.policies.wildcard import Lookup, Pattern, compile_pattern
 
 NUMBER = re.compile(r"[+-]?(?:[0-9]{1,64}(?:\.[0-9]{0,64})?|\.[0-9]{1,64})(?:[eE][+-]?[0-9]{1,3})?")
@@ -122,6 +123,7 @@ class Condition:
         qualifier: "", "ForAllValues" or "ForAnyValue".
         if_exists: Whether the condition holds without the key.
         negated: Whether the condition holds when no check matches.
+        numbers: What looks like the number of an account in its values.
     """
 
     operator: str
@@ -130,6 +132,7 @@ class Condition:
     if_exists: bool
     negated: bool
     checks: tuple[Check, ...]
+    numbers: frozenset[str] = frozenset()
 
     def holds(self, values: tuple[str, ...], lookup: Lookup) -> bool:
         """Return whether the condition holds; `values` is empty when the key is missing."""
@@ -238,4 +241,5 @@ def compile_condition(
         raise S3Error("MalformedPolicy", "A condition needs a key and at least one value.")
     positive, negated = OPERATORS[name]
     checks = tuple(_compile_value(positive, value, variables=variables) for value in values)
-    return Condition(positive, key.lower(), qualifier, if_exists, negated, checks)
+    numbers = frozenset(account_numbers.NUMBER.findall(" ".join(values)))
+    return Condition(positive, key.lower(), qualifier, if_exists, negated, checks, numbers)

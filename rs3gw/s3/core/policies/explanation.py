@@ -154,6 +154,6 @@ def _mismatches(statement: Statement, query: PolicyQuery) -> Iterator[str]:
         yield f"Its resources do not include {query.resource}."
     for operator, key, condition in statement.conditions_with_spelling():
         values = query.values(condition.key)
-        if not condition.holds(values, query.lookup):
+        if not query.fulfils(condition):
             found = ", ".join(f'"{value}"' for value in values) or "absent"
             yield f"The condition {operator} does not hold: {key} is {found}."

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal, Protocol
 
+from rs3gw.s3.core.policies.account_numbers import derive_number
 from rs3gw.s3.core.policies.condition_operators import Arn, Check, Condition, Network, Text
 from rs3gw.s3.core.policies.wildcard import Pattern, no_variables
 
@@ -32,11 +33,21 @@ _POSITIVE = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Principal:
-    """The caller: anonymous (""), an account, or one of its users."""
+    """The caller: anonymous (""), an account, or one of its users.
+
+    Attributes:
+        number: That of its account, which policies may use instead of the ID.
+        iam_name: Path and name of a user that was made through IAM, such as "apps/ci".
+    """
 
     account: str = ""
     user_id: str = ""
     user_name: str = ""
+    number: str = ""
+    iam_name: str = ""
+
+    def is_of_account(self, id_or_number: str) -> bool:
+        return bool(id_or_number) and id_or_number in (self.account, self.number)
 
     @property
     def is_anonymous(self) -> bool:
@@ -50,8 +61,11 @@ class Principal:
     def arn(self) -> str:
         if self.is_anonymous:
             return ""
-        resource = f"user/{self.user_name or self.user_id}" if self.is_user else "root"
-        return f"arn:aws:iam::{self.account}:{resource}"
+        return self.arn_in(self.account)
+
+    def arn_in(self, id_or_number: str) -> str:
+        name = self.iam_name or self.user_name or self.user_id
+        return f"arn:aws:iam::{id_or_number}:{f'user/{name}' if self.is_user else 'root'}"
 
 
 ANONYMOUS = Principal()
@@ -98,6 +112,7 @@ class PolicyQuery:
         by_name: Whether an Allow must name a user, as inside the account: there, an Allow for the
             account leaves the decision to the user's own policies.
         bucket_owner: The value of aws:ResourceAccount; "" leaves that to `context`.
+        resource_alias: Another spelling of the resource.
     """
 
     principal: Principal
@@ -106,13 +121,39 @@ class PolicyQuery:
     context: Context = field(default_factory=dict[str, tuple[str, ...]])
     by_name: bool = False
     bucket_owner: str = ""
+    resource_alias: str = ""
 
     def values(self, key: str) -> tuple[str, ...]:
         if key in IDENTITY_KEYS:
+            # Any account can choose any name, so a name counts only inside its account.
+            is_named = key == "aws:username" and self.principal.iam_name
+            if is_named and self.values("aws:resourceaccount") == (self.principal.account,):
+                return (self.principal.iam_name.rpartition("/")[2],)
             return identity_context(self.principal).get(key, ())
         if self.bucket_owner and key in _OWNER_KEYS:
             return (self.bucket_owner,)
         return self.context.get(key, ())
+
+    def fulfils(self, condition: Condition) -> bool:
+        """Return whether a condition holds, with accounts named by their IDs or their numbers."""
+        holds = condition.holds(self.values(condition.key), self.lookup)
+        if condition.numbers and holds is condition.negated:
+            number, value = self._by_number(condition.key)
+            # A pattern for IDs, such as "1*", must not match a number by chance.
+            if number in condition.numbers:
+                return condition.holds((value,), self.lookup)
+        return holds
+
+    def _by_number(self, key: str) -> tuple[str, str]:
+        """Return the number of the account in a key, and the key's value with that number."""
+        principal, number = self.principal, ""
+        if key == "aws:principalarn":
+            return principal.number, principal.arn_in(principal.number)
+        if key == "aws:principalaccount":
+            number = principal.number
+        elif key in _OWNER_KEYS and (owner := self.lookup(key)):
+            number = principal.number if owner == principal.account else derive_number(owner)
+        return number, number
 
     def lookup(self, key: str) -> str | None:
         """Return the value of a policy variable; None unless its key has exactly one."""
@@ -143,14 +184,14 @@ class PrincipalRef:
             return False
         if self.kind == "account":
             covered = accounts_cover_users or not principal.is_user
-            return covered and self.account == principal.account
+            return covered and principal.is_of_account(self.account)
         return self._is_user(query)
 
     def _is_user(self, query: PolicyQuery) -> bool:
         principal = query.principal
         if self.account:
-            same = self.account == principal.account and principal.is_user
-            return same and self.name == principal.user_name
+            same = principal.is_of_account(self.account) and principal.is_user
+            return same and self.name in (principal.user_name, principal.iam_name)
         if self.name == (principal.user_id or principal.account):
             return True
         # Without an account, a user name means a user of the bucket's owner.
@@ -183,7 +224,7 @@ class Statement:
             self.matches_action(query.action)
             and self.matches_principal(query)
             and self.matches_resource(query)
-            and all(c.holds(query.values(c.key), query.lookup) for c in self.conditions)
+            and all(map(query.fulfils, self.conditions))
         )
 
     def matches_action(self, action: str) -> bool:
@@ -192,6 +233,8 @@ class Statement:
 
     def matches_resource(self, query: PolicyQuery) -> bool:
         matches = any(p.matches(query.resource, query.lookup) for p in self.resources)
+        if query.resource_alias and not matches:
+            matches = any(p.matches(query.resource_alias, query.lookup) for p in self.resources)
         return matches is not self.not_resources
 
     def matches_principal(self, query: PolicyQuery) -> bool:
@@ -216,7 +259,7 @@ class Statement:
     def names(self, account: str) -> bool:
         """Return whether an account, or one of its users, is among the principals."""
         refs = (ref for ref in self.principals or () if ref.kind in ("account", "user"))
-        return any((ref.account or ref.name) == account for ref in refs)
+        return any((ref.account or ref.name) in (account, derive_number(account)) for ref in refs)
 
     @property
     def is_public(self) -> bool:
@@ -228,10 +271,16 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """The statements of a policy; `title` names it to people, such as "the policy readers"."""
+    """The statements of a policy.
+
+    Attributes:
+        title: Names it to people, such as "the policy readers".
+        is_from_iam: Whether it was saved through IAM; no other policy allows actions of IAM.
+    """
 
     statements: tuple[Statement, ...]
     title: str = field(default="", compare=False)
+    is_from_iam: bool = False
 
     def decide(self, query: PolicyQuery) -> Decision:
         """Return the decision of the policy: "deny" when any statement denies."""

@@ -147,6 +147,10 @@ def _findings(statement: Statement, bucket: str) -> Iterator[Finding]:
     for finding in _review_actions(statement, bucket):
         has_bad_names = True
         yield replace(finding, never_matches=not is_served)
+    if not (bucket or actions) and any(one.text.startswith("iam:") for one in statement.actions):
+        if statement.allows:
+            yield Finding("its actions are allowed only if the policy was saved through IAM.")
+        return
     if not is_served and not has_bad_names:
         yield Finding("rs3gw serves none of its actions.", never_matches=True)
     if statement.principals and not statement.not_principals:

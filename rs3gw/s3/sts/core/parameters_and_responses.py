@@ -10,6 +10,7 @@ from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import status_of
 
 VERSION = "2011-06-15"
+IAM_VERSION = "2010-05-08"
 NAMESPACE = f"https://sts.amazonaws.com/doc/{VERSION}/"
 DURATION_SECONDS_MIN = 900
 DURATION_SECONDS = 3600
@@ -54,7 +55,7 @@ class SessionRequest:
     role_account: str
     role: str
     policy: str
-    policy_names: tuple[str, ...]
+    policy_names_by_arn: Mapping[str, str]
 
 
 def action_of(given: Mapping[str, str]) -> str:
@@ -85,7 +86,9 @@ def parse_session_request(given: Mapping[str, str], *, seconds_max: int) -> Sess
     # MinIO's users pass ARNs such as arn:xxx:xxx:xxx:xxxx, because SDKs demand one.
     is_placeholder = not role_arn or (role_arn.startswith("arn:") and ":iam:" not in role_arn)
     account, role = ("", "") if is_placeholder else _parse_arn(role_arn, "role")
-    names = tuple(_parse_arn(given[each], "policy")[1] for each in _POLICY_ARNS if each in given)
+    names = {
+        given[each]: _parse_arn(given[each], "policy")[1] for each in _POLICY_ARNS if each in given
+    }
     return SessionRequest(int(seconds), name, account, role, policy, names)
 
 
@@ -101,9 +104,11 @@ def _invalid(message: str) -> StsError:
     return StsError("ValidationError", message)
 
 
-def response_xml(action: str, result: str, request_id: str) -> bytes:
+def response_xml(action: str, result: str, request_id: str, namespace: str = NAMESPACE) -> bytes:
     metadata = xml.element("ResponseMetadata", xml.tag("RequestId", request_id))
-    return _document(f"{action}Response", xml.element(f"{action}Result", result) + metadata)
+    return _document(
+        f"{action}Response", xml.element(f"{action}Result", result) + metadata, namespace
+    )
 
 
 def as_sts_error(error: Rs3gwError) -> StsError:
@@ -113,11 +118,11 @@ def as_sts_error(error: Rs3gwError) -> StsError:
     return StsError(code, error.message, status)
 
 
-def error_xml(error: StsError, request_id: str) -> bytes:
+def error_xml(error: StsError, request_id: str, namespace: str = NAMESPACE) -> bytes:
     side = "Sender" if error.status < 500 else "Receiver"
     content = xml.element("Error", xml.tags(Type=side, Code=error.code, Message=error.message))
-    return _document("ErrorResponse", content + xml.tag("RequestId", request_id))
+    return _document("ErrorResponse", content + xml.tag("RequestId", request_id), namespace)
 
 
-def _document(name: str, content: str) -> bytes:
-    return f'{xml.HEAD}<{name} xmlns="{NAMESPACE}">{content}</{name}>'.encode()
+def _document(name: str, content: str, namespace: str) -> bytes:
+    return f'{xml.HEAD}<{name} xmlns="{namespace}">{content}</{name}>'.encode()

@@ -1,0 +1,1 @@
+"""The IAM API: an account manages its own users, keys, groups and policies."""

@@ -1,0 +1,1 @@
+"""The protocol of IAM, and who may use it."""
