@@ -27,8 +27,8 @@ STEPS = (
     ("init", "-input=false"),
     ("apply", "-auto-approve"),
     ("plan", "-detailed-exitcode"),
-    ("destroy", "-auto-approve"),
 )
+CHANGES = {'"/apps/"': '"/jobs/"', '"test"': '"live"', '["s3:GetObject"]': '["s3:GetObject*"]'}
 
 
 @pytest.fixture(scope="module")
@@ -52,8 +52,27 @@ def test_terraform_applies_without_drift_and_destroys(name, cluster, tmp_path):
     (tmp_path / "main.tf").write_text(configuration(name), encoding="utf-8")
     run = runner(tmp_path, cluster.report)
     for step in STEPS:
-        done = run(*step)
-        assert done.returncode == 0, f"tofu {step[0]}:\n{done.stdout}"
+        run(*step)
+    iam = cluster.s3(cluster.report["nodes"][0], service="iam")
+    if name == "example":
+        change_user_and_policy(tmp_path / "main.tf", run, iam)
+    run("destroy", "-auto-approve")
+    assert iam.list_users(PathPrefix="/jobs/")["Users"] == []
+    assert iam.list_policies(Scope="Local")["Policies"] == []
+
+
+def change_user_and_policy(file, run, iam):
+    """Apply `CHANGES`, and give the user what only `force_destroy` removes."""
+    text = file.read_text(encoding="utf-8")
+    for old, new in CHANGES.items():
+        text = text.replace(old, new)
+    file.write_text(text, encoding="utf-8")
+    run("apply", "-auto-approve")
+    user = iam.get_user(UserName="ci")["User"]
+    assert (user["Path"], user["Tags"]) == ("/jobs/", [{"Key": "stage", "Value": "live"}])
+    assert iam.list_policies(Scope="Local")["Policies"][0]["DefaultVersionId"] == "v2"
+    iam.create_access_key(UserName="ci")
+    iam.attach_user_policy(UserName="ci", PolicyArn="arn:aws:iam::aws:policy/AmazonS3FullAccess")
 
 
 def runner(place, report):
@@ -80,7 +99,7 @@ def runner(place, report):
     }
 
     def run(*words):
-        return subprocess.run(
+        done = subprocess.run(
             [program("tofu"), *words, "-no-color"],
             cwd=place,
             env=env,
@@ -91,5 +110,6 @@ def runner(place, report):
             timeout=STEP_SECONDS,
             check=False,
         )
+        assert done.returncode == 0, f"tofu {words[0]}:\n{done.stdout}"
 
     return run

@@ -256,10 +256,10 @@ class DevCluster:
         return self.client_with(node, *keys, verify=self.verify, **config)
 
     @staticmethod
-    def client_with(node, access_key, secret_key, *, verify=None, **config):
+    def client_with(node, access_key, secret_key, *, service="s3", verify=None, **config):
         """Return a boto3 client with some other key; it does not try twice."""
         return boto3.client(
-            "s3",
+            service,
             endpoint_url=node["s3_url"],
             aws_access_key_id=access_key,
             aws_secret_access_key=secret_key,
