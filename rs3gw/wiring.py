@@ -77,11 +77,12 @@ from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
-from replication.regions.rules import rule_draft
+from replication.regions.rules import rule_draft, team_rules
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
 from replication.regions.standby import held_changes, outgoing_settings
 from replication.regions.sync_status import region_watch, sync_report, version_status
+from replication.regions.tracing import member_trace
 from replication.repair import eviction, index_repair, returned_members, writer_ids
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import body_checks, disk_moves, disk_reports, leave_handover, scrub
@@ -111,13 +112,15 @@ from rs3gw.s3.accounts import (
     sessions,
     users,
 )
-from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
+from rs3gw.s3.objects import admin_actions, bulk_jobs, emptying, moving, restoring
+from rs3gw.s3.replication_rules import owner_changes
 from rs3gw.s3.tiers import classes, transition_job
 from rs3gw.s3.tiers import reading as tier_reading
 from rs3gw.shared_people import arriving_people, people_registers, token_registers, used_codes
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket
+from rs3gw.usage import team_usage
 
 
 def connect() -> None:
@@ -294,6 +297,10 @@ def _connect_shared_settings() -> None:
     members.write_roles.connect(memberships.set_roles)
     members.leave_all.connect(memberships.end_all)
     members.check_accounts.connect(memberships.check_accounts)
+    team_usage.user_names.connect(memberships.user_names)
+    team_rules.save.connect(owner_changes.save)
+    team_rules.delete.connect(owner_changes.delete)
+    member_trace.readable_version.connect(admin_actions.get_version_by_name)
     current_login.is_region_protected.connect(own_people.is_region_protected)
     one_time_codes.claim_time_step.connect(used_codes.claim_time_step)
     share_agreements.mark_shared_people.connect(people_registers.publish_changes)

@@ -194,10 +194,10 @@ def _ownership_period(generation: Bucket) -> OwnershipPeriod:
         account=generation.owner,
         created_ms=hlc.physical_ms(generation.create_hlc),
         deleted_ms=None if deleted_hlc is None else hlc.physical_ms(deleted_hlc),
-        account_created_ms=0 if deleted_hlc is None else _account_created_ms(generation.owner),
+        account_created_ms=0 if deleted_hlc is None else account_created_ms(generation.owner),
     )
 
 
-def _account_created_ms(account: str) -> int:
+def account_created_ms(account: str) -> int:
     value = None if account == _ROOT else registers.read(ACCOUNT_SCOPE, account)
     return int(str((value or {}).get("created_at_ms", 0)))

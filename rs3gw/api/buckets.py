@@ -1,9 +1,12 @@
 """`/api/buckets`: buckets, their quotas and their objects."""
 
+from collections.abc import Collection
+from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
 from django.conf import settings
+from django.db.models import QuerySet
 from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_field
 from rest_framework import mixins, serializers, viewsets
 from rest_framework.decorators import action
@@ -12,15 +15,21 @@ from rest_framework.response import Response
 
 from replication.log.writes import bucket_writes
 from replication.regions.failover import bucket_copies
+from replication.regions.sync_status import bucket_arrival
 from replication.repair import read_repair
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
-from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.people import members
+from rs3gw.s3 import member_access
+from rs3gw.s3.member_access import current_actor
 from rs3gw.storage import listing, local_writes, selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
+from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.quota_serializer import QuotaSerializer, pop_quota
 
 OBJECTS_MAX = 1000
+_NO_QUOTAS = "Members cannot set quotas. Ask an admin."
 _FIELDS_OF_NEW_BUCKET = ("name", "owner", "quota_bytes", "quota_objects")
 
 
@@ -124,7 +133,10 @@ class ObjectSerializer(Serializer):
     last_modified = serializers.DateTimeField()
     version_id = serializers.CharField()
     content_type = serializers.CharField(source="headers.content_type")
-    origin_node = serializers.CharField()
+    origin_node = serializers.SerializerMethodField(help_text="Empty for members of teams.")
+
+    def get_origin_node(self, entry: Entry) -> str:
+        return "" if current_actor().member_id else entry.origin_node
 
 
 class ObjectPageSerializer(Serializer):
@@ -169,6 +181,24 @@ class UnreturnedQuerySerializer(Serializer):
     limit = serializers.IntegerField(default=OBJECTS_MAX, min_value=1, max_value=OBJECTS_MAX)
 
 
+BucketArrivalSerializer = serializer_of(
+    bucket_arrival.BucketArrival,
+    state=f"One of {', '.join(bucket_arrival.STATES)}.",
+    lag_seconds="The age of the oldest change that waits; null if it is unknown.",
+)
+
+
+def _own_buckets(request: Request, name: str = "", **_: Any) -> Collection[str]:
+    if not name:
+        if request.method == "POST" and not member_access.writable_accounts(request.user):
+            raise members.NotForMember
+        return ["storage.change_bucket"]
+    permissions = member_access.OWNERS_CHANGE(request, name=name)
+    if request.method == "PATCH":
+        raise members.NotForMember(_NO_QUOTAS)
+    return permissions
+
+
 class BucketViewSet(
     mixins.ListModelMixin,
     mixins.RetrieveModelMixin,
@@ -178,16 +208,24 @@ class BucketViewSet(
 ):
     """Buckets of this region."""
 
-    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
+    access = Access(read=ANY_LOGIN, change="storage.change_bucket", members=_own_buckets)
     queryset = Bucket.objects.filter(state__in=selectors.SERVED_STATES).select_related("usage")
     serializer_class = BucketSerializer
     lookup_field = "name"
     lookup_value_regex = "[^/]+"
     filterset_fields = ["owner", "state"]
 
+    def get_queryset(self) -> QuerySet[Bucket]:
+        return member_access.visible_buckets(self.request.user).select_related("usage")
+
     def perform_create(self, serializer: Any) -> None:
         fields = dict(serializer.validated_data)
         quota = pop_quota(None, fields)
+        if not (user := self.request.user).is_staff:
+            if quota is not None:
+                raise members.NotForMember(_NO_QUOTAS)
+            account = fields["owner"] if "owner" in serializer.initial_data else ""
+            fields["owner"] = member_access.owner_of_new_bucket(user, fields["name"], account)
         bucket = bucket_writes.create_bucket(**fields)
         if quota is not None:
             author = self.request.user.get_username()
@@ -212,9 +250,19 @@ class BucketViewSet(
         bucket, page = self.get_object(), local_writes.LocalKeyPage([], "")
         if (status := bucket_copies.copy_status(bucket)) and status.unreturned_writes:
             page = local_writes.list_local_keys(bucket, **query.validated_data)
+            shown = current_actor().listed_keys(bucket, [one.key for one in page.keys])
+            page = replace(page, keys=[one for one in page.keys if one.key in shown])
         return Response(UnreturnedPageSerializer(page).data)
 
+    @extend_schema(responses=BucketArrivalSerializer(many=True))
+    @action(detail=True, filter_backends=[], pagination_class=None)
+    def copies(self, request: Request, name: str) -> Response:
+        """Return whether a bucket's data has reached each region that it is copied to."""
+        found = bucket_arrival.by_bucket([self.get_object()]).get(name, [])
+        return Response(BucketArrivalSerializer(found, many=True).data)
+
     def perform_destroy(self, instance: Bucket) -> None:
+        current_actor().require(instance, "DeleteBucket")
         bucket_writes.delete_bucket(bucket=instance)
 
     @extend_schema(
@@ -232,6 +280,9 @@ class BucketViewSet(
         query = ListingQuerySerializer(data=request.query_params)
         query.is_valid(raise_exception=True)
         options, bucket = dict(query.validated_data), self.get_object()
+        options["is_visible"] = current_actor().listing_filter(
+            bucket, options["prefix"], options["delimiter"]
+        )
         read_repair.prepare_listing(bucket)
         page = listing.list_keys(bucket=bucket, max_keys=options.pop("limit"), **options)
         return Response(

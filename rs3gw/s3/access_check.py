@@ -4,8 +4,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 
-from rs3gw.common import clock
-from rs3gw.common.cache import cached
 from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import authentication, authorization
 from rs3gw.s3.accounts import access_keys, cached_users, sessions, users
@@ -14,15 +12,15 @@ from rs3gw.s3.core import name_checks, operation_routing
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import action_names, condition_keys
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, required_actions
-from rs3gw.s3.core.policies.decision import AccessQuery, Rights
+from rs3gw.s3.core.policies.decision import AccessQuery
 from rs3gw.s3.core.policies.explanation import Explanation, explain
 from rs3gw.s3.core.policies.model import IDENTITY_KEYS, Context
 from rs3gw.s3.core.policies.request_facts import RequestDocument
 from rs3gw.s3.core.policies.suggestions import did_you_mean, suggest_action, suggest_key
-from rs3gw.s3.core.signature_v4 import SignatureParams
 from rs3gw.s3.kept_access import KeptBack
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.s3.request import ANONYMOUS, Identity, S3Request, validate_version_id
+from rs3gw.s3.simulated_callers import fresh_claim, identity_of
 from rs3gw.storage import selectors
 
 _BYPASS = "s3:BypassGovernanceRetention"
@@ -251,7 +249,7 @@ def _resolve_caller(attempt: Attempt) -> tuple[Identity, str]:
             key = authentication.require_usable_key(key_id, "")
         except S3Error as error:
             return ANONYMOUS, error.message
-        return Identity(key_id, key.user_id, key.account_id, b"", _fresh_claim(), key.rights), ""
+        return Identity(key_id, key.user_id, key.account_id, b"", fresh_claim(), key.rights), ""
     if not attempt.user:
         return ANONYMOUS, ""
     user = cached_users.find_user(attempt.user)
@@ -260,20 +258,3 @@ def _resolve_caller(attempt: Attempt) -> tuple[Identity, str]:
     if not user.is_enabled:
         return ANONYMOUS, "The user or its account is disabled."
     return identity_of(user), ""
-
-
-def identity_of(user: cached_users.CachedUser) -> Identity:
-    """Return a user as the caller of a request that is signed now, by a key without a policy."""
-    rights = None if user.is_account() else _rights_of(user.user_id)
-    return Identity("any", user.user_id, user.account_id, b"", _fresh_claim(), rights)
-
-
-@cached
-def _rights_of(user_id: str) -> Rights:
-    stored = users.get_user(user_id)
-    named = cached_users.policies_of(stored.attached_policies, stored.groups)
-    return cached_users.build_rights(stored.account_id, user_id, stored.policies, named)
-
-
-def _fresh_claim() -> SignatureParams:
-    return ANONYMOUS.claim._replace(scope="s3", amz_date=f"{clock.utcnow():%Y%m%dT%H%M%SZ}")

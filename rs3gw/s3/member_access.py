@@ -4,20 +4,21 @@ A rule admits a member to a bucket of their team. `Actor` then passes each actio
 `authorization`, as an S3 request of the membership's user.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
 from django.conf import settings
 from django.db.models import QuerySet
 from django.http import Http404
-from rest_framework.permissions import SAFE_METHODS
 
 from rs3gw.common.rest.api_access import MemberRule
 from rs3gw.common.web import proxy_headers
 from rs3gw.people import current_login, members
 from rs3gw.people.core.roles import TeamRole
-from rs3gw.s3 import access_check, authorization
+from rs3gw.s3 import authorization, simulated_callers
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.accounts.core import member_users
 from rs3gw.s3.core import operation_routing
@@ -25,7 +26,7 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.actions import ACTIONS
 from rs3gw.s3.core.policies.request_facts import RequestDocument
 from rs3gw.s3.request import Identity, S3Request
-from rs3gw.storage import selectors
+from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchBucket
 from rs3gw.storage.listing import Visible
@@ -40,6 +41,10 @@ PERMISSIONS = {
 }
 
 
+class NotInTeam(members.NotForMember):
+    default_message = "You are not in this team, or it is disabled. Ask an admin."
+
+
 @dataclass(frozen=True, slots=True)
 class Actor:
     """Who acts, and from where. Without a `member_id` it is staff, to whom no policy applies."""
@@ -52,8 +57,8 @@ class Actor:
         """Return the member as a user of an account, with the rights that they have now."""
         user = cached_users.find_user(member_users.user_id(self.member_id, account))
         if user is None or not user.is_enabled:
-            raise members.NotForMember("You are not in this team, or it is disabled. Ask an admin.")
-        return access_check.identity_of(user)
+            raise NotInTeam
+        return simulated_callers.identity_of(user)
 
     def request(self, bucket: Bucket, operation: str, key: str = "") -> S3Request:
         """Return the S3 request that a member's key would send."""
@@ -73,12 +78,14 @@ class Actor:
         version_id: str | None = None,
         *,
         headers: Mapping[str, str] | None = None,
+        tags: Mapping[str, str] | None = None,
     ) -> None:
         """Refuse an S3 operation on a bucket, a key or a listed entry that a member may not do."""
         if not self.member_id:
             return
         request = self.request(bucket, operation, target if isinstance(target, str) else target.key)
         request.version_id, request.headers = version_id, headers or {}
+        request.document = b"", RequestDocument(object_tags=tags or {})
         if not isinstance(target, str):
             request.remember(target, version_id)
         authorize(request)
@@ -92,6 +99,8 @@ class Actor:
     ) -> bool:
         try:
             self.require(bucket, operation, target, version_id)
+        except NotInTeam:
+            raise
         except members.NotForMember:
             return False
         return True
@@ -107,6 +116,38 @@ class Actor:
         authorize(request)
         return authorization.listing_filter(request, ACTIONS[request.operation])
 
+    def listed_keys(self, bucket: Bucket, keys: Collection[str]) -> list[str]:
+        """Return those of a few keys that a listing of all versions would show."""
+        is_visible = self.listing_filter(bucket, "", has_versions=True)
+
+        def is_listed(key: str) -> bool:
+            page = listing.list_versions(
+                bucket=bucket, prefix=key, max_keys=1, is_visible=is_visible
+            )
+            return any(entry.key == key for entry in page.entries)
+
+        return [key for key in keys if is_visible is None or is_listed(key)]
+
+    def sign(self, request: S3Request, operation: str, author: str) -> None:
+        """Make a member the caller of a request that will be run, or refuse it."""
+        request.caller = self.caller(request.bucket.owner)._replace(access_key_id=author)
+        request.client = proxy_headers.Client(self.address, self.scheme, "")
+        request.operation = operation
+        authorize(request)
+
+
+_job_actor: ContextVar[Actor | None] = ContextVar("actor of a job", default=None)
+
+
+@contextmanager
+def acting_as(actor: Actor) -> Iterator[None]:
+    """Let a job act for the person who started it."""
+    token = _job_actor.set(actor)
+    try:
+        yield
+    finally:
+        _job_actor.reset(token)
+
 
 def authorize(request: S3Request) -> None:
     try:
@@ -121,7 +162,9 @@ def authorize(request: S3Request) -> None:
 
 
 def current_actor() -> Actor:
-    """Return who sent this request. Keep the result for work that outlasts the view."""
+    """Return who sent this request or started this job. Keep it for a streamed response."""
+    if actor := _job_actor.get():
+        return actor
     request = current_login.request()
     if request is None or not (member_id := members.member_id_of(request.user)):
         return Actor()
@@ -130,9 +173,22 @@ def current_actor() -> Actor:
 
 
 def visible_buckets(user: Any) -> QuerySet[Bucket]:
-    buckets = Bucket.objects.filter(state__in=selectors.SERVED_STATES)
-    accounts = members.visible_accounts(user)
-    return buckets if accounts is None else buckets.filter(owner__in=list(accounts))
+    return selectors.served_buckets(members.visible_accounts(user))
+
+
+def writable_accounts(user: Any) -> list[str]:
+    return [name for name, role in members.accounts_of(user).items() if role != TeamRole.READER]
+
+
+def owner_of_new_bucket(user: Any, name: str, account: str) -> str:
+    """Return the account for a member's new bucket; it may be "" if they write in only one."""
+    accounts = [one for one in writable_accounts(user) if account in ("", one)]
+    if not accounts:
+        raise members.NotForMember("You can create buckets only as a writer or owner of a team.")
+    if len(accounts) > 1:
+        raise S3Error("InvalidRequest", "You are in several teams. Name one of them as the owner.")
+    current_actor().require(Bucket(name=name, owner=accounts[0]), "CreateBucket")
+    return accounts[0]
 
 
 def get_bucket(user: Any, name: str) -> Bucket:
@@ -155,6 +211,11 @@ def require_role(user: Any, bucket_name: str, lowest: TeamRole) -> Collection[st
     return PERMISSIONS[role]
 
 
+def across_teams(request: Any, **_: Any) -> Collection[str]:
+    """The rule of a page that itself shows only the buckets of the member's teams."""
+    return _READ | ({"storage.add_bucket"} if writable_accounts(request.user) else set())
+
+
 def _page_rule(lowest: TeamRole) -> MemberRule:
     def admit(request: Any, **_: Any) -> Collection[str]:
         try:
@@ -167,7 +228,9 @@ def _page_rule(lowest: TeamRole) -> MemberRule:
 
 def _rest_rule(read: TeamRole, change: TeamRole) -> MemberRule:
     def admit(request: Any, name: str, **_: Any) -> Collection[str]:
-        require_role(request.user, name, read if request.method in SAFE_METHODS else change)
+        require_role(
+            request.user, name, read if request.method in operation_routing.READS else change
+        )
         # The role has decided, whichever of these permissions the operation asks of staff.
         return PERMISSIONS[TeamRole.OWNER]
 

@@ -56,6 +56,10 @@ class _Scope:
     def read(self, stored: LiveUsage, *, is_exact: bool = False) -> Amount:
         return stored.read(is_exact=is_exact) + Amount(0, self.bytes_of_parts())
 
+    def usage(self) -> QuotaUsage:
+        held = self.read(LiveUsage(self.bucket_ids))
+        return QuotaUsage(kind=self.kind, name=self.name, quota=self.quota, held=held)
+
     def bucket_ids(self) -> list[int]:
         if self.kind == "bucket":
             return [bucket.pk] if (bucket := selectors.find_bucket(self.name)) else []
@@ -180,11 +184,16 @@ def _quota_advice(size_bytes: int) -> str:
 
 def usage_of(bucket: Bucket) -> list[QuotaUsage]:
     """Return how full the quotas of a bucket and of its account are."""
+    return [one.usage() for one in _applicable_quotas(bucket)]
+
+
+def usage_of_accounts(accounts: Collection[str]) -> list[QuotaUsage]:
+    """Return how full those of these accounts are that have a quota."""
+    owners = filter(None, map(cached_users.find_user, accounts))
     return [
-        QuotaUsage(
-            kind=one.kind, name=one.name, quota=one.quota, held=one.read(LiveUsage(one.bucket_ids))
-        )
-        for one in _applicable_quotas(bucket)
+        _Scope("account", one.user_id, parse_quota(one.quota)).usage()
+        for one in owners
+        if one.quota
     ]
 
 

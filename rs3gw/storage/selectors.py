@@ -1,14 +1,14 @@
 """Queries for buckets, objects and uploads."""
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from typing import Any
 from uuid import UUID
 
 from django.db import DEFAULT_DB_ALIAS
-from django.db.models import Count, Min, Q, Sum
+from django.db.models import Count, Min, Q, QuerySet, Sum
 from django.db.models.base import ModelState
 
 from rs3gw.common import database
@@ -174,9 +174,15 @@ def page_of_buckets(
     return list(buckets.only("name", "created_at", "region").order_by("name")[:limit])
 
 
-def search_buckets(part: str, *, limit: int) -> list[Bucket]:
+def served_buckets(owners: Collection[str] | None) -> QuerySet[Bucket]:
+    """Return the buckets of some accounts, or of all."""
+    served = Bucket.objects.filter(state__in=SERVED_STATES)
+    return served if owners is None else served.filter(owner__in=list(owners))
+
+
+def search_buckets(part: str, *, limit: int, owners: Collection[str] | None = None) -> list[Bucket]:
     """Return the first buckets whose name contains `part`, sorted by name."""
-    return list(Bucket.objects.filter(state__in=SERVED_STATES, name__icontains=part)[:limit])
+    return list(served_buckets(owners).filter(name__icontains=part)[:limit])
 
 
 def list_buckets_with_usage() -> list[Bucket]:
@@ -184,18 +190,20 @@ def list_buckets_with_usage() -> list[Bucket]:
     return list(Bucket.objects.filter(state__in=SERVED_STATES).select_related("usage"))
 
 
-def find_buckets_with_usage(part: str, *, limit: int) -> tuple[list[Bucket], int]:
+def find_buckets_with_usage(
+    part: str, *, limit: int, owners: Collection[str] | None = None
+) -> tuple[list[Bucket], int]:
     """Return the first served buckets whose name contains `part`, and how many there are in all."""
-    served = Bucket.objects.filter(state__in=SERVED_STATES)
+    served = served_buckets(owners)
     if not part:
         return list(served.select_related("usage")[:limit]), served.count()
     matches = [pk for pk, name in served.values_list("pk", "name") if part in name]
     return list(served.filter(pk__in=matches[:limit]).select_related("usage")), len(matches)
 
 
-def bucket_totals() -> dict[str, Any]:
+def bucket_totals(owners: Collection[str] | None = None) -> dict[str, Any]:
     """Return the `total` number of buckets, what they hold, and the time of the oldest count."""
-    return Bucket.objects.filter(state__in=SERVED_STATES).aggregate(
+    return served_buckets(owners).aggregate(
         total=Count("pk"),
         object_count=Sum("usage__object_count", default=0),
         size_bytes=Sum("usage__size_bytes", default=0),

@@ -1,6 +1,6 @@
 """The page "Usage": size, growth and traffic by bucket or user."""
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import timedelta
 from typing import Any
 
@@ -11,6 +11,8 @@ from django.utils.http import urlencode
 from rs3gw.common import clock
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.pages import page, respond
+from rs3gw.people import members
+from rs3gw.usage import team_usage
 from rs3gw.usage.usage_report import Report
 
 ROWS_SHOWN = 100
@@ -25,7 +27,11 @@ COLUMNS = {
 }
 
 
-@page("usage/", "usage")
+def _own_usage(request: HttpRequest) -> list[str]:
+    return ["storage.view_bucket"]
+
+
+@page("usage/", "usage", members=_own_usage)
 @permission_required("storage.view_bucket", raise_exception=True)
 def usage_page(request: HttpRequest) -> HttpResponse:
     query, today = request.GET.dict(), clock.utcnow().date()
@@ -37,20 +43,28 @@ def usage_page(request: HttpRequest) -> HttpResponse:
         by="user" if query.get("by") == "user" else "bucket",
         bucket=request.GET.get("bucket"),
         user=request.GET.get("user"),
+        accounts=members.visible_accounts(request.user),
     )
+    names = team_usage.user_names(report.accounts) if report.accounts else {}
+    labels = names if report.by == "user" else {}
+    asked = asdict(replace(report, accounts=None))
     rows = sorted(report.rows(), key=lambda row: (-row[column], -row["requests"]))
     context = {
         "title": "Usage",
         "report": report,
+        "user_label": names.get(report.user or "", report.user),
         "days": days,
         "shown": column,
         "periods": PERIODS,
         "columns": COLUMNS,
-        "rows": [(row[report.by], _table_cells(row)) for row in rows[:ROWS_SHOWN]],
+        "rows": [
+            (row[report.by], labels.get(row[report.by]), _table_cells(row))
+            for row in rows[:ROWS_SHOWN]
+        ],
         "hidden_count": max(0, len(rows) - ROWS_SHOWN),
         "totals": _table_cells({name: sum(row[name] for row in rows) for name in COLUMNS}),
         "chart": _bar_chart(report, column),
-        "csv_query": urlencode({k: v for k, v in asdict(report).items() if v is not None}),
+        "csv_query": urlencode({k: v for k, v in asked.items() if v is not None}),
     }
     return respond(request, "usage/usage.html", context)
 

@@ -14,6 +14,7 @@ from rest_framework.views import APIView
 
 from rs3gw.common import clock
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
+from rs3gw.people import members
 from rs3gw.usage.usage_report import Report
 
 
@@ -56,13 +57,13 @@ def _parse_usage_query(request: Request) -> tuple[Report, str]:
     query = UsageQuerySerializer(data=request.query_params)
     query.is_valid(raise_exception=True)
     step = query.validated_data.pop("step")
-    return Report(**query.validated_data), step
+    return Report(**query.validated_data, accounts=members.visible_accounts(request.user)), step
 
 
 class UsageView(APIView):
     """Usage of the whole region."""
 
-    access = Access(read=ANY_LOGIN)
+    access = Access(read=ANY_LOGIN, members=members.any_member)
 
     @extend_schema(
         operation_id="usage_list",
@@ -78,7 +79,7 @@ class UsageView(APIView):
 class UsageCsvView(APIView):
     """Usage of the whole region, for spreadsheets."""
 
-    access = Access(read=ANY_LOGIN)
+    access = Access(read=ANY_LOGIN, members=members.any_member)
 
     @extend_schema(
         operation_id="usage_csv",

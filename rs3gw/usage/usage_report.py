@@ -1,13 +1,15 @@
 """Sum the usage history up by bucket or user, and by day, month or the whole period."""
 
 import csv
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import date
 from typing import Any
 
-from django.db.models import Q, QuerySet, Sum
+from django.db.models import F, Q, QuerySet, Sum
 from django.http import HttpResponse
 
+from rs3gw.usage import team_usage
 from rs3gw.usage.models import SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, UsageDay
 
 NUMBER_FIELDS = (*SIZE_FIELDS, *TRAFFIC_FIELDS)
@@ -18,13 +20,14 @@ Row = dict[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """Which days to sum up; only of one `bucket` or `user` unless that is None."""
+    """Which days to sum up; only of a `bucket`, `user` or `accounts` unless that is None."""
 
     since: date
     until: date
     by: str = "bucket"
     bucket: str | None = None
     user: str | None = None
+    accounts: Collection[str] | None = None
 
     def rows(self, step: str = "all") -> list[Row]:
         """Return a row for each bucket or user and each `day`, `month` or `all` days."""
@@ -34,18 +37,15 @@ class Report:
             names = {"day": str(day), "month": f"{day:%Y-%m}", "all": f"{self.since}/{self.until}"}
             periods.setdefault(names[step], []).append(day)
         measured, result = self.measured_days(), []
+        matching, column = self._matching_rows(), "shown_user" if self.by == "user" else "bucket"
         for period, period_days in periods.items():
             last = Q(day=max(measured.intersection(period_days), default=period_days[-1]))
             sums = {
                 f"sum_{n}": Sum(n, filter=last if n in GAUGE_FIELDS else None, default=0)
                 for n in NUMBER_FIELDS
             }
-            rows = (
-                self._matching_rows()
-                .filter(day__range=(period_days[0], period_days[-1]))
-                .values_list(self.by)
-            )
-            for name, *numbers in rows.annotate(**sums).order_by(self.by):
+            rows = matching.filter(day__range=(period_days[0], period_days[-1])).values_list(column)
+            for name, *numbers in rows.annotate(**sums).order_by(column):
                 named = dict(zip(NUMBER_FIELDS, map(int, numbers), strict=True))
                 result.append({"period": period, self.by: name, **named})
         return result
@@ -77,5 +77,9 @@ class Report:
         return response
 
     def _matching_rows(self) -> QuerySet[UsageDay]:
-        only = {name: v for name in ("bucket", "user") if (v := getattr(self, name)) is not None}
-        return UsageDay.objects.filter(day__range=(self.since, self.until), **only)
+        rows: QuerySet[UsageDay] = UsageDay.objects.annotate(shown_user=F("user"))
+        if self.accounts is not None:
+            rows = team_usage.rows_of(self.accounts)
+        asked = {"bucket": self.bucket, "shown_user": self.user}
+        only = {name: value for name, value in asked.items() if value is not None}
+        return rows.filter(day__range=(self.since, self.until), **only)

@@ -1,16 +1,22 @@
 """`/api/jobs/`: the jobs of the region."""
 
+from typing import Any
+
+from django.db.models import QuerySet
+from django.shortcuts import get_object_or_404
 from rest_framework import mixins, serializers
+from rest_framework.permissions import SAFE_METHODS
 from rest_framework.request import Request
 
 from replication.core.job_state import JobSpec
-from replication.jobs import controls
+from replication.jobs import controls, member_jobs
 from replication.jobs.api import JobViewSet
 from replication.jobs.turns import kinds
 from replication.log import job_owners
 from replication.models import CopyJob, CopyKind
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
+from rs3gw.people import current_login, members
 
 
 class CopyJobSerializer(ModelSerializer):
@@ -58,6 +64,10 @@ class CopyJobSerializer(ModelSerializer):
             "finished_at",
         ]
 
+    def to_representation(self, instance: CopyJob) -> Data:
+        member_jobs.hide_details(current_login.person(), instance)
+        return super().to_representation(instance)
+
     def get_bucket_status(self, job: CopyJob) -> str:
         """Return present, not_created, deleted, or other_owner: then the job is cancelled."""
         return job_owners.bucket_status(job).value
@@ -90,15 +100,29 @@ class OrderSerializer(Serializer):
         return kind
 
 
+def _own_jobs(request: Request, name: str = "", **_: Any) -> list[str]:
+    if request.method in SAFE_METHODS:
+        return []
+    if not name:
+        raise members.NotForMember("Members start jobs at /api/buckets/{name}/, such as move/.")
+    job = get_object_or_404(member_jobs.visible_jobs(request.user, name=name))
+    if not member_jobs.may_control(request.user, job):
+        raise members.NotForMember
+    return ["replication.change_copyjob"]
+
+
 class CopyJobViewSet(mixins.CreateModelMixin, JobViewSet):
     """Jobs of the region. Any node can show and control them."""
 
-    access = Access(read=ANY_LOGIN, change="replication.change_copyjob")
+    access = Access(read=ANY_LOGIN, change="replication.change_copyjob", members=_own_jobs)
     queryset = CopyJob.objects.all()
     serializer_class = CopyJobSerializer
     lookup_field = "name"
     lookup_value_regex = "[^/]+"
     filterset_fields = ["kind", "state", "region", "bucket", "rule"]
+
+    def get_queryset(self) -> QuerySet[CopyJob]:
+        return member_jobs.visible_jobs(self.request.user)
 
     @operation(body=OrderSerializer, answer=CopyJobSerializer, status=201)
     def create(self, request: Request, data: Data) -> CopyJob:

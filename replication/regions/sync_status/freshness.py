@@ -120,6 +120,11 @@ def handle_member_request(_: Caller, query: LagQuery) -> list[RuleLag]:
 
 @region_requests.serve_encrypted(REGION_LAG)
 def handle_region_request(region: str, _: dict[str, Any]) -> list[RuleLag]:
+    return lags_of_all_nodes(region)
+
+
+def lags_of_all_nodes(region: str) -> list[RuleLag]:
+    """Return how long the oldest change of each rule to a region has waited, on each node."""
     lags, peers = _local_lags(region), cluster_selectors.registered_peers()
     members = link_breakers.usable_members(node for node in peers if node.is_routable)
     answers = call_many(members, NODE_LAG, LagQuery(region=region)).answers

@@ -7,10 +7,12 @@ from rest_framework.views import APIView
 
 from replication.regions.copying import single_object
 from replication.regions.copying.api import CopyJobSerializer
+from replication.regions.tracing import member_trace
 from replication.regions.tracing.core.trace_summary import Explained
 from replication.regions.tracing.key_trace import TraceQuery, trace
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.people import members
 from rs3gw.storage.selectors import get_bucket
 
 
@@ -127,11 +129,13 @@ class TraceSerializer(Serializer):
 
 
 class TraceView(APIView):
-    access = Access(read=ANY_LOGIN)
+    access = Access(read=ANY_LOGIN, members=members.any_member)
 
     @operation("trace", query=TraceQuerySerializer, answer=TraceSerializer)
     def get(self, request: Request, data: Data) -> Response:
         """Ask all members and destination regions for a key, and report what is missing."""
+        if not request.user.is_staff:
+            return Response(member_trace.trace(request.user, **data))
         return Response(trace(TraceQuery(**data)))
 
 

@@ -39,29 +39,35 @@ class Finder:
     right: str
     rank: int
     find: Find
+    # Whether it limits its results to what a member of teams may see.
+    knows_members: bool
 
 
 _finders: dict[str, Finder] = {}
 
 
-def register_finder(title: str, *, icon: str, right: str = "", rank: int) -> Callable[[Find], Find]:
+def register_finder(
+    title: str, *, icon: str, right: str = "", rank: int, knows_members: bool = False
+) -> Callable[[Find], Find]:
     """Register a search function under a title, for users with the Django permission `right`."""
 
     def register(find: Find) -> Find:
-        _finders[title] = Finder(title, icon, right, rank, find)
+        _finders[title] = Finder(title, icon, right, rank, find, knows_members)
         return find
 
     return register
 
 
-def search(text: str, has_perm: Callable[[str], bool]) -> list[tuple[Finder, list[Hit]]]:
+def search(
+    text: str, has_perm: Callable[[str], bool], *, is_member: bool = False
+) -> list[tuple[Finder, list[Hit]]]:
     """Return the results that a user may see, grouped by their finder."""
     text = text.strip()[:TEXT_CHARS_MAX]
     if not text or "\0" in text:
         return []
     groups = []
     for kind in sorted(_finders.values(), key=lambda kind: kind.rank):
-        if kind.right and not has_perm(kind.right):
+        if not (kind.knows_members if is_member else not kind.right or has_perm(kind.right)):
             continue
         allowed = (hit for hit in kind.find(text) if not hit.right or has_perm(hit.right))
         if hits := list(islice(allowed, HITS_MAX)):

@@ -38,6 +38,12 @@ def roles_of(member_id: str) -> dict[str, TeamRole]:
     return {row.account_id: role for row in rows if (role := member_users.role_in(row.policies))}
 
 
+def user_names(accounts: Collection[str]) -> dict[str, str]:
+    """Return the name of each user and member of some accounts, by ID."""
+    rows = S3User.objects.filter(account_id__in=list(accounts))
+    return {user: name or user for user, name in rows.values_list("user_id", "display_name")}
+
+
 def check_accounts(accounts: Collection[str]) -> None:
     if older := region_identity.older_nodes():
         raise users.UserConflict(f"Upgrade {', '.join(older)} first: its release has no members.")

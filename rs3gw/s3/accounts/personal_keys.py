@@ -5,11 +5,12 @@ from typing import Any
 from django.db.models import QuerySet
 
 from rs3gw.people import members
-from rs3gw.s3.accounts import memberships
+from rs3gw.s3.accounts import access_keys, memberships, users
 from rs3gw.s3.accounts.access_keys import AccessKeyError
 from rs3gw.s3.models import AccessKey
 
 KEYS_MAX = 50
+LINKS = "Links"
 
 
 def accounts_by_owner(person: Any) -> dict[str, str]:
@@ -30,3 +31,21 @@ def owner_of_new_key(person: Any, account: str) -> str:
     if keys_of(person).count() >= KEYS_MAX:
         raise AccessKeyError(f"You have {KEYS_MAX} keys. Delete one first.")
     return owners[0]
+
+
+def key_for_links(person: Any, account: str, access_key_id: str | None) -> AccessKey:
+    """Return the key that signs a member's link: one that they name, or else one made for links."""
+    keys = access_keys.usable_keys().filter(owner=memberships.user_id_of(person, account))
+    if access_key_id is not None:
+        if key := keys.filter(access_key_id=access_key_id).first():
+            return key
+        raise members.NotForMember("Name one of your own keys in this team, or none.")
+    keys = keys.filter(name=LINKS, policy="", ends_at=None).order_by("created_at")
+    if key := keys.first():
+        return key
+    # A browser asks for the links of several uploads at once.
+    with users.change_lock():
+        if key := keys.first():
+            return key
+        owner = owner_of_new_key(person, account)
+        return access_keys.create_access_key(name=LINKS, owner=owner, author=person.username)[0]

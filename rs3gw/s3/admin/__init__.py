@@ -9,6 +9,7 @@ from rs3gw.s3.admin import (  # noqa: F401
     deleting,
     grants,
     keys,
+    member_forms,
     objects,
     past_browser,
     policies,

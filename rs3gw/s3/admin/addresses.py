@@ -39,3 +39,9 @@ def require_permission(request: HttpRequest, permission: str) -> None:
     """Refuse a user without a permission such as `storage.view_objectversion`."""
     if not request.user.has_perm(permission):
         raise PermissionDenied
+
+
+def require_of_staff(request: HttpRequest, permission: str) -> None:
+    """The same, for an action that policies decide for members, object by object."""
+    if request.user.is_staff:
+        require_permission(request, permission)

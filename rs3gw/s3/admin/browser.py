@@ -8,22 +8,26 @@ from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.views.decorators.http import require_POST, require_safe
 
+from replication.jobs import member_jobs
 from replication.log.errors import WriteIndeterminate
 from replication.log.status import rule_index
 from replication.log.status import selectors as replication
 from replication.log.visibility import latest_changes
-from replication.models import OPEN_STATES, CopyJob, RefusedBucket
+from replication.models import OPEN_STATES, RefusedBucket
 from replication.regions.agreed import mirror_terms
 from replication.regions.failover import bucket_copies
 from replication.regions.openings.selectors import taken_names
+from replication.regions.sync_status import bucket_arrival
 from replication.regions.sync_status.remote_copies import is_copied_in_part
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.s3 import bucket_settings, quota_checks
+from rs3gw.people import members
+from rs3gw.s3 import bucket_settings, member_access, quota_checks
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
 from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import DELIMITER, breadcrumbs, encode_key, folder_row, object_row
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.bulk_jobs import KINDS
 from rs3gw.s3.objects.presigned_links import can_sign
@@ -36,23 +40,32 @@ ITEMS_PER_PAGE = 100
 BUCKETS_SHOWN = 500
 
 
-@page("buckets/", "buckets")
+@page("buckets/", "buckets", members=member_access.across_teams)
 @require_safe
 def show_buckets(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
     find = request.GET.get("find", "")
-    found, match_count = selectors.find_buckets_with_usage(find, limit=BUCKETS_SHOWN)
-    regions = _destinations_by_bucket(found)
+    accounts = members.visible_accounts(request.user)
+    found, match_count = selectors.find_buckets_with_usage(
+        find, limit=BUCKETS_SHOWN, owners=accounts
+    )
+    regions = (
+        _destinations_by_bucket(found) if accounts is None else bucket_arrival.by_bucket(found)
+    )
     shown = [(one, selectors.usage_of(one), regions.get(one.name)) for one in found]
     marks = policy_warnings.badges_by_bucket(bucket for bucket, *_ in shown)
     copies = bucket_copies.statuses_by_name(bucket for bucket, *_ in shown)
     context = {
         "title": "Buckets",
-        **selectors.bucket_totals(),
+        **selectors.bucket_totals(accounts),
         "main_region": _region_that_creates_buckets(),
         "find": find,
         "public": {one.name for one in bucket_settings.preloading(found) if is_bucket_public(one)},
-        "taken_names": {one.bucket for one in taken_names()},
+        "taken_names": {one.bucket for one in taken_names() if accounts is None},
+        "teams": accounts,
+        "owned": members.owned_accounts(request.user),
+        "quotas": quota_checks.usage_of_accounts(accounts or ()),
+        "new_url": admin_url("storage_bucket_add" if accounts is None else "new-bucket"),
         "buckets": [(*row, marks.get(row[0].name, ""), copies.get(row[0].name)) for row in shown],
         "hidden_count": match_count - len(shown),
     }
@@ -81,7 +94,7 @@ def _region_that_creates_buckets() -> str:
     return ""
 
 
-@page("buckets/browse/", "browse")
+@page("buckets/browse/", "browse", members=member_access.READER_PAGE)
 @require_safe
 def browse(request: HttpRequest) -> HttpResponse:
     """Show one folder of a bucket."""
@@ -126,7 +139,9 @@ def browse(request: HttpRequest) -> HttpResponse:
         "delete_url": admin_url("delete-objects", **folder),
         "move_url": admin_url("move-objects", **folder),
         "zip_url": admin_url("download-objects", **folder),
-        "jobs": CopyJob.objects.filter(bucket=bucket.name, kind__in=KINDS, state__in=OPEN_STATES),
+        "jobs": member_jobs.visible_jobs(
+            request.user, bucket=bucket.name, kind__in=KINDS, state__in=OPEN_STATES
+        ),
         "quotas": [one for one in quota_checks.usage_of(bucket) if one.tone != "ok"],
         "size_max_bytes": settings.RS3GW_OBJECT_SIZE_MAX_BYTES,
     }
@@ -143,6 +158,7 @@ def _read_page(
     bucket: Bucket, prefix: str, after: str, *, has_deleted: bool
 ) -> tuple[list[Entry], list[str], str]:
     """Return one page of objects and folders, and where the next one starts; "" after the last."""
+    is_visible = current_actor().listing_filter(bucket, prefix, DELIMITER, has_versions=has_deleted)
     if has_deleted:
         # Of a deleted object, only the newest version is shown here: its delete marker.
         versions = listing.list_versions(
@@ -151,6 +167,7 @@ def _read_page(
             delimiter=DELIMITER,
             key_marker=after,
             max_keys=ITEMS_PER_PAGE,
+            is_visible=is_visible,
         )
         newest = [entry for entry in versions.entries if entry.is_latest]
         next_marker = versions.next_key_marker if versions.is_truncated else ""
@@ -161,11 +178,12 @@ def _read_page(
         delimiter=DELIMITER,
         start_after=after,
         max_keys=ITEMS_PER_PAGE,
+        is_visible=is_visible,
     )
     return keys.entries, keys.common_prefixes, keys.next_start_after if keys.is_truncated else ""
 
 
-@page("buckets/new-folder/", "new-folder")
+@page("buckets/new-folder/", "new-folder", members=member_access.WRITER_PAGE)
 @require_POST
 def new_folder(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_objectversion")

@@ -8,6 +8,7 @@ from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 
+from replication.jobs import controls, member_jobs
 from replication.jobs.admin import JOB_TONES
 from replication.log.status import selectors as replication
 from replication.models import CopyJob, JobState
@@ -15,16 +16,24 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.people import current_login, members
+from rs3gw.s3 import member_access
+from rs3gw.s3.admin.addresses import (
+    admin_url,
+    requested_bucket,
+    require_of_staff,
+    require_permission,
+)
 from rs3gw.s3.admin.copy_pages import refuse_read_only
 from rs3gw.s3.admin.rows import breadcrumbs, encode_key, parent_folder
 from rs3gw.s3.objects import bulk_jobs, emptying, moving, restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
-from rs3gw.storage import selectors, usage
+from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 # More objects than this are moved by a job.
 INLINE_MOVES_MAX = 100
+_CONTROLS = {"pause": controls.pause, "resume": controls.resume, "cancel": controls.cancel}
 
 
 def requested_selection(request: HttpRequest) -> Selection:
@@ -64,17 +73,31 @@ def regions_replicating_deletes(bucket: Bucket, *, of_versions: bool) -> list[st
     return sorted({rule.region for rule in copying})
 
 
-@page("buckets/job/", "bucket-job")
+@page("buckets/job/", "bucket-job", members=members.any_member)
 def show_job(request: HttpRequest) -> HttpResponse:
-    require_permission(request, "replication.view_copyjob")
-    job = get_object_or_404(CopyJob, name=request.GET.get("name", ""), kind__in=bulk_jobs.KINDS)
-    context = {"title": str(job), "job": job, "tone": JOB_TONES.get(JobState(job.state), "off")}
+    require_of_staff(request, "replication.view_copyjob")
+    named = member_jobs.visible_jobs(request.user, name=request.GET.get("name", ""))
+    job = get_object_or_404(named, kind__in=bulk_jobs.KINDS)
+    is_own = member_jobs.may_control(request.user, job)
+    if control := _CONTROLS.get(request.POST.get("control", "")):
+        if not is_own:
+            raise members.NotForMember
+        with errors_as_messages(request):
+            control(job, author=request.user.get_username())
+        return HttpResponseRedirect(admin_url("bucket-job", name=job.name))
+    member_jobs.hide_details(request.user, job)
+    context = {
+        "title": str(job),
+        "job": job,
+        "is_own": is_own,
+        "tone": JOB_TONES.get(JobState(job.state), "off"),
+    }
     if selectors.find_bucket(job.bucket):
         context["back_url"] = admin_url("browse", bucket=job.bucket, prefix=parent_folder(job.key))
     return respond(request, "s3/job.html", context, live=["job"])
 
 
-@page("buckets/empty/", "empty-bucket")
+@page("buckets/empty/", "empty-bucket", members=member_access.OWNER_PAGE)
 def empty_bucket(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_bucket")
     bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
@@ -88,7 +111,7 @@ def empty_bucket(request: HttpRequest) -> HttpResponse:
         with errors_as_messages(request):
             job = emptying.start(bucket=bucket, prefix=prefix, delete_bucket=deletes, author=author)
             return redirect_to_job(request, job)
-    count, size_bytes = usage.count_under_prefix(bucket, prefix)
+    count, size_bytes = Selection(bucket, prefix).count(all_versions=True)
     context = {
         "title": f"Empty{' and delete' * deletes} this {'folder' if prefix else 'bucket'}?",
         "count": count,
@@ -110,9 +133,9 @@ class RestoreForm(forms.Form):
     moment = MomentField(label="Date and time")
 
 
-@page("buckets/restore/", "restore-bucket")
+@page("buckets/restore/", "restore-bucket", members=member_access.WRITER_PAGE)
 def restore_bucket(request: HttpRequest) -> HttpResponse:
-    require_permission(request, "storage.change_bucket")
+    require_of_staff(request, "storage.change_bucket")
     bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
     if bucket.writes_held_for:
         return refuse_read_only(request, bucket)
@@ -131,6 +154,13 @@ def restore_bucket(request: HttpRequest) -> HttpResponse:
     return respond(request, "s3/restore.html", context)
 
 
+def _writable_buckets() -> list[tuple[str, str]]:
+    user = current_login.person()
+    owners = None if user.is_staff else member_access.writable_accounts(user)
+    buckets = selectors.served_buckets(owners).filter(writes_held_for="").order_by("name")
+    return [(name, name) for name in buckets.values_list("name", flat=True)]
+
+
 class MoveForm(forms.Form):
     """Where to move a selection; a single object or folder can get a new name."""
 
@@ -138,13 +168,10 @@ class MoveForm(forms.Form):
     to_folder = forms.CharField(
         label="Folder", required=False, strip=False, help_text="Such as 2026/may. Empty for none."
     )
-    to_bucket = forms.ChoiceField(
-        label="Bucket",
-        choices=lambda: [(name, name) for name in selectors.bucket_names(writes_held_for="")],
-    )
+    to_bucket = forms.ChoiceField(label="Bucket", choices=_writable_buckets)
 
 
-@page("buckets/move/", "move-objects")
+@page("buckets/move/", "move-objects", members=member_access.WRITER_PAGE)
 def move_objects(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_objectversion")
     chosen = requested_selection(request)
@@ -191,7 +218,8 @@ def _move_selection(
         return redirect_to_job(request, moving.start_move(chosen, target, to_prefix, author=author))
     moving.check_move(chosen, target, to_prefix)
     moves = [(entry, to_prefix + entry.key[len(chosen.prefix) :]) for entry in chosen.entries()]
-    for _, key in moves:
+    for entry, key in moves:
+        moving.headers_after_move(bucket, entry, target, key)
         if selectors.find_entry(target, key):
             raise Rs3gwError(f"Nothing was moved: {key} already exists. Choose another name.")
     for entry, key in moves:
@@ -200,9 +228,9 @@ def _move_selection(
     return HttpResponseRedirect(admin_url("browse", bucket=target.name, prefix=folder))
 
 
-@page("buckets/download/", "download-objects")
+@page("buckets/download/", "download-objects", members=member_access.READER_PAGE)
 def download_objects(request: HttpRequest) -> Any:
-    require_permission(request, "storage.change_objectversion")
+    require_of_staff(request, "storage.change_objectversion")
     chosen = requested_selection(request)
     try:
         return zip_response(chosen)

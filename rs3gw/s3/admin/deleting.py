@@ -9,6 +9,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from replication.log.errors import WriteIndeterminate
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, respond
+from rs3gw.s3 import member_access
 from rs3gw.s3.admin import bucket_jobs
 from rs3gw.s3.admin.addresses import admin_url, require_permission
 from rs3gw.s3.admin.copy_pages import refuse_read_only
@@ -22,7 +23,7 @@ INLINE_DELETES_MAX = 100
 KEYS_SHOWN_MAX = 8
 
 
-@page("buckets/delete-objects/", "delete-objects")
+@page("buckets/delete-objects/", "delete-objects", members=member_access.WRITER_PAGE)
 def delete_objects(request: HttpRequest) -> HttpResponse:
     """Ask for confirmation, then delete objects and folders, or one version."""
     require_permission(request, "storage.change_objectversion")

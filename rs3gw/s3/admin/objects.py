@@ -10,7 +10,15 @@ from replication.log.visibility import latest_changes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.s3.admin.addresses import admin_url, requested_bucket, requested_key, require_permission
+from rs3gw.people.members import NotForMember
+from rs3gw.s3 import member_access
+from rs3gw.s3.admin.addresses import (
+    admin_url,
+    requested_bucket,
+    requested_key,
+    require_of_staff,
+    require_permission,
+)
 from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import (
     ObjectRow,
@@ -21,6 +29,7 @@ from rs3gw.s3.admin.rows import (
     replication_badges,
 )
 from rs3gw.s3.encryption import CUSTOMER_KIND
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.objects import admin_actions
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.previews import preview_of
@@ -34,15 +43,16 @@ HOLDERS_OF_PARTS_MAX = 100
 LIFETIMES = ((3600, "1 hour"), (86_400, "1 day"), (604_800, "7 days"))
 
 
-@page("buckets/object/", "object")
+@page("buckets/object/", "object", members=member_access.READER_PAGE)
 def show_object(request: HttpRequest) -> HttpResponse:
     bucket, key = requested_bucket(request), requested_key(request)
     version_id = request.GET.get("version_id") or None
     require_permission(request, "storage.view_objectversion")
     if request.method != "POST":
         return _render_object(request, bucket, key, version_id)
-    require_permission(request, "storage.change_objectversion")
     action = request.POST.get("action")
+    require = require_of_staff if action == "share" else require_permission
+    require(request, "storage.change_objectversion")
     try:
         if action == "share":
             return _render_object(
@@ -99,6 +109,7 @@ def _render_object(
     with errors_as_messages(request):
         latest_changes.fetch_key(bucket.name, key)
     entry = selectors.find_version(bucket, key, version_id)
+    current_actor().require(bucket, "GetObject", entry or key, version_id)
     versions, folder = _version_rows(bucket, key), parent_folder(key)
     if entry is None and not versions:
         messages.error(request, NoSuchKey.default_message)
@@ -120,9 +131,9 @@ def _render_object(
         "delete_url": admin_url(
             "delete-objects", bucket=bucket.name, key=key, version_id=version_id
         ),
-        **(_details_context(bucket, entry) if entry is not None else {}),
+        **(_details_context(bucket, entry, version_id) if entry is not None else {}),
     }
-    if entry is not None and request.user.has_perm("storage.change_objectversion"):
+    if entry is not None and context["may_download"]:
         context["preview"] = preview_of(entry)
     response = respond(request, "s3/object.html", context)
     if link is not None:
@@ -131,15 +142,23 @@ def _render_object(
 
 
 def _version_rows(bucket: Bucket, key: str) -> list[ObjectRow]:
-    entries = listing.list_versions(bucket=bucket, prefix=key, max_keys=VERSIONS_SHOWN).entries
+    try:
+        is_visible = current_actor().listing_filter(bucket, key, has_versions=True)
+    except NotForMember:
+        return []
+    entries = listing.list_versions(
+        bucket=bucket, prefix=key, is_visible=is_visible, max_keys=VERSIONS_SHOWN
+    ).entries
     return [object_row(bucket, entry, is_version=True) for entry in entries if entry.key == key]
 
 
-def _details_context(bucket: Bucket, entry: Entry) -> dict[str, object]:
+def _details_context(bucket: Bucket, entry: Entry, version_id: str | None) -> dict[str, object]:
     bodies = entry.bodies()[:HOLDERS_OF_PARTS_MAX]
-    headers = entry.headers
+    headers = admin_actions.readable_details(bucket, entry, version_id)
+    if current_actor().may(bucket, "GetObject", entry, entry.version_id):
+        version_id = entry.version_id
     return {
-        "download_url": download_url(bucket, entry.key, entry.version_id),
+        "download_url": download_url(bucket, entry.key, version_id),
         "needs_client_key": headers.encryption.get("alg") == CUSTOMER_KIND,
         "holders": sorted({node for sha256, _ in bodies for node in holder_ids(sha256)}),
         "marks": replication_badges(bucket, entry),

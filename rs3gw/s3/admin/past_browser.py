@@ -13,7 +13,8 @@ from replication.regions.delete_guard import delete_counts
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, respond
-from rs3gw.s3.admin.addresses import admin_url, require_permission
+from rs3gw.s3 import member_access
+from rs3gw.s3.admin.addresses import admin_url, require_of_staff, require_permission
 from rs3gw.s3.admin.browser import ITEMS_PER_PAGE, requested_prefix
 from rs3gw.s3.admin.bucket_jobs import folder_context, redirect_to_job, requested_selection
 from rs3gw.s3.admin.copy_pages import refuse_read_only, replica_page_context
@@ -25,6 +26,7 @@ from rs3gw.s3.admin.rows import (
     folder_row,
     object_row,
 )
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.objects import restoring
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.s3.setting_handlers import handlers
@@ -40,7 +42,7 @@ class MomentForm(forms.Form):
     )
 
 
-@page("buckets/history/", "bucket-history")
+@page("buckets/history/", "bucket-history", members=member_access.READER_PAGE)
 def show_history(request: HttpRequest) -> Any:
     require_permission(request, "storage.view_objectversion")
     chosen = requested_selection(request)
@@ -56,7 +58,9 @@ def show_history(request: HttpRequest) -> Any:
             name: handlers.get_handler(name).summary(bucket) for name in ("history", "object_lock")
         },
         "guard": delete_counts.bucket_limits(bucket),
-        "holds": DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD),
+        "holds": DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD)
+        if request.user.is_staff
+        else (),
     }
     if form.is_valid():
         moment = form.cleaned_data["at"].replace(microsecond=0)
@@ -79,6 +83,7 @@ def _folder_as_of(bucket: Bucket, prefix: str, moment: datetime, after: str) -> 
         start_after=after,
         max_keys=ITEMS_PER_PAGE,
         as_of=moment,
+        is_visible=current_actor().listing_filter(bucket, prefix, DELIMITER, has_versions=True),
     )
     now = selectors.newest_entries(bucket, [entry.key for entry in keys.entries])
     since = past_versions.history_complete_since(bucket)
@@ -117,11 +122,12 @@ def _change_badge(then: Entry, now: Entry | None) -> tuple[str, str]:
 
 def _download_or_restore(request: HttpRequest, chosen: Selection) -> Any:
     """Download the selection, or restore it after a confirmation."""
-    require_permission(request, "storage.change_objectversion")
+    require_of_staff(request, "storage.change_objectversion")
     try:
         if "zip" in request.POST:
             return zip_response(chosen)
-        require_permission(request, "storage.change_bucket")
+        require_permission(request, "storage.change_objectversion")
+        require_of_staff(request, "storage.change_bucket")
         if chosen.bucket.writes_held_for:
             return refuse_read_only(request, chosen.bucket)
         if "confirmed" in request.POST:

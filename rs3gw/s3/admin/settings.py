@@ -13,10 +13,11 @@ from replication.log.errors import WriteIndeterminate
 from replication.models import BucketReplicationConfig
 from replication.regions.conflicts import resolving
 from replication.regions.openings.admin import incoming_context
+from replication.regions.sync_status import bucket_arrival
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
-from rs3gw.s3 import quota_checks
+from rs3gw.s3 import member_access, quota_checks
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
 from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import breadcrumbs
@@ -40,6 +41,7 @@ def _setting_row(handler: SettingHandler, bucket: Bucket) -> dict[str, Any]:
     return {
         "name": handler.name,
         "title": handler.title,
+        "is_reserved": handler.is_reserved(),
         "unset": handler.unset,
         "lines": handler.summary(bucket),
         "warnings": handler.warnings(bucket),
@@ -48,14 +50,16 @@ def _setting_row(handler: SettingHandler, bucket: Bucket) -> dict[str, Any]:
     }
 
 
-@page("buckets/settings/", "bucket-settings")
+@page("buckets/settings/", "bucket-settings", members=member_access.OWNER_PAGE)
 @require_safe
 def show_settings(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.view_bucket")
     bucket = requested_bucket(request)
+    is_staff = request.user.is_staff
     rows: dict[str, list[dict[str, Any]]] = {tab.lower(): [] for tab in Tab}
     for handler in handlers.EDITABLE.values():
-        rows[handler.tab.lower()].append(_setting_row(handler, bucket))
+        if handler.may_read(bucket):
+            rows[handler.tab.lower()].append(_setting_row(handler, bucket))
     context = {
         "title": bucket.name,
         "bucket": bucket,
@@ -64,12 +68,15 @@ def show_settings(request: HttpRequest) -> HttpResponse:
         "rows": rows,
         "quotas": quota_checks.usage_of(bucket),
         "is_public": is_bucket_public(bucket),
-        "is_degraded": is_degraded(bucket),
+        "is_degraded": is_staff and is_degraded(bucket),
         # These two are slow, so they are computed on request only.
         "due": preview(bucket, lifecycle_rules(bucket)) if "due" in request.GET else None,
-        "rollout": resolving.fetch_strategy_rollout(bucket) if "rollout" in request.GET else None,
+        "rollout": resolving.fetch_strategy_rollout(bucket)
+        if is_staff and "rollout" in request.GET
+        else None,
         "rules": BucketReplicationConfig.in_effect.filter(bucket=bucket.name),
-        "incoming": incoming_context(bucket=bucket.name),
+        "incoming": is_staff and incoming_context(bucket=bucket.name),
+        "arrivals": () if is_staff else bucket_arrival.by_bucket([bucket]).get(bucket.name),
     }
     return respond(request, "s3/settings.html", context)
 
@@ -82,6 +89,7 @@ def _handler_and_form(
     if handler is None or handler.form is None:
         raise Http404("A bucket has no such setting.")
     bucket, kind = requested_bucket(request), handler.form
+    handler.require_access(bucket, is_change=True)
     if "text" in request.GET and _has_raw_editor(handler, kind):
         kind = DocumentForm
     index = parse_count(request.GET.get("rule", ""))
@@ -93,7 +101,7 @@ def _has_raw_editor(handler: SettingHandler, kind: type[SettingForm]) -> bool:
     return handler.setting.s3 is not None and not issubclass(kind, DocumentForm)
 
 
-@page("buckets/setting/", "bucket-setting")
+@page("buckets/setting/", "bucket-setting", members=member_access.OWNER_PAGE)
 def change_setting(request: HttpRequest) -> HttpResponse:
     handler, form = _handler_and_form(request, request.POST if request.method == "POST" else None)
     bucket = form.bucket
@@ -149,7 +157,7 @@ def _save_form(
     return True
 
 
-@page("buckets/lifecycle/run/", "bucket-lifecycle-run")
+@page("buckets/lifecycle/run/", "bucket-lifecycle-run", members=member_access.OWNER_PAGE)
 @require_POST
 def run_lifecycle(request: HttpRequest) -> HttpResponse:
     require_permission(request, "storage.change_bucket")
@@ -172,7 +180,7 @@ def run_lifecycle(request: HttpRequest) -> HttpResponse:
     return HttpResponseRedirect(back_url)
 
 
-@page("buckets/setting/preview/", "bucket-setting-preview")
+@page("buckets/setting/preview/", "bucket-setting-preview", members=member_access.OWNER_PAGE)
 @require_POST
 def show_effects(request: HttpRequest) -> HttpResponse:
     handler, form = _handler_and_form(request, request.POST)

@@ -24,16 +24,18 @@ from rs3gw.common import crowd, typed_values
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
 from rs3gw.common.units import parse_count
-from rs3gw.s3 import quota_checks
+from rs3gw.people.core.roles import TeamRole
+from rs3gw.s3 import member_access, quota_checks
 from rs3gw.s3.api import serializers
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.ranges import parse_range
 from rs3gw.s3.core.storage_classes import class_for_listing
 from rs3gw.s3.encryption import CUSTOMER_KIND
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.objects import admin_actions, emptying, moving, previews, restoring
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.selection import Selection, zip_response
-from rs3gw.storage import listing, selectors, usage
+from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
@@ -76,14 +78,18 @@ def _version_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
         "last_modified": entry.last_modified,
         "owner": entry.headers.owner or bucket.owner,
         "storage_class": class_for_listing(entry.headers.tier or entry.headers.storage_class),
-        "origin_node": entry.origin_node,
+        "origin_node": "" if current_actor().member_id else entry.origin_node,
     }
 
 
-def _detail_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
-    headers = entry.headers
+def _detail_fields(
+    entry: Entry, bucket: Bucket, version_id: str | None = None
+) -> dict[str, object]:
+    headers = admin_actions.readable_details(bucket, entry, version_id)
     texts = {k: v for k, v in headers.to_json().items() if isinstance(v, str)}
-    bodies = () if headers.tier else entry.bodies()[:HOLDERS_OF_PARTS_MAX]
+    bodies = (
+        () if headers.tier or current_actor().member_id else entry.bodies()[:HOLDERS_OF_PARTS_MAX]
+    )
     return _version_fields(entry, bucket) | {
         "content_type": headers.content_type,
         "headers": {k: v for k, v in texts.items() if k not in ("owner", "storage_class", "tier")},
@@ -102,7 +108,7 @@ def _detail_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
 class VersionsView(APIView):
     """All versions and delete markers of a bucket."""
 
-    access = Access(read=ANY_LOGIN)
+    access = Access(read=ANY_LOGIN, members=member_access.ALL_ROLES)
 
     @operation(
         "buckets_versions_list",
@@ -112,6 +118,9 @@ class VersionsView(APIView):
     def get(self, request: Request, data: Data, name: str) -> Data:
         """List versions, newest first within a key."""
         bucket = selectors.get_bucket(name)
+        data["is_visible"] = current_actor().listing_filter(
+            bucket, data.get("prefix", ""), data.get("delimiter", ""), has_versions=True
+        )
         latest_changes.fetch_prefix(name, data.get("prefix", ""))
         page = listing.list_versions(bucket=bucket, max_keys=data.pop("limit"), **data)
         return {
@@ -126,7 +135,9 @@ class VersionsView(APIView):
 class ObjectView(APIView):
     """One version of an object."""
 
-    access = Access(read=ANY_LOGIN, change="storage.change_objectversion")
+    access = Access(
+        read=ANY_LOGIN, change="storage.change_objectversion", members=member_access.WRITERS_CHANGE
+    )
 
     @extend_schema(
         operation_id="buckets_object_retrieve",
@@ -136,7 +147,9 @@ class ObjectView(APIView):
     def get(self, request: Request, name: str) -> Response:
         """Return all metadata of a version."""
         bucket, key, version_id = _requested_version(request, name)
-        return Response(_detail_fields(admin_actions.get_version(bucket, key, version_id), bucket))
+        return Response(
+            _detail_fields(admin_actions.get_version(bucket, key, version_id), bucket, version_id)
+        )
 
     @extend_schema(
         operation_id="buckets_object_destroy", parameters=[KEY, VERSION], responses={204: None}
@@ -151,7 +164,11 @@ class ObjectView(APIView):
 class ContentView(APIView):
     """The bytes of an object."""
 
-    access = Access(read="storage.change_objectversion", change="storage.change_objectversion")
+    access = Access(
+        read="storage.change_objectversion",
+        change="storage.change_objectversion",
+        members=member_access.WRITERS_CHANGE,
+    )
     parser_classes = (_StreamParser,)
 
     @extend_schema(
@@ -242,7 +259,7 @@ def _validated_data(serializer: type[Any], data: Any) -> dict[str, Any]:
 class ZipView(APIView):
     """Many objects in one file."""
 
-    access = Access(read="storage.change_objectversion")
+    access = Access(read="storage.change_objectversion", members=member_access.ALL_ROLES)
 
     @extend_schema(
         operation_id="buckets_zip",
@@ -258,7 +275,9 @@ class ZipView(APIView):
 class EmptyView(APIView):
     """Emptying a bucket."""
 
-    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
+    access = Access(
+        read=ANY_LOGIN, change="storage.change_bucket", members=member_access.OWNERS_CHANGE
+    )
 
     @operation(
         "buckets_count",
@@ -267,7 +286,7 @@ class EmptyView(APIView):
     )
     def get(self, request: Request, data: Data, name: str) -> Data:
         """Count what emptying would delete."""
-        count, size_bytes = usage.count_under_prefix(selectors.get_bucket(name), **data)
+        count, size_bytes = Selection(selectors.get_bucket(name), **data).count(all_versions=True)
         return {"version_count": count, "size_bytes": size_bytes}
 
     @operation(
@@ -282,13 +301,15 @@ class EmptyView(APIView):
 class MoveView(APIView):
     """Moving and renaming."""
 
-    access = Access(change="storage.change_bucket")
+    access = Access(change="storage.change_bucket", members=member_access.WRITERS_CHANGE)
 
     @operation(
         "buckets_move", body=serializers.MoveObjectsSerializer, answer=CopyJobSerializer, status=201
     )
     def post(self, request: Request, data: Data, name: str) -> CopyJob:
         """Start a job that moves or renames objects. It overwrites nothing."""
+        if not request.user.is_staff:
+            member_access.require_role(request.user, data.get("to_bucket", name), TeamRole.WRITER)
         to = selectors.get_bucket(data.pop("to_bucket", name)), data.pop("to_prefix")
         chosen = Selection(selectors.get_bucket(name), **data)
         return moving.start_move(chosen, *to, author=request.user.get_username())
@@ -297,7 +318,7 @@ class MoveView(APIView):
 class DeleteView(APIView):
     """Deleting many objects."""
 
-    access = Access(change="storage.change_bucket")
+    access = Access(change="storage.change_bucket", members=member_access.WRITERS_CHANGE)
 
     @operation(
         "buckets_delete_objects",
@@ -316,7 +337,7 @@ class DeleteView(APIView):
 class RestoreBucketView(APIView):
     """Restoring many objects of a bucket."""
 
-    access = Access(change="storage.change_bucket")
+    access = Access(change="storage.change_bucket", members=member_access.WRITERS_CHANGE)
 
     @operation(
         "buckets_restore",
@@ -334,7 +355,7 @@ class RestoreBucketView(APIView):
 class RestoreView(APIView):
     """Restoring one older version."""
 
-    access = Access(change="storage.change_objectversion")
+    access = Access(change="storage.change_objectversion", members=member_access.WRITERS_CHANGE)
 
     @operation(
         "buckets_object_restore",
@@ -351,7 +372,9 @@ class RestoreView(APIView):
 class TagsView(APIView):
     """The tags of a version."""
 
-    access = Access(read=ANY_LOGIN, change="storage.change_objectversion")
+    access = Access(
+        read=ANY_LOGIN, change="storage.change_objectversion", members=member_access.WRITERS_CHANGE
+    )
 
     @extend_schema(
         operation_id="buckets_object_tags_retrieve",
@@ -360,7 +383,7 @@ class TagsView(APIView):
     )
     def get(self, request: Request, name: str) -> Response:
         """Return the tags of a version."""
-        entry = admin_actions.get_version(*_requested_version(request, name))
+        entry = admin_actions.get_version(*_requested_version(request, name), "GetObjectTagging")
         return Response({"tags": dict(entry.headers.tags)})
 
     @extend_schema(
@@ -380,7 +403,7 @@ class TagsView(APIView):
 class PresignView(APIView):
     """Links that carry their own signature."""
 
-    access = Access(change="storage.change_objectversion")
+    access = Access(change="storage.change_objectversion", members=member_access.ALL_ROLES)
 
     @operation(
         "buckets_presign",

@@ -20,6 +20,7 @@ from replication.log.writes import bucket_consistency
 from replication.regions.conflicts import resolving
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
+from rs3gw.s3 import member_access
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import past_versions, selectors
 from rs3gw.storage.core.conflict_preferences import RULE_CHARS_MAX
@@ -235,7 +236,9 @@ def _strategy_response(bucket: Bucket) -> Response:
 class BucketHistoryView(APIView):
     """The history setting of a bucket."""
 
-    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
+    access = Access(
+        read=ANY_LOGIN, change="storage.change_bucket", members=member_access.OWNERS_CHANGE
+    )
 
     @operation("buckets_history_retrieve", answer=BucketHistorySerializer)
     def get(self, request: Request, name: str) -> Data:

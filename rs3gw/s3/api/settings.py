@@ -11,6 +11,8 @@ from rest_framework.views import APIView
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.people.members import NotForMember
+from rs3gw.s3 import member_access
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.lifecycle.core.lifecycle_xml import parse_lifecycle
 from rs3gw.s3.lifecycle.expiry_run import RunResult, run_now
@@ -76,24 +78,34 @@ LifecycleRunResultSerializer = serializer_of(
 class SettingsView(APIView):
     """All settings of a bucket."""
 
-    access = Access(read=ANY_LOGIN)
+    access = Access(read=ANY_LOGIN, members=member_access.OWNERS_CHANGE)
 
     @extend_schema(operation_id="buckets_settings_list", responses=OpenApiTypes.OBJECT)
     def get(self, request: Request, name: str) -> Response:
         """Return the document of each setting by its name; empty if it is not set."""
         bucket = selectors.get_bucket(name)
-        return Response({key: one.read(bucket) for key, one in handlers.EDITABLE.items()})
+        return Response(
+            {
+                key: one.read(bucket)
+                for key, one in handlers.EDITABLE.items()
+                if one.may_read(bucket)
+            }
+        )
 
 
 class SettingView(APIView):
     """One setting of a bucket."""
 
-    access = Access(read=ANY_LOGIN, change="storage.change_bucket")
+    access = Access(
+        read=ANY_LOGIN, change="storage.change_bucket", members=member_access.OWNERS_CHANGE
+    )
 
     @operation("buckets_settings_retrieve", answer=StoredSettingSerializer)
     def get(self, request: Request, name: str, setting: str) -> Data:
         """Return a setting with its warnings."""
-        return _stored_setting(_handler_of(setting), name)
+        handler = _handler_of(setting)
+        handler.require_access(selectors.get_bucket(name), is_change=False)
+        return _stored_setting(handler, name)
 
     @operation(
         "buckets_settings_update", body=SettingDocumentSerializer, answer=StoredSettingSerializer
@@ -102,6 +114,7 @@ class SettingView(APIView):
         """Set a setting such as lifecycle or policy; an empty document removes it."""
         handler = _handler_of(setting)
         bucket, author = selectors.get_bucket(name), request.user.get_username()
+        handler.require_access(bucket, is_change=True)
         handler.write(bucket, data["document"], author=author)
         return _stored_setting(handler, name)
 
@@ -121,7 +134,7 @@ def _stored_setting(handler: SettingHandler, bucket_name: str) -> Data:
 class LifecyclePreviewView(APIView):
     """A dry run of lifecycle rules."""
 
-    access = Access(change="storage.change_bucket")
+    access = Access(change="storage.change_bucket", members=member_access.OWNERS_CHANGE)
 
     @operation(
         "buckets_lifecycle_preview",
@@ -138,11 +151,13 @@ class LifecyclePreviewView(APIView):
 class LifecycleRunView(APIView):
     """A run of a bucket's lifecycle rules outside the schedule."""
 
-    access = Access(change="storage.change_bucket")
+    access = Access(change="storage.change_bucket", members=member_access.OWNERS_CHANGE)
 
     @operation(
         "buckets_lifecycle_run", body=LifecycleRunSerializer, answer=LifecycleRunResultSerializer
     )
     def post(self, request: Request, data: Data, name: str) -> RunResult:
         """Delete and abort now what the saved rules ask for, for about 20 seconds at most."""
+        if data["force"] and not request.user.is_staff:
+            raise NotForMember("Members cannot force a run. Leave force out, or ask an admin.")
         return run_now(selectors.get_bucket(name), after=data["after"], is_forced=data["force"])

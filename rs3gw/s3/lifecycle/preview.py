@@ -27,6 +27,7 @@ from rs3gw.s3.lifecycle.version_groups import (
     scan_version_groups,
     transitioned_classes,
 )
+from rs3gw.s3.member_access import current_actor
 from rs3gw.storage import past_versions
 from rs3gw.storage.models import Bucket
 
@@ -81,6 +82,7 @@ class _DryRun:
                 self._name(group.key)
         if any(rule.abort_days is not None for rule in self._rules):
             self._count_uploads()
+        due.keys = current_actor().listed_keys(bucket, due.keys)
         return due
 
     def _name(self, key: str) -> None:

@@ -1,9 +1,13 @@
-"""Changes of objects that people make in the admin or by the REST API."""
+"""Changes of objects that people make in the admin or by the REST API.
+
+Each one is refused if a member asks for it whose key could not do the same.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import Any
 from urllib.parse import quote
 
 from replication.log.errors import WriteIndeterminate
@@ -11,10 +15,11 @@ from replication.log.visibility import latest_changes
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
-from rs3gw.s3 import bucket_settings
+from rs3gw.s3 import bucket_settings, quota_checks
 from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import HEADER, for_new_object
+from rs3gw.s3.member_access import current_actor, get_bucket
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, Entry, ObjectHeaders
@@ -26,13 +31,51 @@ FOLDER_TYPE = "application/x-directory"
 _NOT_TOKEN = re.compile(r"[^A-Za-z0-9._ -]")
 
 
-def get_version(bucket: Bucket, key: str, version_id: str | None = None) -> Entry:
+def get_version(
+    bucket: Bucket, key: str, version_id: str | None = None, operation: str = "GetObject"
+) -> Entry:
     """Return a version of an object, also a delete marker; the newest when None is given."""
     latest_changes.fetch_key(bucket.name, key)
     entry = selectors.find_version(bucket, key, version_id)
+    current_actor().require(bucket, operation, entry or key, version_id)
     if entry is None:
         raise NoSuchKey if version_id is None else S3Error("NoSuchVersion", "No such version.")
     return entry
+
+
+def get_version_by_name(user: Any, bucket: str, key: str, version_id: str | None) -> Entry:
+    return get_version(get_bucket(user, bucket), key, version_id)
+
+
+def readable_details(bucket: Bucket, entry: Entry, version_id: str | None) -> ObjectHeaders:
+    """Return a version's headers without the tags or the lock, if a policy hides them."""
+    actor, headers = current_actor(), entry.headers
+    if headers.tags and not actor.may(bucket, "GetObjectTagging", entry, version_id):
+        headers = replace(headers, tags={})
+    reads = ("GetObjectRetention", "GetObjectLegalHold")
+    if headers.lock and not all(actor.may(bucket, one, entry, version_id) for one in reads):
+        headers = replace(headers, lock={})
+    return headers
+
+
+def headers_of_copy(
+    bucket: Bucket, entry: Entry, version_id: str | None, target: Bucket, key: str
+) -> ObjectHeaders:
+    """Return the headers that a copy of a version gets, or refuse to make it."""
+    actor, headers = current_actor(), replace(entry.headers, lock=default_lock(target))
+    actor.require(bucket, "GetObject", entry, version_id)
+    if headers.tags:
+        actor.require(bucket, "GetObjectTagging", entry, version_id)
+    actor.require(target, "CopyObject", key)
+    if target.pk != bucket.pk or (headers.acl and not actor.may(target, "PutObjectAcl", key)):
+        return replace(headers, owner=target.owner, acl={})
+    return headers
+
+
+def check_member_quota(bucket: Bucket, key: str, size_bytes: int) -> None:
+    """Apply quotas to a write that staff may make even in a full bucket."""
+    if current_actor().member_id:
+        quota_checks.check_write(bucket, key, size_bytes)
 
 
 def store_object(
@@ -49,6 +92,9 @@ def store_object(
             `replication.log.writes.object_writes.put_object`.
     """
     name_checks.check_key(key)
+    current_actor().require(
+        bucket, "PutObject", key, headers={"if-none-match": "*"} if is_new else {}
+    )
     sealing = for_new_object({}, bucket)
     headers = ObjectHeaders(
         content_type=content_type or DEFAULT_CONTENT_TYPE,
@@ -92,6 +138,8 @@ def _audit_object_change(
 def make_folder(*, bucket: Bucket, key: str) -> Entry:
     """Store the empty object that S3 clients show as an empty folder; its key ends with a slash."""
     assert key.endswith("/")
+    name_checks.check_key(key)
+    check_member_quota(bucket, key, 0)
     return store_object(bucket=bucket, key=key, chunks=[b""], content_type=FOLDER_TYPE, is_new=True)
 
 
@@ -112,6 +160,7 @@ def remove_object(
     *, bucket: Bucket, key: str, version_id: str | None = None
 ) -> object_writes.DeleteResult:
     """Delete a version permanently, or the key as an S3 client would."""
+    current_actor().require(bucket, "DeleteObject", key, version_id)
     now = clock.utcnow()
 
     def check(current: Entry | None) -> None:
@@ -131,7 +180,8 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
     if entry.is_delete_marker:
         raise S3Error("MethodNotAllowed", "A delete marker cannot be restored.")
     bucket_consistency.preflight(bucket)
-    headers = replace(entry.headers, lock=default_lock(bucket))
+    headers = headers_of_copy(bucket, entry, version_id, bucket, key)
+    check_member_quota(bucket, key, entry.size_bytes)
     with _audit_object_change(bucket, key, None, {"brought_back": version_id}):
         return object_writes.copy_object(bucket=bucket, key=key, source=entry, headers=headers)
 
@@ -141,7 +191,9 @@ def set_tags(
 ) -> dict[str, str]:
     checked = xml.check_new_tags(tags.items(), tags_max=OBJECT_TAGS_MAX)
     bucket_consistency.preflight(bucket)
-    before = {"tags": dict(get_version(bucket, key, version_id).headers.tags)}
+    entry = get_version(bucket, key, version_id, "GetObjectTagging")
+    current_actor().require(bucket, "PutObjectTagging", entry, version_id, tags=checked)
+    before = {"tags": dict(entry.headers.tags)}
     with _audit_object_change(bucket, key, before, {"tags": checked}):
         object_writes.set_attribute(
             bucket=bucket, key=key, version_id=version_id, name=TAGGING, value=lambda _: checked

@@ -1,12 +1,13 @@
 """Shared code of the bulk jobs on a bucket's objects."""
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import asdict
 from functools import partial
 from itertools import groupby, islice
 from typing import Any
 
 from replication.core.job_state import JobSpec
-from replication.jobs import controls
+from replication.jobs import controls, member_jobs
 from replication.jobs.job_registers import publish_progress
 from replication.jobs.turns import JobHandler, Turn
 from replication.log.errors import ControlError, WriteIndeterminate
@@ -14,12 +15,14 @@ from replication.log.writes import bucket_consistency, object_writes
 from replication.models import CopyJob, CopyKind
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.people.members import NotForMember
 from rs3gw.s3.core import object_lock
+from rs3gw.s3.member_access import Actor, NotInTeam, acting_as, current_actor
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
-KINDS = (CopyKind.EMPTY, CopyKind.RESTORE, CopyKind.MOVE, CopyKind.DELETE)
+KINDS = member_jobs.OBJECT_KINDS
 BATCH = 100
 _CAUSES = {"AccessDenied": "locked", "QuotaExceeded": "over the quota"}
 
@@ -32,8 +35,14 @@ def define_job_kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) ->
         turn.set_error("")
         if bucket is None:
             turn.finish("The bucket was deleted.")
-        else:
-            work(turn, bucket)
+            return
+        try:
+            with acting_as(Actor(**turn.job.options.get(member_jobs.ACTOR, {}))):
+                work(turn, bucket)
+        except NotForMember:
+            turn.set_error("The member who started it has left the team, or may no longer do this.")
+            turn.save()
+            controls.cancel(turn.job, author="")
 
     return JobHandler(work=work_in_bucket, started_by=f"Use POST /api/buckets/{{name}}/{path}/.")
 
@@ -42,6 +51,8 @@ def start(
     job_kind: CopyKind, bucket: Bucket, prefix: str, options: Mapping[str, Any], author: str
 ) -> CopyJob:
     """Start a job; raise `ControlError` while the bucket has another one of its kind."""
+    if (actor := current_actor()).member_id:
+        options = {**options, member_jobs.ACTOR: asdict(actor)}
     order = JobSpec(kind=job_kind, bucket=bucket.name, key=prefix, options=options)
     job = controls.start(order, "asked for", author=author)
     # This node runs the job: it has the objects that the user saw, and another node may run an
@@ -76,11 +87,12 @@ def record_result(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -
     if error is None:
         job.done_objects += 1
         job.done_bytes += 0 if entry.is_delete_marker else entry.size_bytes
-    elif error.retryable:
+    elif error.retryable or isinstance(error, NotInTeam):
         raise error
     else:
         job.left += 1
-        job.note_difference(_CAUSES.get(error.code, error.message), job.bucket, entry.key)
+        cause = "not allowed" if isinstance(error, NotForMember) else _CAUSES.get(error.code)
+        job.note_difference(cause or error.message, job.bucket, entry.key)
 
 
 def delete_if_unchanged(
@@ -101,7 +113,14 @@ def delete_if_unchanged(
         )
         for one in entries
     ]
-    object_writes.delete_objects(bucket, deletes)
+    actor, allowed = current_actor(), []
+    for one in deletes:
+        if actor.may(bucket, "DeleteObject", one.key, one.version_id):
+            allowed.append(one)
+        else:
+            one.result = NotForMember()
+    if allowed:
+        object_writes.delete_objects(bucket, allowed)
     # A delete that times out is stored here, and the other nodes get it later.
     done = (object_writes.DeleteResult, WriteIndeterminate)
     return [None if isinstance(one.result, done) else one.result for one in deletes]

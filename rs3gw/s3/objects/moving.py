@@ -15,14 +15,16 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import encryption, quota_checks
 from rs3gw.s3.core import name_checks
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.objects import admin_actions, bulk_jobs
 from rs3gw.s3.objects.selection import Selection
 from rs3gw.storage import blobs, selectors
-from rs3gw.storage.core.objects import Entry
+from rs3gw.storage.core.objects import Entry, ObjectHeaders
 from rs3gw.storage.models import Bucket
 
 
 def check_move(selection: Selection, target: Bucket, to_prefix: str) -> None:
+    selection.require_listing()
     is_inside = to_prefix == selection.prefix or to_prefix.startswith(selection.folders())
     if target.name == selection.bucket.name and is_inside:
         raise ControlError("Choose a destination outside the folder that you are moving.")
@@ -38,6 +40,7 @@ def start_move(selection: Selection, target: Bucket, to_prefix: str, *, author: 
 
 def start_delete(selection: Selection, *, author: str) -> CopyJob:
     """Start to delete the objects; a bucket with versioning keeps them as older versions."""
+    selection.require_listing()
     options = {"names": list(selection.names)}
     return bulk_jobs.start(CopyKind.DELETE, selection.bucket, selection.prefix, options, author)
 
@@ -79,15 +82,25 @@ class _AlreadyCopied(Rs3gwError):
     """The job was interrupted between the copy and the delete."""
 
 
+def headers_after_move(bucket: Bucket, entry: Entry, target: Bucket, key: str) -> ObjectHeaders:
+    """Return the headers of a moved object, or refuse a move that a member may not make."""
+    current_actor().require(bucket, "DeleteObject", entry)
+    return admin_actions.headers_of_copy(bucket, entry, None, target, key)
+
+
 def move_object(
     bucket: Bucket, entry: Entry, target: Bucket, key: str, *, started_at: datetime
 ) -> None:
     """Copy an object to a free key, and delete it when the copy is confirmed."""
     name_checks.check_key(key)
+    headers = headers_after_move(bucket, entry, target, key)
     bucket_consistency.preflight(target)
     read_repair.prepare_read(target, key)
     if target.pk != bucket.pk:
         quota_checks.check_move(bucket, entry, target, key)
+    elif bucket.versioning:
+        # The old version stays, so the bucket grows as if the object were written again.
+        admin_actions.check_member_quota(bucket, entry.key, entry.size_bytes)
 
     def check_free(current: Entry | None) -> None:
         if current is None:
@@ -96,9 +109,6 @@ def move_object(
             raise _AlreadyCopied("The copy already exists.")
         raise ControlError("An object with the new name already exists.")
 
-    headers = replace(entry.headers, lock=admin_actions.default_lock(target))
-    if target.pk != bucket.pk:
-        headers = replace(headers, owner=target.owner, acl={})
     sealing = encryption.for_new_object({}, target)
     with suppress(_AlreadyCopied):
         if sealing.data_key and not headers.encryption and target.pk != bucket.pk:

@@ -8,11 +8,16 @@ from django.conf import settings
 
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
+from rs3gw.people import current_login
+from rs3gw.s3.accounts import personal_keys
 from rs3gw.s3.accounts.access_keys import decrypt_secret, usable_keys
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.presigned_urls import Signer, presigned_url
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.models import AccessKey
 from rs3gw.storage.models import Bucket
+
+_OPERATIONS = {"GET": "GetObject", "HEAD": "HeadObject", "DELETE": "DeleteObject"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,7 +27,7 @@ class LinkRequest:
     Attributes:
         expires_seconds: 1 to 604,800.
         query: Further parameters of S3, such as `versionId`.
-        access_key_id: The key that signs; None for a key of the bucket's owner.
+        access_key_id: The key that signs; None for a key of the bucket's owner, or of the member.
     """
 
     key: str
@@ -43,7 +48,13 @@ class Link:
 
 def make_link(bucket: Bucket, spec: LinkRequest, *, endpoint: str) -> Link:
     """Sign a link to one object, for use at the endpoint `http://host:port`."""
-    key = _signing_key(bucket, spec.access_key_id)
+    if (actor := current_actor()).member_id:
+        # S3 decides again whenever the link is used.
+        operation = None if "uploadId" in spec.query else _OPERATIONS.get(spec.method)
+        actor.require(bucket, operation or "PutObject", spec.key, spec.query.get("versionId"))
+        key = personal_keys.key_for_links(current_login.person(), bucket.owner, spec.access_key_id)
+    else:
+        key = _signing_key(bucket, spec.access_key_id)
     now = clock.utcnow()
     url = presigned_url(
         signer=Signer(key.access_key_id, decrypt_secret(key), settings.RS3GW_REGION, endpoint),
@@ -62,6 +73,8 @@ def make_link(bucket: Bucket, spec: LinkRequest, *, endpoint: str) -> Link:
 
 
 def can_sign(bucket: Bucket) -> bool:
+    if current_actor().member_id:
+        return True
     return usable_keys().filter(owner=bucket.owner, policy="").exists()
 
 

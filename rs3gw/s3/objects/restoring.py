@@ -40,6 +40,7 @@ def start(
     bucket, moment = selection.bucket, since or selection.as_of
     if moment is None or (since and selection.as_of):
         raise ControlError("Give either since or as_of.")
+    selection.require_listing(all_versions=True)
     past_versions.validate_point_in_time(bucket, moment)
     if delete_newer and (since or bucket.versioning != "Enabled"):
         raise ControlError("To delete newer objects, give as_of and turn versioning on.")

@@ -3,7 +3,7 @@
 import io
 import zipfile
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import chain, islice
 from typing import Any
@@ -14,6 +14,7 @@ from replication.log import bodies
 from replication.log.visibility import latest_changes
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import CUSTOMER_KIND
+from rs3gw.s3.member_access import Actor, current_actor
 from rs3gw.s3.objects.admin_actions import content_disposition
 from rs3gw.storage import listing, past_versions, selectors, usage
 from rs3gw.storage.core.objects import Entry
@@ -28,26 +29,40 @@ class Selection:
     """All objects whose keys start with `prefix`, or only those with these `names` behind it.
 
     A name that ends with a slash is a folder. With `as_of`, the objects are those of that time.
+    It has only what `actor` may list.
     """
 
     bucket: Bucket
     prefix: str = ""
     names: Sequence[str] = ()
     as_of: datetime | None = None
+    actor: Actor = field(default_factory=current_actor)
+
+    def require_listing(self, *, all_versions: bool = False) -> None:
+        for key, _ in self._paths():
+            self._filter(key, all_versions=all_versions)
+
+    def _filter(self, prefix: str, *, all_versions: bool = False) -> listing.Visible | None:
+        has_versions = all_versions or self.as_of is not None
+        return self.actor.listing_filter(self.bucket, prefix, has_versions=has_versions)
 
     def entries(self, after: str = "") -> Iterator[Entry]:
         """Yield the objects in key order."""
         for key, is_folder in self._paths():
-            is_truncated = is_folder
+            is_truncated, is_visible = is_folder, self._filter(key)
             while is_truncated:
                 page = listing.list_keys(
-                    bucket=self.bucket, prefix=key, start_after=after, as_of=self.as_of
+                    bucket=self.bucket,
+                    prefix=key,
+                    start_after=after,
+                    as_of=self.as_of,
+                    is_visible=is_visible,
                 )
                 yield from page.entries
                 after = page.entries[-1].key if page.entries else after
                 is_truncated = page.is_truncated
             if not is_folder and key > after and (entry := self._find(key)):
-                yield entry
+                yield from filter(is_visible, [entry])
 
     def _find(self, key: str) -> Entry | None:
         if self.as_of:
@@ -57,14 +72,17 @@ class Selection:
     def versions(self, after: str = "") -> Iterator[Entry]:
         """Yield all versions and delete markers in key order, the newest of a key first."""
         for key, is_folder in self._paths():
+            is_visible = self._filter(key, all_versions=True)
             for entry in listing.all_versions(self.bucket, key, after=after):
                 if not is_folder and entry.key != key:
                     break
                 after = entry.key
-                yield entry
+                if is_visible is None or is_visible(entry):
+                    yield entry
 
     def count(self, *, all_versions: bool = False) -> tuple[int, int]:
         """Return how many objects there are now, or how many versions, and their bytes."""
+        self.require_listing(all_versions=all_versions)
         which = {} if all_versions else {"is_latest": True, "state": "live"}
         sums = [
             usage.count_under_prefix(self.bucket, key, **which, **only)
@@ -116,12 +134,13 @@ class _Pipe(io.RawIOBase):
 
 
 def _zip_chunks(selection: Selection) -> Iterator[bytes]:
-    pipe, left_out = _Pipe(), []
+    pipe = _Pipe()
+    left_out: dict[str, list[str]] = {}
     with zipfile.ZipFile(pipe, "w") as archive:
         for entry in selection.entries():
             name = entry.key[selection.prefix.rfind("/") + 1 :]
-            if entry.headers.encryption.get("alg") == CUSTOMER_KIND:
-                left_out.append(name)
+            if why := _why_left_out(selection, entry):
+                left_out.setdefault(why, []).append(name)
             elif name or entry.size_bytes:
                 is_folder = name.endswith("/") and not entry.size_bytes
                 path = _safe_path(name[:-1]) + "/" if is_folder else _safe_path(name)
@@ -134,9 +153,18 @@ def _zip_chunks(selection: Selection) -> Iterator[bytes]:
                         file.write(chunk)
                         yield pipe.take()
         if left_out:
-            why = "These objects are encrypted with a key that only their client has:"
-            archive.writestr("NOT-INCLUDED.txt", "\n".join([why, *left_out]))
+            lists = ("\n".join([why, *names]) for why, names in left_out.items())
+            archive.writestr("NOT-INCLUDED.txt", "\n\n".join(lists))
     yield pipe.take()
+
+
+def _why_left_out(selection: Selection, entry: Entry) -> str:
+    version_id = entry.version_id if selection.as_of else None
+    if not selection.actor.may(selection.bucket, "GetObject", entry, version_id):
+        return "A policy does not let you read these objects:"
+    if entry.headers.encryption.get("alg") == CUSTOMER_KIND:
+        return "These objects are encrypted with a key that only their client has:"
+    return ""
 
 
 def _safe_path(name: str) -> str:

@@ -45,7 +45,7 @@ ID_BYTES = 16
 WARNING_HEADER = "x-rs3gw-warning"
 
 
-def _stored_documents(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
+def stored_documents(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
     """Return the Role that a client put for a bucket, and its documents by rule name."""
     text = bucket_settings.for_bucket(bucket).texts.get(SETTING)
     if text is None:
@@ -54,7 +54,7 @@ def _stored_documents(bucket: Bucket) -> tuple[str, Mapping[str, DocumentRule]]:
     return str(setting["role"]), from_json(setting["rules"])
 
 
-def _visible_rules(bucket_name: str) -> list[Rule]:
+def visible_rules(bucket_name: str) -> list[Rule]:
     """Return a bucket's rules without those that a mirror made, which S3 cannot change."""
     return [rule for rule in selectors.bucket_rules(bucket_name) if not is_made_by_mirror(rule)]
 
@@ -62,8 +62,8 @@ def _visible_rules(bucket_name: str) -> list[Rule]:
 def aws_command_of(rule: Rule) -> S3Call:
     """Return the AWS command that adds this rule to those of its bucket."""
     bucket = storage.find_bucket(rule.bucket)
-    role, stored = (DEFAULT_ROLE, {}) if bucket is None else _stored_documents(bucket)
-    others = [other for other in _visible_rules(rule.bucket) if other.name != rule.name]
+    role, stored = (DEFAULT_ROLE, {}) if bucket is None else stored_documents(bucket)
+    others = [other for other in visible_rules(rule.bucket) if other.name != rule.name]
     text = put_command(
         rule.bucket,
         role,
@@ -76,12 +76,12 @@ def aws_command_of(rule: Rule) -> S3Call:
 def get_replication(request: S3Request) -> HttpResponse:
     """Return every rule of the bucket, also those that were made in the admin."""
     bucket = request.bucket
-    rules = _visible_rules(bucket.name)
+    rules = visible_rules(bucket.name)
     if not rules:
         raise S3Error(
             "ReplicationConfigurationNotFoundError", "The replication configuration was not found"
         )
-    role, stored = _stored_documents(bucket)
+    role, stored = stored_documents(bucket)
     return xml_response(replication_xml(role, rules_to_documents(rules, stored)))
 
 
@@ -96,12 +96,12 @@ def put_replication(request: S3Request) -> HttpResponse:
             "InvalidRequest",
             "Versioning must be 'Enabled' on the bucket to apply a replication configuration",
         )
-    rules = _visible_rules(bucket.name)
+    rules = visible_rules(bucket.name)
     plan = plan_put(
         bucket.name,
         documents,
         rules=rules,
-        stored=_stored_documents(bucket)[1],
+        stored=stored_documents(bucket)[1],
         destinations=destination_rights.allowed_destinations(request),
         taken=_names_of_other_rules(bucket, rules),
     )

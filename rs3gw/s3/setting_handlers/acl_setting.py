@@ -15,6 +15,7 @@ class Handler(S3SettingHandler):
     tab = Tab.ACCESS
     meaning = "S3's older way to give access. Prefer a policy."
     form = DocumentForm
+    is_for_team_owners = True
     is_exported = False
     why_permanent = "A bucket always has an access control list. Remove its grants instead."
     get = staticmethod(policies_and_acls.get_bucket_acl)

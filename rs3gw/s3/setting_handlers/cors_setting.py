@@ -46,6 +46,7 @@ class Handler(S3SettingHandler):
     tab = Tab.ACCESS
     meaning = "Which web sites may use this bucket from a browser."
     form = CorsForm
+    is_for_team_owners = True
     is_exported = False
     get = staticmethod(cors.get_cors)
     put = staticmethod(cors.put_cors)

@@ -27,6 +27,7 @@ class Handler(S3SettingHandler):
     )
     unset = "Off."
     form = EncryptionForm
+    is_for_team_owners = True
     is_exported = False
     get = staticmethod(encryption.get_encryption)
     put = staticmethod(encryption.put_encryption)

@@ -19,10 +19,12 @@ from replication.log.writes import bucket_writes
 from replication.regions.standby import setting_notes
 from rs3gw.common import typed_fields
 from rs3gw.common.json_text import read_json
+from rs3gw.people.members import NotForMember
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core import known_elements
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.request import ANONYMOUS, S3Request
 from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import xml_response
@@ -52,6 +54,7 @@ class SettingHandler:
         is_exported: Whether an export of the configuration contains it.
         is_reset_if_omitted: Whether a configuration file that omits it sets its default.
         is_for_team_owners: Whether the owners of the bucket's team may see and change it.
+        is_shown_to_team: Whether the team sees it although only staff can change it.
     """
 
     title: str
@@ -63,9 +66,28 @@ class SettingHandler:
     is_exported = True
     is_reset_if_omitted = False
     is_for_team_owners = False
+    is_shown_to_team = False
 
     def __init__(self, setting: BucketSetting) -> None:
         self.setting, self.name = setting, setting.name
+
+    def may_read(self, bucket: Bucket) -> bool:
+        """Return False for a member who may not see the setting."""
+        actor, api = current_actor(), self.setting.s3
+        is_offered = not actor.member_id or self.is_for_team_owners or self.is_shown_to_team
+        return is_offered and (api is None or actor.may(bucket, api.get))
+
+    def is_reserved(self) -> bool:
+        """Return whether a member is asking, and only staff can change the setting."""
+        return bool(current_actor().member_id) and not self.is_for_team_owners
+
+    def require_access(self, bucket: Bucket, *, is_change: bool) -> None:
+        if is_change and self.is_reserved():
+            raise NotForMember(
+                f"Members cannot change the {self.setting.label} setting. Ask an admin."
+            )
+        if not self.may_read(bucket):
+            raise NotForMember(f"You may not see the {self.setting.label} setting. Ask an admin.")
 
     def stored_text(self, bucket: Bucket) -> str:
         return bucket_settings.for_bucket(bucket).texts.get(self.name, "")
@@ -102,6 +124,7 @@ class S3SettingHandler(SettingHandler):
     """A setting that S3 has. By default, the result of `parse` is stored and returned.
 
     `read` and `write` run the S3 operations as the bucket's owner, so the same checks apply.
+    A member writes as the user of their membership.
 
     Attributes:
         default_document: The response to GET while the setting is not set.
@@ -175,6 +198,8 @@ class S3SettingHandler(SettingHandler):
         request = S3Request(method, f"/{bucket.name}", self._api.parameter, headers, environ)
         owner = bucket.owner
         request.caller = ANONYMOUS._replace(access_key_id=author, user_id=owner, owner=owner)
+        if method != "GET" and (actor := current_actor()).member_id:
+            actor.sign(request, self._api.operations().get(method, self._api.put), author)
         return request
 
 

@@ -5,6 +5,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from replication.log.writes import history_period
+from rs3gw.people.members import NotForMember
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.setting_handlers.form_base import (
     JsonForm,
     Values,
@@ -32,6 +34,7 @@ class Handler(JsonSettingHandler):
     )
     unset = "Off: clients can delete older versions permanently."
     form = HistoryForm
+    is_for_team_owners = True
     defaults = {"days": 0, "delete_older": False}
 
     def parse(self, values: Mapping[str, Any]) -> Values:
@@ -43,6 +46,14 @@ class Handler(JsonSettingHandler):
         return {name: stored[name] for name in self.defaults if stored.get(name)}
 
     def save(self, bucket: Bucket, values: Mapping[str, Any], *, author: str) -> None:
+        if (actor := current_actor()).member_id:
+            actor.require(bucket, "PutBucketVersioning")
+            now, wanted = ({**self.defaults, **one} for one in (self.values(bucket), values))
+            if wanted["days"] < now["days"] or wanted["delete_older"] > now["delete_older"]:
+                raise NotForMember(
+                    "Members can only turn history on or extend it. Ask an admin to shorten it, "
+                    "or to delete older versions."
+                )
         history_period.save(bucket, **values, author=author)
 
     def summary(self, bucket: Bucket) -> list[str]:

@@ -126,6 +126,7 @@ class Handler(S3SettingHandler):
     meaning = "A rule moves or deletes old data, including existing data."
     unset = "None: nothing is deleted automatically."
     form = LifecycleForm
+    is_for_team_owners = True
     has_preview = True
     is_exported = False
     get = staticmethod(get_lifecycle)

@@ -30,6 +30,7 @@ class Handler(S3SettingHandler):
     meaning = "A line for each request, stored once a minute."
     unset = "Off."
     form = LoggingForm
+    is_for_team_owners = True
     is_exported = False
     get = staticmethod(traffic.get_logging)
     put = staticmethod(traffic.put_logging)

@@ -63,6 +63,7 @@ class Handler(S3SettingHandler):
     tab = Tab.SETTINGS
     meaning = "A webhook or broker gets a message for each event that a rule selects."
     form = NotificationForm
+    is_for_team_owners = True
     is_exported = False
     get = staticmethod(get_notification)
     put = staticmethod(put_notification)

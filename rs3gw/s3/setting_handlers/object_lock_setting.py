@@ -6,6 +6,7 @@ from replication.log.writes import bucket_writes
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets import operations as buckets
 from rs3gw.s3.core import object_lock
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.setting_handlers.form_base import SettingForm, Values, days_field, format_count
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage.models import Bucket
@@ -52,6 +53,7 @@ class Handler(S3SettingHandler):
     )
     unset = "Off."
     form = LockForm
+    is_for_team_owners = True
     is_exported = False
     why_permanent = "Object Lock cannot be turned off."
     get = staticmethod(buckets.get_object_lock)
@@ -74,6 +76,8 @@ class Handler(S3SettingHandler):
 
     def save_form(self, form: SettingForm, author: str) -> None:
         if form.bucket.versioning != "Enabled":
+            for operation in ("PutBucketVersioning", "PutObjectLockConfiguration"):
+                current_actor().require(form.bucket, operation)
             bucket_writes.put_bucket_setting(
                 bucket=form.bucket, name="versioning", value="Enabled", author=author
             )

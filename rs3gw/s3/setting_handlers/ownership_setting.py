@@ -33,6 +33,7 @@ class Handler(S3SettingHandler):
     tab = Tab.ACCESS
     meaning = "This matters when other accounts write here."
     form = OwnershipForm
+    is_for_team_owners = True
     is_exported = False
     get = staticmethod(policies_and_acls.get_ownership)
     put = staticmethod(policies_and_acls.put_ownership)

@@ -35,6 +35,7 @@ class Handler(S3SettingHandler):
     tab = Tab.ACCESS
     meaning = "Who else may do what in this bucket."
     form = PolicyForm
+    is_for_team_owners = True
     has_preview = True
     get = staticmethod(policies_and_acls.get_policy)
     put = staticmethod(policies_and_acls.put_policy)

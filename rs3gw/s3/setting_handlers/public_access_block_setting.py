@@ -33,6 +33,7 @@ class Handler(S3SettingHandler):
     tab = Tab.ACCESS
     meaning = "Tick all four to keep everything private. To make objects public, change the policy."
     form = PublicAccessForm
+    is_for_team_owners = True
     is_exported = False
     get = staticmethod(policies_and_acls.get_public_access_block)
     put = staticmethod(policies_and_acls.put_public_access_block)

@@ -30,6 +30,7 @@ class Handler(JsonSettingHandler):
     meaning = "Writes over the quota are refused. Alerts fire at 80 and 95 %."
     unset = "No limit."
     form = QuotaForm
+    is_shown_to_team = True
     defaults = NO_QUOTA
 
     def parse(self, values: Mapping[str, Any]) -> Values:

@@ -35,6 +35,7 @@ class Handler(S3SettingHandler):
     tab = Tab.SETTINGS
     meaning = "Labels of the bucket, not of its objects."
     form = TagsForm
+    is_for_team_owners = True
     is_exported = False
     get = staticmethod(buckets.get_tagging)
     put = staticmethod(buckets.put_tagging)

@@ -32,6 +32,7 @@ class Handler(S3SettingHandler):
     tab = Tab.SETTINGS
     meaning = "Older versions can be restored, and take space until a lifecycle rule deletes them."
     form = VersioningForm
+    is_for_team_owners = True
     why_permanent = "Versioning can be suspended, but not removed."
     get = staticmethod(buckets.get_versioning)
     put = staticmethod(buckets.put_versioning)

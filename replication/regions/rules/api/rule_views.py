@@ -3,10 +3,12 @@
 from functools import cached_property
 from typing import Any
 
+from django.db.models import QuerySet
 from django.shortcuts import get_object_or_404
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import serializers, status
 from rest_framework.decorators import action
+from rest_framework.permissions import SAFE_METHODS
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
@@ -16,7 +18,7 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log.api.viewsets import NamedViewSet
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions.rules import rule_revisions, rule_writes
+from replication.regions.rules import rule_revisions, rule_writes, team_rules
 from replication.regions.rules.core.rule_wording import Change
 from replication.regions.rules.rule_revisions import RuleRevision
 from replication.regions.sync_status.rule_states import RuleState, states_by_rule_id
@@ -28,6 +30,7 @@ from rs3gw.common.rest.api_operations import (
     operation,
     serializer_of,
 )
+from rs3gw.people import current_login, members
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -120,6 +123,25 @@ class RuleSerializer(ModelSerializer):
             ) from None
 
 
+class MemberRuleSerializer(RuleSerializer):
+    """A rule for a member, whom no error may tell which rules, buckets and regions exist."""
+
+    name = serializers.CharField(max_length=63)
+    region = serializers.RegexField(r"^[\w.-]+$", max_length=63)  # type: ignore[assignment]
+
+    def validate_bucket(self, name: str) -> str:
+        return name
+
+    def get_refusal(self, rule: BucketReplicationConfig) -> str:
+        return super().get_refusal(rule) and "The destination refuses the copies. Ask an admin."
+
+    def save(self, **kwargs: Any) -> Any:
+        user = self.context["request"].user
+        name = team_rules.save(user, self.validated_data, self.instance)
+        self.instance = get_object_or_404(team_rules.visible_rules(user), name=name)
+        return self.instance
+
+
 RuleChangeSerializer = serializer_of(Change, "RuleChange")
 RuleRevisionSerializer = serializer_of(
     RuleRevision, name="The same on every node.", is_lost="A concurrent change won over this one."
@@ -177,13 +199,33 @@ _IF_MATCH = OpenApiParameter(
 )
 
 
+def _own_rules(request: Request, name: str = "", **_: Any) -> list[str]:
+    if name:
+        get_object_or_404(team_rules.visible_rules(request.user), name=name)
+    if request.method in SAFE_METHODS:
+        return []
+    members.any_owner(request)
+    return ["replication.change_bucketreplicationconfig"]
+
+
+_STAFF_ONLY = Access(change="replication.change_bucketreplicationconfig")
+
+
 class RuleViewSet(NamedViewSet):
     """Rules: which bucket's objects go to which region."""
 
-    access = Access(read=ANY_LOGIN, change="replication.change_bucketreplicationconfig")
+    access = Access(
+        read=ANY_LOGIN, change="replication.change_bucketreplicationconfig", members=_own_rules
+    )
     queryset = BucketReplicationConfig.objects.select_related("region")
     serializer_class = RuleSerializer
     filterset_fields = ["bucket", "region__name", "is_enabled"]
+
+    def get_queryset(self) -> QuerySet[BucketReplicationConfig]:
+        return team_rules.visible_rules(self.request.user)
+
+    def get_serializer_class(self) -> type[RuleSerializer]:
+        return MemberRuleSerializer if members.is_member(current_login.person()) else RuleSerializer
 
     def retrieve(self, request: Request, *args: Any, **kwargs: Any) -> Response:
         """Return a rule, with an ETag of its content."""
@@ -206,7 +248,10 @@ class RuleViewSet(NamedViewSet):
     def destroy(self, request: Request, *args: Any, **kwargs: Any) -> Response:
         """Remove a rule; its copies stay."""
         self._check_if_match(request)
-        rule_writes.delete_rule(rule=self.get_object(), author=self.author())
+        if not request.user.is_staff:
+            team_rules.delete(request.user, self.get_object())
+        else:
+            rule_writes.delete_rule(rule=self.get_object(), author=self.author())
         return Response(status=status.HTTP_204_NO_CONTENT)
 
     def _check_if_match(self, request: Request) -> None:
@@ -214,10 +259,16 @@ class RuleViewSet(NamedViewSet):
         rule_revisions.require_current_etag(self.kwargs["name"], "" if etag == "*" else etag)
 
     def perform_create(self, serializer: Any) -> None:
+        if isinstance(serializer, MemberRuleSerializer):
+            serializer.save()
+            return
         values = serializer.validated_data
         serializer.instance = rule_writes.save_rule(**values, author=self.author())
 
     def perform_update(self, serializer: Any) -> None:
+        if isinstance(serializer, MemberRuleSerializer):
+            serializer.save()
+            return
         rule = serializer.instance
         stored = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
         values = stored | rule.to_rule().options() | serializer.validated_data
@@ -225,14 +276,14 @@ class RuleViewSet(NamedViewSet):
         serializer.instance = rule_writes.save_rule(**values, author=self.author())
 
     @operation(answer=RuleSerializer)
-    @action(detail=True, methods=["post"])
+    @action(detail=True, methods=["post"], access=_STAFF_ONLY)
     def pause(self, request: Request, name: str) -> Any:
         """Pause a rule. Its changes wait; the region's other rules continue."""
         rule_writes.pause_rule(self.get_object(), author=self.author())
         return self.get_object()
 
     @operation(answer=RuleSerializer)
-    @action(detail=True, methods=["post"])
+    @action(detail=True, methods=["post"], access=_STAFF_ONLY)
     def resume(self, request: Request, name: str) -> Any:
         """Resume, and send the changes that waited."""
         rule_writes.resume_rule(self.get_object(), author=self.author())
