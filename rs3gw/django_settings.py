@@ -65,6 +65,7 @@ TASK_MODULES = [
 
 # The control plane's chain; S3 and peer requests run through handlers of their own without it.
 MIDDLEWARE = [
+    "rs3gw.s3.websites.admin_guard.refuse_websites",
     "rs3gw.common.web.middleware.client_address",
     "rs3gw.common.web.middleware.request_id",
     "django_prometheus.middleware.PrometheusBeforeMiddleware",

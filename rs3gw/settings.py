@@ -79,6 +79,12 @@ RS3GW_REGION = envstr("RS3GW_REGION", "us-east-1", pattern=_NAME, allowed=_NAME_
 #: `RS3GW_CLUSTER_ADVERTISE_ADDR` and `RS3GW_ALLOWED_HOSTS` are never buckets: the admin answers
 #: there.
 RS3GW_S3_DOMAIN = urls.domain("RS3GW_S3_DOMAIN", envstr("RS3GW_S3_DOMAIN"))
+#: Domain for [websites](websites.md): with `web.example.net`, `docs.web.example.net` is the site of
+#: the bucket `docs`. It must differ from `RS3GW_S3_DOMAIN`.
+RS3GW_WEBSITE_DOMAIN = urls.domain("RS3GW_WEBSITE_DOMAIN", envstr("RS3GW_WEBSITE_DOMAIN"))
+if RS3GW_WEBSITE_DOMAIN and RS3GW_WEBSITE_DOMAIN == RS3GW_S3_DOMAIN:
+    _why = f"it must differ from RS3GW_S3_DOMAIN, as web.{RS3GW_S3_DOMAIN} does"
+    raise SettingError("RS3GW_WEBSITE_DOMAIN", RS3GW_WEBSITE_DOMAIN, _why)
 #: How browsers reach the admin, such as `https://s3.example.com` [behind a
 #: proxy](../guide/proxy.md). A path is refused: a node needs a host name or a port of its own. With
 #: `https://`, cookies are marked secure and HSTS is sent.
@@ -778,6 +784,8 @@ SECURE_REFERRER_POLICY = "same-origin"
 X_FRAME_OPTIONS = "DENY"
 if SESSION_COOKIE_SECURE:
     SECURE_HSTS_SECONDS = 31_536_000
+    # Browsers let no website on a neighbouring host set a cookie with this prefix.
+    SESSION_COOKIE_NAME = f"__Host-{SESSION_COOKIE_NAME}"
 if _is_https_public and not RS3GW_TLS_CERT:
     SECURE_PROXY_SSL_HEADER = ("HTTP_X_FORWARDED_PROTO", "https")
 

@@ -46,7 +46,7 @@ DeleteBucketOwnershipControls yes
 DeleteBucketPolicy yes
 DeleteBucketReplication yes deletes all [rules of the bucket](#replication-to-other-regions)
 DeleteBucketTagging yes
-DeleteBucketWebsite yes there is none to delete
+DeleteBucketWebsite yes
 DeleteObject yes a version, or a delete marker where the bucket has versions
 DeleteObjectAnnotation no
 DeleteObjects yes up to 1000, quiet, versions, conditions
@@ -76,7 +76,7 @@ GetBucketReplication yes all rules of the bucket, whoever made them
 GetBucketRequestPayment yes the owner
 GetBucketTagging yes
 GetBucketVersioning yes
-GetBucketWebsite yes none
+GetBucketWebsite yes
 GetObject yes ranges, `partNumber`, versions, `response-*`; browsers run pages [in a
     sandbox](../decisions/0032-browsers-isolate-pages-that-are-stored-in-buckets.md)
 GetObjectAcl yes
@@ -127,7 +127,7 @@ PutBucketReplication yes [rules like those of the admin](#replication-to-other-r
 PutBucketRequestPayment partly only the owner
 PutBucketTagging yes
 PutBucketVersioning yes without MFA delete; not suspended while locks or replication need it
-PutBucketWebsite no
+PutBucketWebsite yes see [websites](websites.md)
 PutObject yes also [archives to take apart](#archives)
 PutObjectAcl yes
 PutObjectAnnotation no
@@ -280,6 +280,14 @@ UploadPartCopyRequest: CopySource $source_conditions CopySourceRange PartNumber 
     CopySourceSSECustomerKeyMD5 ExpectedSourceBucketOwner
 UploadPartRequest: Body ContentLength $checksums PartNumber UploadId $client_key
 VersioningConfiguration: MFADelete!Enabled Status
+PutBucketWebsiteRequest: WebsiteConfiguration
+WebsiteConfiguration: ErrorDocument IndexDocument RedirectAllRequestsTo RoutingRules
+ErrorDocument: Key
+IndexDocument: Suffix
+RedirectAllRequestsTo: HostName Protocol
+RoutingRule: Condition Redirect
+Condition: HttpErrorCodeReturnedEquals KeyPrefixEquals
+Redirect: HostName HttpRedirectCode Protocol ReplaceKeyPrefixWith ReplaceKeyWith
 """
 GROUPS = {
     "checksums": (

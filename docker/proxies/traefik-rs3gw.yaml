@@ -9,7 +9,7 @@ http:
   routers:
     rs3gw:
       entryPoints: [https]
-      rule: HostRegexp(`^(.+\.)?s3\.example\.com$`)
+      rule: HostRegexp(`^(.+\.)?s3\.example\.com$`) || HostRegexp(`^.+\.web\.example\.net$`)
       middlewares: [another-node]
       service: rs3gw
       tls: {}

@@ -269,7 +269,7 @@ _ROWS = (
         s3=_s3("replication", "BucketReplication", action="ReplicationConfiguration"),
         minio_file="replication.xml",
     ),
-    # These three features are always off. S3 clients get the response that says so.
+    # These two features are always off. S3 clients get the response that says so.
     BucketSetting(
         name="accelerate",
         scope=Scope.DESTINATIONS,
@@ -286,9 +286,18 @@ _ROWS = (
     ),
     BucketSetting(
         name="website",
-        scope=Scope.DESTINATIONS,
+        scope=Scope.COPIES,
         standby=Standby.SAME,
-        s3=S3Api("website", "GetBucketWebsite", delete="DeleteBucketWebsite"),
+        s3=_s3("website", "BucketWebsite"),
+        grants_access=True,
+    ),
+    BucketSetting(
+        name="website_domain",
+        # An account's rule must not claim a name in another region.
+        scope=Scope.REGION,
+        standby=Standby.SAME,
+        why_local="the admins of each region assign its domains",
+        grants_access=True,
     ),
     # Last, because afterwards other nodes may have to confirm each change of a setting.
     BucketSetting(name="consistency", scope=Scope.DESTINATIONS, standby=Standby.SAME),

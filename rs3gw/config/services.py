@@ -115,9 +115,15 @@ def plan_file(text: str, *, is_pruning: bool = False) -> Plan:
 
 
 def required_permissions(wanted: Plan) -> dict[str, str]:
-    """Return the permissions that a plan needs, by section."""
-    sections = [_SECTIONS[change.kind.section] for change in wanted.changes]
-    return {section.kind.section: section.permission for section in sections}
+    """Return the permissions that a plan needs, by section or field."""
+    needed = {}
+    for change in wanted.changes:
+        section = _SECTIONS[change.kind.section]
+        needed[section.kind.section] = section.permission
+        for name in change.new_values():
+            if permission := section.field_permission(name):
+                needed[name] = permission
+    return needed
 
 
 def apply(

@@ -15,6 +15,7 @@ from django.http import HttpRequest, HttpResponse
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
 from rs3gw.people import services
+from rs3gw.people.core.roles import Role, is_allowed
 
 # Whether this region keeps copies that it protects from the logins of a mirror's origin.
 is_region_protected: Slot[[], bool] = Slot()
@@ -58,6 +59,15 @@ def person() -> Any:
 
 def name() -> str:
     return str(person().get_username())
+
+
+def has_permission(permission: str) -> bool:
+    """Return whether the person and their token, if any, have it. Commands on a node have all."""
+    request = _request.get()
+    if request is None:
+        return True
+    token_role = getattr(getattr(request, "auth", None), "role", Role.ADMIN)
+    return is_allowed(Role(token_role), permission) and request.user.has_perm(permission)
 
 
 def is_shared() -> bool:

@@ -169,6 +169,12 @@ def require_action(
         raise S3Error("AccessDenied", DENIED)
 
 
+def is_key_readable(request: S3Request) -> bool:
+    """Return whether policies let the caller read the request's key, whatever is stored there."""
+    target = Target(request.bucket, request.target.key)
+    return decide(_access_query(request, "s3:GetObject", target, None, is_implied=False))
+
+
 def _check_kept_version(request: S3Request, action: str, target: Target, entry: Entry) -> None:
     mark = kept_access.find_mark(target.bucket, entry)
     if mark is None or entry.is_delete_marker:

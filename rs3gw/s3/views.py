@@ -85,7 +85,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
                 write_failures.count_success(_size_class(s3_request, operation))
     except Exception as error:  # noqa: BLE001  (logged there if it is unexpected)
         _count_failed_write(s3_request, operation, error)
-        response = _exception_response(s3_request, error)
+        response = exception_response(s3_request, error)
     if "origin" in s3_request.headers and s3_request.method != "OPTIONS":
         cors.add_cors_headers(s3_request, response)
     headers = {"x-amz-request-id": s3_request.request_id, "x-amz-id-2": identity.load().node_id}
@@ -96,7 +96,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     headers |= s3_request.source_headers if response.status_code != 403 else {}
     add_headers(response, headers)
     traffic.record_request(s3_request, operation, response, clock.monotonic() - started)
-    _log_when_sent(s3_request, operation, response, started)
+    log_when_sent(s3_request, operation, response, started)
     return response
 
 
@@ -121,7 +121,7 @@ def slow_down(request: HttpRequest) -> HttpResponse:
     response["x-amz-request-id"] = s3_request.request_id
     response["x-amz-id-2"] = identity.load().node_id
     request_rates.count(response.status_code)
-    _log_when_sent(s3_request, UNKNOWN, response, clock.monotonic())
+    log_when_sent(s3_request, UNKNOWN, response, clock.monotonic())
     return response
 
 
@@ -215,7 +215,7 @@ def _wait_for_session_token(request: S3Request) -> None:
     request.is_behind = True
 
 
-def _exception_response(request: S3Request, error: Exception) -> HttpResponse:
+def exception_response(request: S3Request, error: Exception) -> HttpResponse:
     if isinstance(error, Rs3gwError):
         return _error_response(request, error)
     if isinstance(error, OperationalError):
@@ -276,7 +276,7 @@ def apply_backpressure(request: S3Request, operation: str) -> None:
         clock.sleep(pressure.delay_seconds)
 
 
-def _log_when_sent(
+def log_when_sent(
     request: S3Request, operation: str, response: HttpResponseBase, started: float
 ) -> None:
     """Log a request after its response was sent, so that no client waits for it."""

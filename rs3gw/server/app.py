@@ -1,4 +1,4 @@
-"""The WSGI application of each port: two handlers of one Django project, chosen by path.
+"""The WSGI application of each port: handlers of one Django project, chosen by host and path.
 
 The control plane runs through the full middleware chain. S3 and peer requests run through a
 handler without any: they have their own authentication, and each middleware costs as much as a
@@ -35,6 +35,7 @@ from rs3gw.common.database import release_connections, thread_connection
 from rs3gw.common.logs import request_ids, request_log
 from rs3gw.s3.core.errors import error_xml
 from rs3gw.s3.virtual_hosts import bucket_from_host
+from rs3gw.s3.websites.site_hosts import is_site
 from rs3gw.server.http_limits import Request, WsgiApp
 from rs3gw.server.request_admission import Admission, AdmissionConfig
 from rs3gw.storage.errors import NotSynced
@@ -173,12 +174,16 @@ def s3_port_app() -> WsgiApp:
     """Return the WSGI application of the S3 port."""
     control = ControlHandler()
     endpoint = LeanHandler("rs3gw.s3.views.endpoint", is_s3=True)
+    website = LeanHandler("rs3gw.s3.websites.site_view.endpoint", is_s3=True)
 
     def app(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
+        host = environ.get("HTTP_HOST", "")
+        is_website = is_site(host)
         if (
             _is_control(environ["PATH_INFO"])
+            and not is_website
             and not _is_signed(environ)
-            and not bucket_from_host(environ.get("HTTP_HOST", ""))
+            and not bucket_from_host(host)
         ):
             set_urlconf(None)
             is_monitoring = _is_monitoring(environ["PATH_INFO"])
@@ -195,7 +200,7 @@ def s3_port_app() -> WsgiApp:
             return _disk_failure_response(start_response, is_s3=False)
         clock_jumps.check()
         deferral.before_client_request()
-        return endpoint(environ, start_response)
+        return (website if is_website else endpoint)(environ, start_response)
 
     return change_notes.for_clients(app) if settings.RS3GW_CLUSTER_ENABLED else app
 
@@ -206,7 +211,8 @@ def is_s3_request(request: Request) -> bool:
     if not _is_control(unquote(path, "latin-1") if "%" in path else path):
         return True
     is_signed = request.headers.get("authorization", "").startswith("AWS4-HMAC-SHA256")
-    return is_signed or bool(bucket_from_host(request.headers.get("host", "")))
+    host = request.headers.get("host", "")
+    return is_signed or bool(bucket_from_host(host)) or is_site(host, may_query=False)
 
 
 def access_key_of(request: Request) -> str:

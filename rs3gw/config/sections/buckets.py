@@ -205,6 +205,7 @@ BUCKETS = Section(
         check=_validate_fields,
     ),
     permission="storage.change_bucket",
+    field_permission=lambda name: one.permission if (one := _HANDLER_OF_FIELD.get(name)) else "",
     read=_read,
     mirrored=_mirrored_buckets,
     save=_save,

@@ -28,6 +28,7 @@ class Section:
 
     Attributes:
         permission: The Django permission needed to change them.
+        field_permission: Returns the permission that changing a field needs, "" for no other.
         read: Returns all objects by name, without their create-only fields.
         save: Takes a change and its author, and creates or changes the object.
         remove: Takes the name of an object and the author.
@@ -46,6 +47,7 @@ class Section:
     read: Callable[[], Mapping[str, Fields]]
     save: Callable[[Change, str], object]
     remove: Callable[[str, str], object]
+    field_permission: Callable[[str], str] = lambda name: ""
     homes: Callable[[], Mapping[str, str]] = dict
     orphaned: Callable[[], Collection[str]] = tuple
     bound_to: Callable[[Change | None, str], tuple[str, str] | None] = lambda change, name: None

@@ -43,6 +43,9 @@ def _setting_row(handler: SettingHandler, bucket: Bucket) -> dict[str, Any]:
         "title": handler.title,
         "is_reserved": handler.is_reserved(),
         "unset": handler.unset,
+        "unset_label": handler.unset_label,
+        "permission": handler.permission,
+        "links": handler.links(bucket),
         "lines": handler.summary(bucket),
         "warnings": handler.warnings(bucket),
         "has_rules": handler.form is not None and issubclass(handler.form, RuleForm),
@@ -118,6 +121,7 @@ def change_setting(request: HttpRequest) -> HttpResponse:
     context = {
         "title": handler.title,
         "meaning": handler.meaning,
+        "may": request.user.has_perm(handler.permission),
         "main_region": bucket.writes_held_for,
         "has_preview": handler.has_preview,
         "form": form,

@@ -39,7 +39,13 @@ class SettingForm(forms.Form):
     Attributes:
         current: The document of the setting as it is now.
         document: The document to save, once the form is valid.
+        notice: Shown above the fields.
+        remove_label: Of a second button, which sends `remove`; "" for none.
     """
+
+    notice = ""
+    save_label = "Save"
+    remove_label = ""
 
     def __init__(self, data: Any, bucket: Bucket, current: str, index: int | None = None) -> None:
         super().__init__(data)

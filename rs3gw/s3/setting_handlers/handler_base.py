@@ -50,6 +50,8 @@ class SettingHandler:
         form: None for a setting that only S3 clients see.
         meaning: The sentence above the form.
         unset: Shown instead of an empty summary.
+        unset_label: Of the link to the form, while the summary is empty.
+        permission: What a person needs to change it. `save` must check any but the default.
         has_preview: Whether the form shows the result of `preview` while it is filled in.
         is_exported: Whether an export of the configuration contains it.
         is_reset_if_omitted: Whether a configuration file that omits it sets its default.
@@ -62,6 +64,8 @@ class SettingHandler:
     meaning: str
     form: type[SettingForm] | None
     unset = "None."
+    unset_label = "Change"
+    permission = "storage.change_bucket"
     has_preview = False
     is_exported = True
     is_reset_if_omitted = False
@@ -103,6 +107,10 @@ class SettingHandler:
     def summary(self, bucket: Bucket) -> list[str]:
         """Return a few sentences about the setting; one for each rule if it has rules."""
         raise NotImplementedError
+
+    def links(self, bucket: Bucket) -> list[str]:
+        """Return the URLs to show below the summary."""
+        return []
 
     def warnings(self, bucket: Bucket) -> list[str]:
         """Return a sentence for each part of the stored setting that has no effect."""

@@ -46,7 +46,7 @@ AT_AMAZON = {
     "UPLOAD": "GET ListParts POST CompleteMultipartUpload DELETE AbortMultipartUpload",
     "UPLOADS": "GET ListMultipartUploads POST CreateMultipartUpload",
     "VERSIONING": "GET GetBucketVersioning PUT PutBucketVersioning",
-    "WEBSITE": "GET GetBucketWebsite DELETE DeleteBucketWebsite",
+    "WEBSITE": "GET GetBucketWebsite PUT PutBucketWebsite DELETE DeleteBucketWebsite",
 }
 
 

@@ -75,7 +75,7 @@ _LISTED = (
         DeleteBucketMetadataTableConfiguration GetAnalyticsConfiguration GetBucketAbac
         GetBucketMetadataTableConfiguration GetIntelligentTieringConfiguration
         GetInventoryConfiguration GetMetricsConfiguration ListTagsForResource PauseReplication
-        PutAccelerateConfiguration PutAnalyticsConfiguration PutBucketAbac PutBucketWebsite
+        PutAccelerateConfiguration PutAnalyticsConfiguration PutBucketAbac
         PutIntelligentTieringConfiguration PutInventoryConfiguration PutMetricsConfiguration
         TagResource UntagResource UpdateBucketMetadataAnnotationTableConfiguration
         UpdateBucketMetadataInventoryTableConfiguration

@@ -148,6 +148,12 @@ EXAMPLES = {
         {"target": "hook", "events": "s3:ObjectCreated:*"},
         "all keys to hook",
     ),
+    "website": Example(
+        nested("WebsiteConfiguration/IndexDocument/Suffix", "home.html"),
+        {"index_name": "home.html"},
+        "Index document: home.html",
+    ),
+    "website_domain": Example('{"domain": "www.a.test"}', {"domain": "www.a.test"}, "www.a.test"),
     "consistency": Example(
         '{"read": "quorum"}', {"read": "quorum", "degrade_after_seconds": "0"}, "asks most nodes"
     ),
