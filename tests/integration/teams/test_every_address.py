@@ -25,7 +25,10 @@ FIELDS = {
     **dict.fromkeys(("bucket", "to_bucket"), "photos"),
     **dict.fromkeys(("owner", "account", "team"), "blue"),
     **dict.fromkeys(("key", "object"), "cat"),
-    "q": "photos/p", "region": "eu-west-1", "confirmed": "yes", "control": "cancel",
+    "q": "photos/p",
+    "region": "eu-west-1",
+    "confirmed": "yes",
+    "control": "cancel",
 }
 NAMES = {"job": JOB, "rule": "copy", "team": "blue", "access-keys": KEY_ID, "setting/": "policy"}
 # Every member creates these for themselves.
@@ -96,6 +99,7 @@ def walk(client):
             if method == "post" and b"This page is not for members" in response.getvalue():
                 # The site has refused it before the page could look at the method.
                 break
+    assert client.get("/api/buckets/").status_code == 200, "the walk has logged out"
 
 
 def stored_rows():
