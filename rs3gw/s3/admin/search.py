@@ -18,7 +18,8 @@ SCHEME = "s3://"
 
 @register_finder("Buckets", icon="bucket", right="storage.view_bucket", rank=10, knows_members=True)
 def search_buckets(text: str) -> Iterator[Hit]:
-    owners = members.visible_accounts(current_login.person())
+    user = current_login.person()
+    owners = members.accounts_of(user) if members.is_member(user) else None
     buckets = selectors.search_buckets(
         text.removeprefix(SCHEME).rstrip("/"), limit=HITS_MAX, owners=owners
     )

@@ -41,7 +41,7 @@ def search_settings(text: str) -> Iterator[Hit]:
     user = current_login.person()
     is_owner = bool(members.owned_accounts(user))
     for name, handler in handlers.EDITABLE.items():
-        is_offered = user.is_staff or (is_owner and handler.is_for_team_owners)
+        is_offered = not members.is_member(user) or (is_owner and handler.is_for_team_owners)
         if is_offered and match(text, handler.title, f"bucket {KEYWORDS.get(name, '')}", ""):
             yield Hit(title=handler.title, url=admin_url("choose-bucket", name=name))
 

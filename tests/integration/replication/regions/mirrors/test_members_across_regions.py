@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 import zipfile
 
 import pytest
@@ -87,7 +88,7 @@ def test_member_sees_data_arrive_and_goes_on_after_a_fail_over(regions, ada):
 
     assert ada(eu, "PUT", "buckets/files/object/content/?key=b", 2).status_code == 201
     again = ada(eu, "POST", "buckets/files/presign/", {"key": "a"}).json()
-    assert again["access_key_id"] == link["access_key_id"]
+    assert re.search(r"Credential=\w+", link["url"])[0] in again["url"]
 
 
 def test_kept_back_objects_stay_hidden_from_a_member_who_had_no_access(regions, ada, settings):
