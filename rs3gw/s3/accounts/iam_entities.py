@@ -95,8 +95,9 @@ def _stored_entities(account: str, kind: Kind) -> Iterator[Entity]:
     stored = dict(rows.filter(name__in=users.values("user_id")).values_list("name", "value__iam"))
     for user_id, created_at in users.values_list("user_id", "created_at"):
         if not member_users.member_id_in(user_id):
-            details = {"created_at_ms": clock.to_ms(created_at)} | (stored.get(user_id) or {})
-            yield Entity(kind, user_id, number, details.get("name", user_id), details)
+            own = Details(created_at_ms=clock.to_ms(created_at))
+            own.update(stored.get(user_id) or {})
+            yield Entity(kind, user_id, number, own.get("name", user_id), own)
 
 
 def named(entities: list[Entity], name: str) -> Entity | None:

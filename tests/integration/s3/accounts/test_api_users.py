@@ -36,6 +36,7 @@ def test_users_are_listed_with_and_without_a_slash(api, alice, slash):
     assert set(found[0]) == {
         "user_id",
         "account_id",
+        "account_number",
         "display_name",
         "email",
         "is_enabled",
