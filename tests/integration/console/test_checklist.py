@@ -147,4 +147,4 @@ def test_checklist_takes_few_queries(bucket, region):
     copies = remote_copies.summary()
     with CaptureQueriesContext(connection) as captured:
         checklist_items.current(copies)
-    assert len(captured) <= 25
+    assert len(captured) <= 18

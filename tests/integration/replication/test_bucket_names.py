@@ -69,6 +69,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "backup_report:",
     "backup_schedule:",
     "used_code:",
+    "checklist:",
     "drill-schedule:",
     "mail_server:",
     "mirror:",
