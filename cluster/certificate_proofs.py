@@ -7,6 +7,8 @@ between the two shows another certificate, and cannot make the proof for that on
 
 import hashlib
 import hmac
+import ssl
+from functools import lru_cache
 
 from rs3gw.common import process_state
 from rs3gw.common.crypto.secretbox import derive_key
@@ -19,6 +21,16 @@ PLAIN = "plain"
 PROVEN_MAX = 4096
 
 _proven: set[tuple[str, str]] = process_state.resettable(set())
+
+
+@process_state.resettable
+@lru_cache(maxsize=1)
+def client_context() -> ssl.SSLContext:
+    """Return a context that takes any certificate; its user must ask for the proof."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    return context
 
 
 def fingerprint_of(certificate_der: bytes) -> str:

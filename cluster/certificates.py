@@ -84,17 +84,6 @@ def region_tls_context() -> ReloadingValue[ssl.SSLContext]:
     return ReloadingValue([Path(path)] if path else [], make)
 
 
-@process_state.resettable
-@lru_cache(maxsize=1)
-def context_for_proofs() -> ssl.SSLContext:
-    """Return a context that takes any certificate; its user must ask for the proof."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.set_alpn_protocols([PROTOCOL])
-    return context
-
-
 def validate_certificates() -> None:
     """Read the certificate, so that a bad one stops the start with a `SettingError`."""
     if tls_mode().is_automatic:
@@ -156,7 +145,12 @@ def _load_automatic_tls() -> NodeTls:
     except (OSError, ValueError) as error:
         why = f"{path} cannot be used ({error}); make its folder writable, and restart the node"
         raise SettingError("RS3GW_CLUSTER_TLS", tls_mode(), why) from None
-    return NodeTls(serving, context_for_proofs(), parsed.not_valid_after_utc, _fingerprint(parsed))
+    return NodeTls(
+        serving,
+        certificate_proofs.client_context(),
+        parsed.not_valid_after_utc,
+        _fingerprint(parsed),
+    )
 
 
 def _fingerprint(certificate: x509.Certificate) -> str:

@@ -141,7 +141,7 @@ class TlsConnection(http.client.HTTPSConnection):
             session=session if context is self._tls else None,
         )
         self.sock = encrypted
-        if self._tls.verify_mode == ssl.CERT_NONE:
+        if self._tls.verify_mode != ssl.CERT_REQUIRED:
             shown = encrypted.getpeercert(binary_form=True) or b""
             self.fingerprint = certificate_proofs.fingerprint_of(shown)
         self.node_id = certificate_names.certified_node_id(
@@ -224,7 +224,7 @@ def _connect_for_proof(
     address: str, timeout_seconds: float, plain: Plain, *, is_member: bool
 ) -> TlsConnection | None:
     """Return a connection with an unchecked certificate, None if the peer is called without TLS."""
-    context = certificates.context_for_proofs()
+    context = certificate_proofs.client_context()
     connection = TlsConnection(
         *_host_and_port(address), timeout_seconds=timeout_seconds, context=context
     )
