@@ -4,7 +4,7 @@ The last app calls `connect` when Django starts. No other module fills a slot or
 callbacks; `tests/test_wiring.py` checks that.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 
 from django.db.models.signals import post_save
@@ -251,7 +251,7 @@ def _findings_in_memory() -> Iterable[Finding]:
     return worker_findings.in_memory()
 
 
-def _region_findings() -> list[Finding]:
+def _region_findings() -> Sequence[Finding]:
     from rs3gw.console import assessment
 
     return assessment.assess().present_findings

@@ -94,10 +94,11 @@ def save_from_gossip(node_id: str, section: object) -> None:
 
 def _last_reports() -> list[tuple[NodeInfo, float, Report]]:
     """Return each member that is up, the age of its last report in seconds, and that report."""
-    found = []
+    found: list[tuple[NodeInfo, float, Report]] = []
     for node in cluster.members():
         if not node.is_self and node.state != NodeState.FAILED:
-            at, report = live_columns.find_value(f"{SECTION} {node.node_id}") or (-math.inf, [])
+            kept: tuple[float, Report] | None = live_columns.find_value(f"{SECTION} {node.node_id}")
+            at, report = kept or (-math.inf, [])
             found.append((node, clock.monotonic() - at, report))
     return found
 
