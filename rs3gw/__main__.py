@@ -31,6 +31,10 @@ def main() -> None:
         from rs3gw.remote import commands
 
         commands.run(args, None)
+    elif _is_linux() and args[:1] == ["setup"]:
+        from rs3gw.setup import command
+
+        sys.exit(command.main(args[1:]))
     elif _is_linux():
         from rs3gw.server import command_start
 

@@ -52,6 +52,12 @@ def run(line, *, api=None, screen=Terminal):
     return status, output.getvalue()
 
 
+def described(schema, operation):
+    """Return the part of an OpenAPI description that is about an operation."""
+    path = next(path for path in schema["paths"] if path.rstrip("/") == operation.path.rstrip("/"))
+    return schema["paths"][path][operation.method.lower()]
+
+
 def too_wide(text):
     """Return the lines of more than 100 columns, except commands to copy."""
     return [line for line in text.splitlines() if len(line) > 100 and line[:6] != "rs3gw "]

@@ -6,6 +6,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
     "Start": {
         "setup": "Make this machine a node: a new region, or one more node or site with a token",
         "serve": "Run the node; with --init --worker, that is all it needs",
+        "server": "Run a node with MinIO's command line and variables",
         "demo": "Try two regions with sample data on this machine",
     },
     "See how it is": {
@@ -94,7 +95,7 @@ ON_MACHINE: Mapping[str, str] = {
         for name in (
             *("setup", "serve", "demo", "join", "clock", "reset-login", "check", "systemd"),
             *("worker", "init-node", "migrate", "cluster-ca", "reseal", "move-bodies"),
-            *("shrink-database", "devcluster", "version"),
+            *("server", "shrink-database", "devcluster", "version"),
         )
     },
     "backup create": "Write one backup to a file; the node may be running.",

@@ -1,5 +1,6 @@
 """The tree of all commands, made from operations, procedures and the catalog."""
 
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from inspect import getdoc
@@ -59,13 +60,19 @@ class _Commands(click.Group):
         try:
             return super().invoke(ctx)
         except Rs3gwError as error:
-            raise click.ClickException(_fitted(error.message)) from None
+            message = error.message
+            if message == "Not Found" and sys.stderr.isatty():
+                message = f"Nothing has this name. See `rs3gw {ctx.invoked_subcommand}`."
+            raise click.ClickException(_fitted(message)) from None
         except click.UsageError as error:
-            error.message = _fitted(error.message)
+            is_help = isinstance(error, click.exceptions.NoArgsIsHelpError)
+            shown = (
+                error if is_help else click.UsageError(_fitted(error.format_message()), error.ctx)
+            )
             # Status 2 of `config plan` says that there are changes.
             if ctx.invoked_subcommand != "config":
-                raise
-            error.show()
+                raise shown from None
+            shown.show()
             ctx.exit(1)
 
 

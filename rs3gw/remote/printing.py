@@ -134,6 +134,17 @@ def mirror_invitation(response: Mapping[str, Any]) -> Iterator[str]:
     yield format_cell(response["command"])
 
 
+def failover_fields(plan: Mapping[str, Any]) -> Iterator[str]:
+    """Return a fail-over's plan with the columns that were released."""
+
+    def released(value: Any) -> Any:
+        if isinstance(value, Mapping):
+            return {k: released(v) for k, v in value.items() if not k.startswith("is_partial_")}
+        return list(map(released, value)) if isinstance(value, list) else value
+
+    return field_lines(released(plan))
+
+
 def join_token(token: Mapping[str, Any]) -> Iterator[str]:
     of_node = f" of {token['node_id']}" if token["node_id"] else ""
     yield format_cell(f"The token {token['token_id']}{of_node} is {token['state']}.")
@@ -204,6 +215,11 @@ BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "alerts add": new_channel,
     **dict.fromkeys(("checklist", "checklist dismiss", "checklist restore"), checklist),
     "trace": trace,
+    "failover": failover_fields,
+    **{
+        f"failover {step}": failover_fields
+        for step in ("promote", "cancel", "compare", "hand-over", "release")
+    },
     "regions invite": lambda made: [format_cell(made["token"])],
     "regions pair": lambda region: [
         f"Paired with {format_cell(region['name'])} at {format_cell(region['endpoints'])}."

@@ -38,7 +38,7 @@ def _steps(group: str, steps: str, view: View) -> dict[str, View]:
 
 
 def _status(status: Response) -> Iterator[str]:
-    health, promise = status["health"], status["durability"]
+    health, promise = status["health"], status.get("durability")
     release = format_release(status["version"], status["commit"])
     can = "can" if status["quorum_available"] else "cannot"
     lines = [
@@ -46,6 +46,12 @@ def _status(status: Response) -> Iterator[str]:
         f"It runs rs3gw {release}.",
         f"{health['healthy_nodes']} of {health['total_nodes']} nodes are healthy, "
         f"{health['failed_nodes']} failed; quorum writes {can} be confirmed.",
+    ]
+    yield from map(format_cell, lines)
+    # Nodes of older releases do not say what a write survives.
+    if not promise:
+        return
+    lines = [
         f"Writes are {status['mode']}: {_survives(promise)}.",
         *(
             f"Writes to {cell('', other['buckets'])} are {other['mode']}: {_survives(other)}."
@@ -160,6 +166,17 @@ def _unknown_files(found: Response) -> Iterator[str]:
         yield f"Not searched yet: {cell('', found['unsearched'])}."
 
 
+def _work(response: Any) -> Iterable[str]:
+    rows = [{**job, "done": _progress(job)} for job in rows_in(response, "results")]
+    return _list("title state done seconds_left problem", "Nothing is under way.")(rows)
+
+
+def _progress(job: Response) -> str:
+    unit = job["unit"]
+    amounts = f"{cell(unit, job['done'])} of {cell(unit, job['total'])}"
+    return amounts if unit == "bytes" else f"{amounts} {unit}"
+
+
 def _minio(report: Response) -> Iterator[str]:
     yield from table(report["items"], ("name", "kind", "result", "notes"))
     yield (
@@ -239,7 +256,7 @@ VIEWS: Mapping[str, View] = {
     **_steps("jobs", "show start pause resume cancel", _JOB),
     **_steps("imports", "show start finish pause resume cancel", _JOB),
     **_steps("imports", "plan-minio start-minio", _minio),
-    "work": _list("title state done total unit seconds_left problem", "Nothing is under way."),
+    "work": _work,
     "tasks": _list("name state every=interval_seconds took=last_duration_seconds last_error"),
     "failures": _list("destination count since title fix", "Nothing has failed.", rows="failures"),
     "conflicts": _CONFLICTS,

@@ -24,10 +24,6 @@ NOT_RUNNING = "rs3gw: This node is not running. What it knows of other nodes may
 
 def run_on_machine(args: list[str]) -> None:
     """Run a command that `--url` does not send elsewhere."""
-    if args[:1] == ["setup"]:
-        from rs3gw.setup import command
-
-        sys.exit(command.main(args[1:]))
     args = routing.management_words(minio_command.translate(args))
     if not offline_commands.is_offline(args):
         folder_node.use_node_settings(args[0])

@@ -4,6 +4,7 @@ import pytest
 from drf_spectacular.generators import SchemaGenerator
 
 from rs3gw.remote.operations import OPERATIONS
+from tests.command_lines import described
 
 
 @pytest.fixture(scope="module")
@@ -22,11 +23,6 @@ def fields_of(schema, part):
             [part] = part["allOf"]
         else:
             return part.get("properties", {})
-
-
-def described(schema, operation):
-    path = next(path for path in schema["paths"] if path.rstrip("/") == operation.path.rstrip("/"))
-    return schema["paths"][path][operation.method.lower()]
 
 
 @pytest.mark.parametrize("operation", OPERATIONS, ids=lambda operation: operation.command)

@@ -9,8 +9,7 @@ from drf_spectacular.generators import SchemaGenerator
 from rs3gw.common import terminal
 from rs3gw.remote import catalog, routing
 from rs3gw.remote.operations import OPERATIONS
-from tests.command_lines import listed_commands, management_commands, run, too_wide
-from tests.integration.remote.test_remote_operations import described
+from tests.command_lines import described, listed_commands, management_commands, run, too_wide
 
 COMMANDS = dict(listed_commands())
 # They run before Django.
@@ -90,6 +89,13 @@ def test_full_response_is_printed_for_people_within_100_columns(schema, operatio
 )
 def test_commands_and_tokens_are_never_broken(copied):
     assert terminal.wrap(f"Take this: {copied}") == f"Take this:\n{copied}"
+
+
+def test_status_of_an_older_node_is_shown(schema):
+    response = example(schema, {"$ref": "Status"})
+    del response["durability"]
+    node = SimpleNamespace(send=lambda *_, **__: response)
+    assert "nodes are healthy" in run("status", api=lambda _: node)[1]
 
 
 def test_column_that_does_not_fit_goes_below_its_row():

@@ -190,3 +190,35 @@ def test_arbitrary_api_request_can_be_sent(node, run):
     run("api", "get", "events", "key=ä b")
     assert node.asked[1][:2] == ("GET", "/api/events?key=%C3%A4+b")
     assert run("api", "get", "events", "key").exit_code == 2
+
+
+@pytest.mark.parametrize(("words", "status"), [((), 0), (("--check",), 1)])
+def test_sync_keeps_its_table_in_a_pipe_and_fails_only_with_check(node, run, words, status):
+    node.answers = [
+        answer({"links": [{"kind": "region", "destination": "eu", "is_in_sync": False}]})
+    ]
+    done = run("sync", *words)
+    assert done.exit_code == status
+    assert done.stdout.splitlines() == [
+        "KIND    DESTINATION  IS IN SYNC  REASONS  NOTES",
+        "region  eu           no          -        -",
+    ]
+
+
+def test_disk_is_named_by_its_path_and_limited_by_a_rate(node, run):
+    node.answers = [answer({"results": [{"id": "d1", "path": "/mnt/a"}]}), answer({})]
+    assert run("disks", "drain", "/mnt/a/", "--limit", "50MiB/s").exit_code == 0
+    assert node.asked[1] == ("POST", "/api/disks/d1/drain/", {"limit_bytes_per_second": "50MiB/s"})
+
+
+def test_leave_waits_and_reports_a_failure(node, run):
+    failed = {"finished_at": "now", "state": "failed", "error": "No room."}
+    node.answers = list(map(answer, [{"node_id": "a"}, {}, {"finished_at": None}, failed]))
+    done = run("leave")
+    assert (done.exit_code, done.stderr) == (1, "Error: a has not left: No room.\n")
+
+
+def test_node_is_not_confirmed_without_yes(node, run):
+    node.answers = [answer({"is_confirmed": False})]
+    assert "--yes" in run("confirm", "--json").stderr
+    assert [method for method, *_ in node.asked] == ["GET"]
