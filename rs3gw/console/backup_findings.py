@@ -1,9 +1,8 @@
-"""Findings about this node's scheduled backups."""
+"""Findings about the scheduled backups of all nodes."""
 
 from collections.abc import Iterator
 
 from rs3gw.backup_status import node_backups
-from rs3gw.common import identity
 from rs3gw.common.web.buttons import Button
 from rs3gw.conditions.core import declared
 from rs3gw.conditions.core.condition import Finding
@@ -13,7 +12,7 @@ OPEN_BACKUPS = Button("Open backups", "admin:backups")
 
 def backup_findings() -> Iterator[Finding]:
     for one in node_backups.statuses():
-        if one.node_id != identity.load().node_id or not one.is_up:
+        if not one.is_up:
             continue
         last = "It has no good backup yet."
         if one.last_backup_at:
@@ -21,8 +20,8 @@ def backup_findings() -> Iterator[Finding]:
         if one.problem:
             yield declared.BACKUP_FAILED.finding(
                 detail=one.problem, advice=last, buttons=[OPEN_BACKUPS], about=one.schedule
-            )
+            ).found_by(one.node_id)
         if one.is_overdue:
             yield declared.BACKUP_OVERDUE.finding(
                 detail=last, buttons=[OPEN_BACKUPS], about=one.schedule
-            )
+            ).found_by(one.node_id)

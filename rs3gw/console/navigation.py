@@ -96,6 +96,7 @@ SECTIONS = {
             (
                 "admin:disks",
                 "admin:backups",
+                "admin:backup-schedule",
                 "admin:outage",
                 "admin:cluster_node_changelist",
                 "admin:cluster_nodetransition_changelist",

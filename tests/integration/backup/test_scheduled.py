@@ -1,5 +1,6 @@
 """Scheduled backups are written, checked, expired and restored."""
 
+import errno
 import fcntl
 import io
 import json
@@ -29,6 +30,8 @@ from rs3gw.common.environment import generated_key, join_grant
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
 from rs3gw.console.machine_findings import machine_findings
+from rs3gw.people import current_login
+from rs3gw.s3.accounts import access_keys
 from rs3gw.server import secret_key_change
 from rs3gw.storage import blobs, clock_shards, disk_reserve, selectors, unused_bodies
 from rs3gw.storage.disks import disk_list, disk_probes
@@ -314,6 +317,25 @@ def test_unusable_schedule_is_refused_with_advice(folder, settings, monkeypatch)
     with pytest.raises(BackupError, match="Upgrade old"):
         schedule(folder)
     assert not SCHEDULES.read_all()
+
+
+def test_read_only_folder_names_the_line_for_systemd(folder, monkeypatch):
+    def refuse(**_):
+        raise OSError(errno.EROFS, "Read-only file system")
+
+    monkeypatch.setattr("tempfile.TemporaryFile", refuse)
+    with pytest.raises(BackupError, match=f"ReadWritePaths={folder}"):
+        schedule(folder)
+
+
+def test_own_bucket_and_shared_login_of_a_standby_are_refused(folder, monkeypatch):
+    access_keys.create_access_key(access_key_id="OWNKEY", secret_key="its secret key")
+    with pytest.raises(BackupError, match="belong to this region"):
+        schedule("s3://photos", endpoint="http://127.0.0.1:9", access_key="OWNKEY", secret_key="s")
+    for name in ("is_shared", "is_region_protected"):
+        monkeypatch.setattr(current_login, name, lambda: True)
+    with pytest.raises(current_login.OwnPersonNeeded):
+        schedule(folder)
 
 
 def test_generated_key_is_shown_once_and_opens_the_backup(folder, client):
