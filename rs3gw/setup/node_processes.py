@@ -120,17 +120,20 @@ def _wait_until_ready(values: Mapping[str, str], node: subprocess.Popen[Any] | N
 def _health_problem(values: Mapping[str, str], check: str) -> str:
     host, _, port = values.get("RS3GW_BIND_ADDR", "127.0.0.1:9000").rpartition(":")
     address = f"{_LOOPBACK_FOR.get(host, host)}:{port}"
-    connection = http.client.HTTPConnection(address, timeout=5)
-    if values.get("RS3GW_TLS_CERT"):
-        # The certificate is for the public name, and the request has no secret.
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        connection = http.client.HTTPSConnection(address, timeout=5, context=context)
     try:
-        with closing(connection):
+        with closing(_connection(address, values.get("RS3GW_TLS_CERT", ""))) as connection:
             connection.request("GET", f"/healthz/{check}")
             response = connection.getresponse()
             text = response.read(500).decode(errors="replace") or response.reason
     except (OSError, http.client.HTTPException):
         return f"no answer at {address}"
     return "" if response.status == http.client.OK else text
+
+
+def _connection(address: str, certificate: str) -> http.client.HTTPConnection:
+    if not certificate:
+        return http.client.HTTPConnection(address, timeout=5)
+    # Trusts the node's own certificate, which is for its public name.
+    context = ssl.create_default_context(cafile=certificate)
+    context.check_hostname, context.verify_flags = False, ssl.VERIFY_X509_PARTIAL_CHAIN
+    return http.client.HTTPSConnection(address, timeout=5, context=context)

@@ -228,6 +228,8 @@ def test_every_module_that_opens_connections_uses_the_shared_ca_bundle():
         "rs3gw/common/trusted_authorities.py",
         "rs3gw/server/tls.py",
         "rs3gw/server/devcluster/",
+        # Asks its own node for its health, and trusts that node's certificate.
+        "rs3gw/setup/node_processes.py",
         # A shared secret takes the place of the authority.
         "cluster/certificate_proofs.py",
     )
