@@ -21,6 +21,8 @@ PROGRAM = Path(environment.__file__).parent.parent / ".venv-schema" / "bin" / "s
 PASSWORD = "open sesame 42"
 # They end what the run stands on (the node, its tokens, its admin), or speak to whoever is named.
 LEFT_OUT = "/leave$|/api/tokens/|/api/token/|/api/people/|/regions/pair$|/regions/try$|/test/?$"
+# It writes to any folder or endpoint that is named.
+LEFT_OUT += "|/backups/schedule$"
 CHECKS = "not_a_server_error,response_schema_conformance,content_type_conformance"
 
 

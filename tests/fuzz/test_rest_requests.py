@@ -18,7 +18,8 @@ from tests.fuzz.mutation import FUZZED, bounded
 pytestmark = pytest.mark.long
 
 # They end what the run stands on: the node itself, its session, its admin.
-LEFT_OUT = re.compile(r"/leave$|/api/people/\{username\}/$|/api/tokens/")
+# A backup schedule would create any folder that is named.
+LEFT_OUT = re.compile(r"/leave$|/api/people/\{username\}/$|/api/tokens/|/backups/schedule$")
 NAMES = ["photos", "far", "out", "node-1", "1", "0", "x", "..", "%00", "9" * 30, "é", "a b", "%FF"]
 TEXTS = st.one_of(
     st.sampled_from(
