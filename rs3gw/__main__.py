@@ -26,7 +26,8 @@ def main() -> None:
 
         print(format_release(VERSION, commit()))  # noqa: T201
     elif has_own_help and set(args) <= routing.HELP and not is_completing:
-        print(help_page.render())  # noqa: T201
+        # One write: `| head` may have gone before a second one.
+        sys.stdout.write(f"{help_page.render()}\n")
     elif routing.needs_no_node(args, os.environ, has_own_help=has_own_help):
         from rs3gw.remote import commands
 
