@@ -81,9 +81,10 @@ def prepare() -> FirstStart:
     unconfirmed_start.detect_restore_or_copy()
     admin_user, admin_password = _ensure_admin()
     created = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
+    if not minio_user:
+        _note_ignored_minio_key()
     if _has_access_key():
         _warn_of_changed_secret()
-        _note_ignored_minio_key()
         return created
     if keys_of_region := _region_keys_message():
         return replace(created, keys_of_region=keys_of_region)
@@ -100,8 +101,11 @@ def prepare() -> FirstStart:
 
 
 def _key_from_minio() -> tuple[str, str]:
-    """Return MinIO's root user and password, but only for a new node that is given no other key."""
-    is_new = not identity.path().exists() and not join_grant.exists(settings.RS3GW_DATA_DIR)
+    """Return MinIO's root user and password for a new standalone node that is given no other key.
+
+    An empty node of a cluster cannot know that its region is new: the others may just be down.
+    """
+    is_new = not identity.path().exists() and not cluster_conf.is_enabled()
     has_own = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
     return minio_root_key.read() if is_new and not has_own else ("", "")
 
@@ -185,8 +189,8 @@ def _note_ignored_minio_key() -> None:
         key = AccessKey.objects.filter(access_key_id=name).first()
         if name and (key is None or access_keys.decrypt_secret(key) != secret):
             logger.info(
-                "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD only apply to a new node. Change keys "
-                "under Access keys in the admin"
+                "MINIO_ROOT_USER and MINIO_ROOT_PASSWORD only apply to a new node without a "
+                "cluster. Change keys under Access keys in the admin"
             )
 
 

@@ -1,6 +1,7 @@
 """A node starts with the command and the variables of a compose file for MinIO."""
 
 import os
+import socket
 from unittest import mock
 
 import pytest
@@ -35,6 +36,16 @@ def test_only_a_new_node_takes_the_root_user(new_node, variables):
         assert not first_start.prepare().access_key
     AccessKey.objects.all().delete()
     assert first_start.prepare().access_key != "another"
+
+
+@pytest.mark.parametrize("has_seed", [False, True])
+def test_empty_node_of_a_cluster_does_not_add_the_root_user(new_node, settings, has_seed):
+    settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_CLUSTER_SECRET = True, "s" * 32
+    settings.RS3GW_CLUSTER_ADVERTISE_ADDR = "127.0.0.1:1"
+    with socket.socket() as silent:
+        silent.bind(("127.0.0.1", 0))
+        settings.RS3GW_CLUSTER_SEED_NODES = [f"127.0.0.1:{silent.getsockname()[1]}"] * has_seed
+        assert first_start.prepare().access_key != "a-b"
 
 
 def test_own_setting_wins_and_is_not_mixed(new_node, settings):
