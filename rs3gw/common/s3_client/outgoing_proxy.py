@@ -28,7 +28,7 @@ _NO_ANSWER = (
     exceptions.ConnectionClosedError,
     exceptions.ReadTimeoutError,
 )
-_PROXY_STATUSES = frozenset({403, 407, 413, 502, 503, 504})
+_PROXY_STATUSES = frozenset({403, 405, 407, 413, 417, 500, 502, 503, 504})
 Send = Callable[[Any], Any]
 
 

@@ -174,11 +174,11 @@ def test_proxy_is_not_asked_for_a_forbidden_address(proxy, settings, scheme):
     assert proxy.requests == []
 
 
-@pytest.mark.parametrize("is_down", [False, True])
-def test_endpoint_that_the_proxy_cannot_reach_is_reached_directly(proxy, monkeypatch, is_down):
-    if is_down:
+@pytest.mark.parametrize("status", [500, 503, None])
+def test_endpoint_that_the_proxy_cannot_reach_is_reached_directly(proxy, monkeypatch, status):
+    if is_down := status is None:
         monkeypatch.setenv("http_proxy", "http://127.0.0.1:9")
-    proxy.respond = lambda request: (200 if request.path.startswith("/") else 503, {}, [])
+    proxy.respond = lambda request: (200 if request.path.startswith("/") else status, {}, [])
     client = region_client(proxy.url)
     for _ in range(2):
         client.put_object(**LOCATION, Body=b"data")
