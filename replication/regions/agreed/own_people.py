@@ -31,6 +31,15 @@ def refuses(bucket: Bucket) -> bool:
     )
 
 
+def require_for_origin(action: str, region: str) -> None:
+    """Raise `OwnPersonNeeded` if a shared login would keep a standby from watching its origin."""
+    if current_login.is_shared() and any(
+        mirror.origin == region and _protects(mirror, 0)
+        for mirror in mirror_terms.accepted_mirror_history()
+    ):
+        raise current_login.OwnPersonNeeded(f"{action} the region {region}")
+
+
 def is_region_protected() -> bool:
     """Return whether this region is or lately was the standby of a mirror that it accepted."""
     return any(_protects(mirror, 0) for mirror in mirror_terms.accepted_mirror_history())

@@ -21,7 +21,13 @@ from replication.models import (
     ReplicationRegion,
     StorageClass,
 )
-from replication.regions.agreed import grant_rows, mirror_terms, region_identity, tls_links
+from replication.regions.agreed import (
+    grant_rows,
+    mirror_terms,
+    own_people,
+    region_identity,
+    tls_links,
+)
 from replication.regions.agreed.region_rows import CREDENTIALS, credentials_of, delete_waiting_work
 from replication.regions.core.mirror_agreement import OFFER_SCOPE
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
@@ -141,6 +147,7 @@ def delete_region(
         ControlError: Another rule, an import or a storage class uses it; nothing was removed.
     """
     _refuse_if_mirrored(region.name, "it needs that region")
+    own_people.require_for_origin("remove", region.name)
     if tier := StorageClass.objects.filter(endpoint=region.name).first():
         raise ControlError(
             f"The storage class {tier} keeps its objects at {region}. Remove that class first."

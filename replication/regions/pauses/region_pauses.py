@@ -14,6 +14,7 @@ from replication.log.errors import ControlError
 from replication.log.sending import link_breakers
 from replication.log.writes.register_writes import put_register
 from replication.models import ReplicationRegion
+from replication.regions.agreed import own_people
 from replication.regions.core.shares import Share, register_key
 from rs3gw.common import clock
 
@@ -37,6 +38,8 @@ def pause(
             f"The older release on {', '.join(older)} cannot end a pause automatically. Leave the "
             "end time empty and resume by hand, or upgrade first."
         )
+    for region in regions:
+        own_people.require_for_origin("pause", region.name)
     wanted = Pause(author, now, until and until.astimezone(UTC), reason)
     _update_registers(regions, {"is_enabled": False, "pause": wanted.to_json()}, author)
 
@@ -65,6 +68,8 @@ def pause_fields(
     """Return the fields of a register that is saved for another reason; a running pause stays."""
     if is_enabled:
         return {"is_enabled": True}
+    if region and region.is_enabled:
+        own_people.require_for_origin("pause", region.name)
     running = region.pause if region else None
     return {"is_enabled": False, "pause": running or Pause(author, clock.utcnow()).to_json()}
 

@@ -147,6 +147,31 @@ def test_main_region_cannot_silence_or_read_channels_of_standby(sites, network, 
     assert len(losses(hook)) == 1
 
 
+def test_shared_login_cannot_stop_standby_from_watching_main_region(sites, network, hook):
+    us, eu = sites
+    add(eu, f"{hook.url}/own")
+    us.api("POST", "people/", {"username": "ops", "role": "admin", "password": "a long phrase 7"})
+    work(us, eu)
+    with eu.entered():
+        _, shared_token = people.make_token(User.objects.get(username="ops"))
+    pauses = [
+        ("POST", f"regions/{US}/pause", {}),
+        ("POST", "replication/pause", {}),
+        ("PATCH", f"regions/{US}", {"is_enabled": False}),
+    ]
+    for request in pauses:
+        assert "own people" in eu.rest(*request, token=shared_token).text
+    eu.api(*pauses[0])
+    assert eu.rest("POST", f"regions/{US}/resume", token=shared_token).status_code < 300
+    us.api("DELETE", f"mirrors/{EU}")
+    for request in (*pauses, ("DELETE", f"regions/{US}")):
+        assert eu.rest(*request, token=shared_token).status_code == 403
+
+    lose_main(network, eu)
+
+    assert len(losses(hook)) == 1
+
+
 def test_borrowed_channels_use_neither_server_nor_refused_addresses_of_standby(
     sites, hook, smtp, settings, monkeypatch
 ):
