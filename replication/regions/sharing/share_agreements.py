@@ -11,15 +11,18 @@ from dataclasses import dataclass
 from functools import partial
 
 from django.conf import settings
+from django.db import transaction
 from django.db.models import Q
 
 from cluster import selectors as cluster
 from cluster import transport as cluster_transport
 from cluster.rpc import call
+from replication.core.events import ReplicationEvent
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
 from replication.log.writes.register_writes import CONTROL_SHARD, put_register
+from replication.log.writes.write_modes import wait_for_members
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
@@ -40,6 +43,7 @@ from rs3gw.common.slots import Slot
 from rs3gw.storage import commit, rows
 from rs3gw.storage.models import ClockShard
 
+EXCHANGES_MAX = 3
 # These mark the people and targets that this region shares, which also sends them.
 mark_shared_people: Slot[[], object] = Slot()
 mark_shared_targets: Slot[[str], None] = Slot()
@@ -87,7 +91,12 @@ def save_offer(region: str, shares: Collection[str], *, author: str) -> None:
 def exchange_offers(region: ReplicationRegion, *, author: str) -> None:
     """Send this region's offer and record the other region's; raises `PeerError`."""
     client = event_transport.reachable_client(region_routes.region_destination(region))
-    message = call(client, SHARES, dict(_offer_message(offered_shares(region.name)[0])))
+    for _ in range(EXCHANGES_MAX):
+        offers = offered_shares(region.name)
+        message = call(client, SHARES, dict(_offer_message(offers[0])))
+        # An offer that has arrived meanwhile may be newer than this answer.
+        if offered_shares(region.name) == offers:
+            break
     _record_their_offer(region.name, message, author)
 
 
@@ -116,7 +125,7 @@ def stop_sharing(region: str, *, author: str) -> None:
     _save_our_offer(region, {}, author)
 
 
-def put_pairing(region: str, keys: PairingKeys, ours: Shares, author: str) -> None:
+def put_pairing(region: str, keys: PairingKeys, ours: Shares, author: str) -> ReplicationEvent:
     """Save the next pairing key and this region's offer."""
     sealed = secretbox.seal_for_cluster(keys.next.encode(), purpose=pairing_keys.PURPOSE)
     value: Mapping[str, object] = {
@@ -124,7 +133,7 @@ def put_pairing(region: str, keys: PairingKeys, ours: Shares, author: str) -> No
         "next_from_ms": keys.next_from_ms,
         "shares": dict(ours),
     }
-    put_register(scope=pairing_keys.PAIRING_SCOPE, name=region, value=value, author=author)
+    return put_register(scope=pairing_keys.PAIRING_SCOPE, name=region, value=value, author=author)
 
 
 @cached_while_quiet
@@ -136,7 +145,9 @@ def offered_shares(region: str) -> tuple[Shares, Shares]:
 
 def _save_our_offer(region: str, ours: Shares, author: str) -> None:
     with _apply_share_changes(region, ours, offered_shares(region)[1], author):
-        put_pairing(region, pairing_keys.load_keys(region), ours, author)
+        event = put_pairing(region, pairing_keys.load_keys(region), ours, author)
+    # Any member may answer the other region, which takes an earlier offer for a withdrawal.
+    transaction.on_commit(partial(wait_for_members, event))
 
 
 def _offer_message(ours: Shares) -> Mapping[str, object]:
