@@ -39,6 +39,13 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
             f"{data_dir} has the data of the node {name}, but there is no {files.settings}. Start "
             "that node as before, or set up a new one in an empty folder."
         )
+    if files.text().startswith(HEADER) and not choices.token:
+        # A new region would also bring the first login and key back to the other members.
+        raise SetupError(
+            f"A node was set up here, but {data_dir} is empty. Mount its disk. If that is lost, "
+            "run `rs3gw join-token create` on another node, and `rs3gw setup TOKEN` here. If the "
+            f"region has no other node, move {files.settings} away and run this again."
+        )
     values = _write_draft(files, choices, wanted_settings.for_new_node(files, choices, present))
     if choices.join_token:
         _join_region(files, choices, choices.join_token, values)

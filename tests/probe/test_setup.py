@@ -88,6 +88,13 @@ def test_wrong_input_is_explained_and_changes_nothing(first, words, advice):
     assert settings_and_secrets(first.folder) == before
 
 
+def test_first_node_without_its_disk_does_not_become_a_new_region(first, tmp_path):
+    text = (first.folder / "rs3gw.env").read_text()
+    (tmp_path / "rs3gw.env").write_text(text.replace(str(first.folder), str(tmp_path)))
+    assert "Mount its disk" in " ".join(run_setup(tmp_path).stderr.split())
+    assert not (tmp_path / "data").exists()
+
+
 def test_terminal_is_asked_until_the_answer_is_valid(tmp_path):
     address = f"127.0.0.1:{free_base_port(1)}"
     keyboard, terminal = pty.openpty()
