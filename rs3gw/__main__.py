@@ -26,11 +26,16 @@ def main() -> None:
 
         print(format_release(VERSION, commit()))  # noqa: T201
     elif has_own_help and set(args) <= routing.HELP and not is_completing:
-        print(help_page.render())  # noqa: T201
+        # One write: `| head` may have gone before a second one.
+        sys.stdout.write(f"{help_page.render()}\n")
     elif routing.needs_no_node(args, os.environ, has_own_help=has_own_help):
         from rs3gw.remote import commands
 
         commands.run(args, None)
+    elif _is_linux() and args[:1] == ["setup"]:
+        from rs3gw.setup import command
+
+        sys.exit(command.main(args[1:]))
     elif _is_linux():
         from rs3gw.server import command_start
 
