@@ -3,8 +3,8 @@
 from functools import partial
 
 from rs3gw.s3.core import xml
-from rs3gw.s3.iam.calls import Action, Call
 from rs3gw.s3.iam.core.query_protocol import IamError, list_xml
+from rs3gw.s3.iam.iam_calls import Action, Call
 
 _LISTS_OF_ACCOUNT = {
     "ListAccountAliases": "AccountAliases",

@@ -7,9 +7,9 @@ from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.accounts.core import member_users
 from rs3gw.s3.accounts.iam_entities import Entity, Kind
 from rs3gw.s3.core.policies.condition_keys import RequestContext
-from rs3gw.s3.iam.calls import NAMED_BY, Call
 from rs3gw.s3.iam.core.iam_decision import IamContext, Values, is_allowed, tag_conditions
 from rs3gw.s3.iam.core.query_protocol import IamError
+from rs3gw.s3.iam.iam_calls import NAMED_BY, Call
 from rs3gw.s3.request import S3Request
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES

@@ -10,9 +10,9 @@ from rs3gw.s3.accounts.core import iam_records, member_users
 from rs3gw.s3.accounts.core.iam_records import Details
 from rs3gw.s3.accounts.iam_entities import SCOPES, Entity, Kind
 from rs3gw.s3.core import xml
-from rs3gw.s3.iam import calls
-from rs3gw.s3.iam.calls import NAMED_BY, PAGED, Action, Call, date_text, entity_xml
+from rs3gw.s3.iam import iam_calls
 from rs3gw.s3.iam.core.query_protocol import TAGS_MAX, IamError, check_limit, tags_xml
+from rs3gw.s3.iam.iam_calls import NAMED_BY, PAGED, Action, Call, date_text, entity_xml
 
 ENTITIES_MAX: dict[Kind, int] = {"user": 5000, "group": 300, "policy": 1500}
 PLURALS: dict[Kind, str] = {"user": "Users", "group": "Groups", "policy": "Policies"}
@@ -117,8 +117,8 @@ def _rename(kind: Kind, call: Call) -> None:
 
 def _delete(kind: Kind, call: Call) -> None:
     entity = call.get(kind)
-    value = calls.without_deleted_links(entity.read())
-    links = [name for field in calls.LISTED_IN.values() for name in value.get(field, [])]
+    value = iam_calls.without_deleted_links(entity.read())
+    links = [name for field in iam_calls.LISTED_IN.values() for name in value.get(field, [])]
     if not all(map(iam_records.is_of_iam, links)):
         message = f"An admin gave {entity.name} a policy or group. Ask them to remove it first."
         raise IamError("DeleteConflict", message)

@@ -25,8 +25,8 @@ from rs3gw.s3.iam import (
     permission_actions,
     policy_actions,
 )
-from rs3gw.s3.iam.calls import NAMED_BY, Action, Call
 from rs3gw.s3.iam.core.query_protocol import NAMESPACE, VERSION, IamError, Parameters, as_iam_error
+from rs3gw.s3.iam.iam_calls import NAMED_BY, Action, Call
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.response import S3Response
 from rs3gw.s3.sts import endpoint_actions

@@ -3,8 +3,8 @@
 from rs3gw.common import clock
 from rs3gw.s3.accounts import access_keys, cached_users
 from rs3gw.s3.core import xml
-from rs3gw.s3.iam.calls import PAGED, Action, Call, date_text, no_such
 from rs3gw.s3.iam.core.query_protocol import IamError, check_limit, list_xml
+from rs3gw.s3.iam.iam_calls import PAGED, Action, Call, date_text, no_such
 from rs3gw.s3.models import AccessKey
 
 USER_KEYS_MAX = 10

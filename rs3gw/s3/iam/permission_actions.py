@@ -8,8 +8,8 @@ from rs3gw.s3.accounts import iam_entities
 from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.accounts.iam_entities import Entity, Kind
 from rs3gw.s3.core import xml
-from rs3gw.s3.iam.calls import LISTED_IN, NAMED_BY, PAGED, Action, Call, entity_xml, no_such
 from rs3gw.s3.iam.core.query_protocol import IamError, check_limit, list_xml
+from rs3gw.s3.iam.iam_calls import LISTED_IN, NAMED_BY, PAGED, Action, Call, entity_xml, no_such
 
 # Each S3 request of a user evaluates all these policies.
 LINKS_MAX: dict[Kind, int] = {"group": 10, "policy": 20}

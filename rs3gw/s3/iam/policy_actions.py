@@ -9,9 +9,17 @@ from rs3gw.s3.accounts import iam_entities
 from rs3gw.s3.accounts.core.iam_records import PolicyVersion
 from rs3gw.s3.accounts.iam_entities import SCOPES, Entity
 from rs3gw.s3.core import xml
-from rs3gw.s3.iam.calls import PAGED, Action, Call, date_text, entity_xml, name_and_id_xml, no_such
 from rs3gw.s3.iam.core.query_protocol import IamError, check_limit, list_xml
 from rs3gw.s3.iam.entity_actions import new_entity, own_tags_xml
+from rs3gw.s3.iam.iam_calls import (
+    PAGED,
+    Action,
+    Call,
+    date_text,
+    entity_xml,
+    name_and_id_xml,
+    no_such,
+)
 from rs3gw.s3.models import S3Group
 
 VERSIONS_MAX = 5
