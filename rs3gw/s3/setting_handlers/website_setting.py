@@ -83,6 +83,7 @@ class Handler(S3SettingHandler):
     unset_label = "Publish"
     form = WebsiteForm
     missing_error = "NoSuchWebsiteConfiguration"
+    is_exported = False
     is_for_team_owners = True
 
     def parse(self, body: bytes) -> bytes:
