@@ -15,7 +15,7 @@ NOT_RESET = {
         auth._resolvers commands.remote declarations._declarations env._region_values env._readings
         hooks.gossip_sections hooks.on_leaving pages.registered process_state._resets
         registers._kinds search._finders
-        process_state.registered shared_state._objects turns.kinds
+        process_state.registered shared_state._objects turns.kinds pages.member_rules
     """,
     "the same for every node": """
         background.prepare build_info.commit effective_settings._load_manual

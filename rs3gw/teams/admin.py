@@ -15,7 +15,7 @@ from rs3gw.people.login import PASSWORD_HELP
 from rs3gw.s3.admin.addresses import require_permission
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.teams import key_pages, services  # noqa: F401  (importing registers the page)
-from rs3gw.teams.team_rules import may_manage_teams, may_see_teams
+from rs3gw.teams.team_permissions import may_manage_teams, may_see_teams
 
 ROLE_CHOICES = [
     (TeamRole.READER, "Reader: finds, downloads and shares files"),

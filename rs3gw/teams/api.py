@@ -11,7 +11,7 @@ from rs3gw.people.core.roles import TeamRole
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.teams import services
 from rs3gw.teams.services import MANAGE_TEAMS, SEE_TEAMS
-from rs3gw.teams.team_rules import may_manage_teams, may_see_teams
+from rs3gw.teams.team_permissions import may_manage_teams, may_see_teams
 
 
 class TeamSerializer(Serializer):

@@ -88,8 +88,8 @@ class Machine:
         program.write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, str(manage)])} "$@"\n')
         program.chmod(0o700)
 
-    def start_region(self):
-        self.start(f"rs3gw setup --region {self.node['region']} {self._own_flags}")
+    def start_region(self, flags=""):
+        self.start(f"rs3gw setup --region {self.node['region']} {flags} {self._own_flags}")
 
     def start_region_by_hand(self):
         values = {"port": self.port, "cluster_port": self.port + 1, "folder": self.folder}
@@ -222,7 +222,7 @@ def wait_for_level(machine, level, seconds=60):
 
 
 @contextmanager
-def new_regions(manage=MANAGE):
+def new_regions(manage=MANAGE, flags=""):
     """Yield a machine for each region of the guide: running, and not paired."""
     ports = {}
     machines = {
@@ -231,7 +231,7 @@ def new_regions(manage=MANAGE):
     try:
         for machine in machines.values():
             if manage == MANAGE:
-                machine.start_region()
+                machine.start_region(flags)
             else:
                 machine.start_region_by_hand()
         for machine in machines.values():

@@ -29,6 +29,8 @@ def new_world(transactional_db, one_thread, first_sites, settings, monkeypatch, 
     """A context manager that yields a `World` without buckets."""
     network = Network()
     monkeypatch.setattr(connections, "connect", network.connect)
+    # Threads of transfers close their database connections, and here all are one thread.
+    settings.RS3GW_S3_REGION_CONNECTIONS = 1
     monkeypatch.setattr(source_bucket, "connect", network.connect_to_provider)
     settings.RS3GW_COMPARE_INTERVAL_SECONDS = 0
     settings.RS3GW_COMPARE_MARGIN_SECONDS = -60

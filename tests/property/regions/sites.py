@@ -273,7 +273,9 @@ class Network:
         """Replace `replication.regions.importing.source_bucket.connect`."""
         if self.is_cut:
             raise PeerUnreachable("The link is cut.")
-        return Source(SimpleNamespace(address=PROVIDER, client=_Provider()), bucket)
+        return Source(
+            SimpleNamespace(region=PROVIDER, address=PROVIDER, client=_Provider()), bucket
+        )
 
 
 class _Socket:
