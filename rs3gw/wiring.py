@@ -77,7 +77,7 @@ from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
-from replication.regions.rules import rule_draft, team_rules
+from replication.regions.rules import rule_draft, rules_of_teams
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
 from replication.regions.standby import held_changes, outgoing_settings
@@ -298,8 +298,8 @@ def _connect_shared_settings() -> None:
     members.leave_all.connect(memberships.end_all)
     members.check_accounts.connect(memberships.check_accounts)
     team_usage.user_names.connect(memberships.user_names)
-    team_rules.save.connect(owner_changes.save)
-    team_rules.delete.connect(owner_changes.delete)
+    rules_of_teams.save.connect(owner_changes.save)
+    rules_of_teams.delete.connect(owner_changes.delete)
     member_trace.readable_version.connect(admin_actions.get_version_by_name)
     current_login.is_region_protected.connect(own_people.is_region_protected)
     one_time_codes.claim_time_step.connect(used_codes.claim_time_step)

@@ -48,7 +48,7 @@ def middleware(
     return respond
 
 
-def request() -> HttpRequest | None:
+def http_request() -> HttpRequest | None:
     return _request.get()
 
 

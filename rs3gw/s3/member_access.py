@@ -60,7 +60,7 @@ class Actor:
             raise NotInTeam
         return simulated_callers.identity_of(user)
 
-    def request(self, bucket: Bucket, operation: str, key: str = "") -> S3Request:
+    def s3_request(self, bucket: Bucket, operation: str, key: str = "") -> S3Request:
         """Return the S3 request that a member's key would send."""
         # HEAD, so that looking for the object stores nothing.
         request = S3Request("HEAD", "", "", {}, {}, caller=self.caller(bucket.owner))
@@ -83,7 +83,9 @@ class Actor:
         """Refuse an S3 operation on a bucket, a key or a listed entry that a member may not do."""
         if not self.member_id:
             return
-        request = self.request(bucket, operation, target if isinstance(target, str) else target.key)
+        request = self.s3_request(
+            bucket, operation, target if isinstance(target, str) else target.key
+        )
         request.version_id, request.headers = version_id, headers or {}
         request.document = b"", RequestDocument(object_tags=tags or {})
         if not isinstance(target, str):
@@ -111,7 +113,7 @@ class Actor:
         """Refuse a listing that a member may not see; else return which versions it may show."""
         if not self.member_id:
             return None
-        request = self.request(bucket, "ListObjectVersions" if has_versions else "ListObjects")
+        request = self.s3_request(bucket, "ListObjectVersions" if has_versions else "ListObjects")
         request.query = {"prefix": prefix} | ({"delimiter": delimiter} if delimiter else {})
         authorize(request)
         return authorization.listing_filter(request, ACTIONS[request.operation])
@@ -165,7 +167,7 @@ def current_actor() -> Actor:
     """Return who sent this request or started this job. Keep it for a streamed response."""
     if actor := _job_actor.get():
         return actor
-    request = current_login.request()
+    request = current_login.http_request()
     if request is None or not (member_id := members.member_id_of(request.user)):
         return Actor()
     client = proxy_headers.resolve_client(request.META, settings.RS3GW_TRUSTED_PROXIES)

@@ -12,7 +12,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig
 from replication.regions.grants.services import usable_regions
-from replication.regions.rules import team_rules
+from replication.regions.rules import rules_of_teams
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.s3 import member_access
@@ -106,7 +106,7 @@ def change_rule(request: HttpRequest) -> HttpResponse:
     if request.user.is_staff:
         return HttpResponseRedirect(admin_url("replication_bucketreplicationconfig_changelist"))
     bucket, name = requested_bucket(request), request.GET.get("rule")
-    rules = team_rules.visible_rules(request.user).filter(bucket=bucket.name, is_mirror=False)
+    rules = rules_of_teams.visible_rules(request.user).filter(bucket=bucket.name, is_mirror=False)
     stored = get_object_or_404(rules, name=name) if name else None
     form = TeamRuleForm(request.POST or None, bucket, stored)
     back_url = f"{admin_url('bucket-settings', bucket=bucket.name)}#tab-replication"

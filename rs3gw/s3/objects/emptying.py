@@ -79,7 +79,7 @@ def _abort_uploads(bucket: Bucket, until: datetime) -> None:
 
 def _abort(bucket: Bucket, upload: MultipartUpload) -> None:
     if (actor := current_actor()).member_id:
-        request = actor.request(bucket, "AbortMultipartUpload", upload.key)
+        request = actor.s3_request(bucket, "AbortMultipartUpload", upload.key)
         request.upload = upload
         authorize(request)
     multipart_uploads.abort_upload(upload=upload)

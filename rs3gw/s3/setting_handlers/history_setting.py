@@ -24,6 +24,11 @@ class HistoryForm(JsonForm):
     days = days_field("Keep history for how many days", "Empty turns history off.")
     delete_older = flag_field("Permanently delete older versions, including existing ones")
 
+    def current_values(self) -> Values:
+        if current_actor().member_id:
+            self.fields["days"].help_text = "Only an admin can shorten it or turn it off again."
+        return super().current_values()
+
 
 class Handler(JsonSettingHandler):
     title = "History"

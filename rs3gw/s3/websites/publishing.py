@@ -43,6 +43,6 @@ def site_urls(bucket: Bucket) -> list[str]:
 
 
 def _browser_url() -> str:
-    request = current_login.request()
+    request = current_login.http_request()
     host = request.META.get("HTTP_HOST") if request else None
     return f"{request.scheme}://{host}" if request and host else conf.s3_url()

@@ -11,10 +11,11 @@ from replication.log.writes import bucket_writes
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.people import services as people
-from rs3gw.s3.accounts import access_keys, memberships
+from rs3gw.s3.accounts import access_keys, memberships, users
 from rs3gw.s3.models import AccessKey
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.storage import selectors
+from rs3gw.storage.core.quotas import Quota
 from rs3gw.usage.models import SIZES, UsageDay
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
@@ -70,6 +71,16 @@ def test_writer_creates_buckets_of_the_team_and_owner_deletes_them(writer, owner
     assert "3 buckets" in writer.get("/admin/", follow=True).text
     assert writer.delete("/api/buckets/one/").status_code == 403
     assert owner.delete("/api/buckets/one/").status_code == 204
+
+
+def test_first_page_shows_only_the_quota_of_the_team(writer):
+    for account in ("blue", "red"):
+        users.update_user(users.get_user(account), quota=Quota(size_bytes=100))
+
+    page = writer.get("/admin/", follow=True).text
+
+    assert "Account blue: 10 B of 100 B" in page
+    assert "Account red" not in page
 
 
 def test_denied_object_cannot_be_read_in_any_way(owner, photos):

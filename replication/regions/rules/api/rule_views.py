@@ -18,7 +18,7 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log.api.viewsets import NamedViewSet
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions.rules import rule_revisions, rule_writes, team_rules
+from replication.regions.rules import rule_revisions, rule_writes, rules_of_teams
 from replication.regions.rules.core.rule_wording import Change
 from replication.regions.rules.rule_revisions import RuleRevision
 from replication.regions.sync_status.rule_states import RuleState, states_by_rule_id
@@ -137,8 +137,8 @@ class MemberRuleSerializer(RuleSerializer):
 
     def save(self, **kwargs: Any) -> Any:
         user = self.context["request"].user
-        name = team_rules.save(user, self.validated_data, self.instance)
-        self.instance = get_object_or_404(team_rules.visible_rules(user), name=name)
+        name = rules_of_teams.save(user, self.validated_data, self.instance)
+        self.instance = get_object_or_404(rules_of_teams.visible_rules(user), name=name)
         return self.instance
 
 
@@ -201,7 +201,7 @@ _IF_MATCH = OpenApiParameter(
 
 def _own_rules(request: Request, name: str = "", **_: Any) -> list[str]:
     if name:
-        get_object_or_404(team_rules.visible_rules(request.user), name=name)
+        get_object_or_404(rules_of_teams.visible_rules(request.user), name=name)
     if request.method in SAFE_METHODS:
         return []
     members.any_owner(request)
@@ -222,7 +222,7 @@ class RuleViewSet(NamedViewSet):
     filterset_fields = ["bucket", "region__name", "is_enabled"]
 
     def get_queryset(self) -> QuerySet[BucketReplicationConfig]:
-        return team_rules.visible_rules(self.request.user)
+        return rules_of_teams.visible_rules(self.request.user)
 
     def get_serializer_class(self) -> type[RuleSerializer]:
         return MemberRuleSerializer if members.is_member(current_login.person()) else RuleSerializer
@@ -249,7 +249,7 @@ class RuleViewSet(NamedViewSet):
         """Remove a rule; its copies stay."""
         self._check_if_match(request)
         if not request.user.is_staff:
-            team_rules.delete(request.user, self.get_object())
+            rules_of_teams.delete(request.user, self.get_object())
         else:
             rule_writes.delete_rule(rule=self.get_object(), author=self.author())
         return Response(status=status.HTTP_204_NO_CONTENT)
