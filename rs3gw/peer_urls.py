@@ -7,7 +7,7 @@ from rs3gw.alerts import mirror_channels
 from rs3gw.monitoring import member_findings, task_list
 from rs3gw.notifications import queue_sync
 from rs3gw.s3.sts import issued_sessions
-from rs3gw.s3.tiers import member_checks
+from rs3gw.s3.tiers import class_reports
 from rs3gw.usage import daily_usage, member_figures
 
 urlpatterns = [
@@ -18,7 +18,7 @@ urlpatterns = [
         include(
             routes(
                 queue_sync.handle_queue_request,
-                member_checks.serve_report,
+                class_reports.serve_report,
                 issued_sessions.serve_sessions,
                 mirror_channels.handle_offer,
             )

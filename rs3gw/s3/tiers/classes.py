@@ -15,7 +15,7 @@ from replication.regions.rules import reserved_destinations
 from rs3gw.common import cache, clock, identity, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import current_login
-from rs3gw.s3.tiers import member_checks, moved_versions, unknown_copies
+from rs3gw.s3.tiers import class_reports, moved_versions, unknown_copies
 from rs3gw.s3.tiers.core import endpoint_classes
 from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
 
@@ -81,7 +81,7 @@ def create(values: Mapping[str, Any], *, author: str) -> StorageClass:
             f"{tier.endpoint} is not an S3 endpoint of this region. Connect it first."
         )
     reserved_destinations.check_unused(tier.endpoint, tier.bucket)
-    if why := member_checks.query_nodes(tier.uid).why_incomplete():
+    if why := class_reports.query_nodes(tier.uid).why_incomplete():
         raise ControlError(f"Every node must be able to read moved objects, but {why}.")
     _test_endpoint(tier)
     return _save(tier, author)
@@ -158,12 +158,12 @@ def remove(tier: StorageClass, *, author: str) -> None:
             f"{tier} still holds objects in {tier.bucket}/{tier.folder}. Bring them back, and "
             "remove the class when nothing is stored there."
         )
-    if why := member_checks.query_nodes(tier.uid).why_incomplete():
+    if why := class_reports.query_nodes(tier.uid).why_incomplete():
         raise ControlError(f"Every node must agree to remove {tier}, but {why}.")
     change(tier, brings_back=True, author=author)
     deadline = clock.monotonic() + REMOVAL_TIMEOUT_SECONDS
     while clock.monotonic() < deadline:
-        answers = member_checks.query_nodes(tier.uid, is_leaving=True)
+        answers = class_reports.query_nodes(tier.uid, is_leaving=True)
         is_empty = all(one.get("is_empty") for one in answers.by_node.values())
         if is_empty and not answers.why_incomplete():
             delete_register(scope=SCOPE, name=f"{tier}/{tier.uid}", author=author)
@@ -184,7 +184,7 @@ class Cost:
 
 
 def cost(tier: StorageClass) -> Cost:
-    answers = member_checks.query_nodes(tier.uid, seconds=QUICK_SECONDS)
+    answers = class_reports.query_nodes(tier.uid, seconds=QUICK_SECONDS)
     reports = [one for one in answers.by_node.values() if one]
     counts = [(one["counted_ms"], one["stored_bytes"]) for one in reports]
     problems = sorted({one["problem"] for one in reports} - {""})
@@ -193,7 +193,7 @@ def cost(tier: StorageClass) -> Cost:
     return Cost(
         stored_bytes=max(counts, default=(0, 0))[1],
         problems=problems,
-        **{name: sum(one[name] for one in reports) for name in member_checks.COUNTERS},
+        **{name: sum(one[name] for one in reports) for name in class_reports.COUNTERS},
     )
 
 

@@ -33,7 +33,7 @@ from rs3gw.s3.lifecycle.version_groups import (
     scan_version_groups,
     transitioned_classes,
 )
-from rs3gw.s3.tiers import member_checks, moved_versions, unknown_copies
+from rs3gw.s3.tiers import class_reports, moved_versions, unknown_copies
 from rs3gw.s3.tiers.classes import ENDPOINTS, open_store
 from rs3gw.s3.tiers.core.blocks import DamagedCopy
 from rs3gw.s3.tiers.core.copies import Copy, CopyUsage, may_delete
@@ -87,7 +87,7 @@ class _JobRun:
         self.tiers: dict[str, StorageClass] = {}
         paused = ENDPOINTS.filter(is_enabled=False).values("name")
         for tier in StorageClass.objects.exclude(endpoint__in=paused):
-            answers = member_checks.query_nodes(tier.uid, seconds=5.0)
+            answers = class_reports.query_nodes(tier.uid, seconds=5.0)
             if answers.old:
                 self._report(tier, f"Nothing is moved: {answers.why_incomplete()}.")
             elif not any(one.get("is_original") for one in answers.by_node.values()):
@@ -283,11 +283,11 @@ class _JobRun:
         """
         names = [
             str(copy)
-            for copy, use in member_checks.local_copy_states(tier, page).items()
+            for copy, use in class_reports.local_copy_states(tier, page).items()
             if use != CopyUsage.NEEDED
         ]
         if names:
-            answers = member_checks.query_nodes(tier.uid, copies=names)
+            answers = class_reports.query_nodes(tier.uid, copies=names)
             if why := answers.why_incomplete():
                 self._report(tier, f"Deletes at the endpoint wait: {why}.")
                 return []
