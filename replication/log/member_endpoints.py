@@ -328,6 +328,8 @@ class UploadQuery(TypedDict, total=False):
     key_marker: str
     id_marker: str
     limit: int
+    # With 1, each upload has the `size_bytes` of its parts there. Earlier releases ignore it.
+    sizes: int
 
 
 class UploadPage(TypedDict, total=False):

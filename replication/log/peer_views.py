@@ -376,4 +376,5 @@ def list_uploads(_: Caller, query: UploadQuery) -> UploadPage:
         query.get("key_marker", ""),
         query.get("id_marker", ""),
         min(query.get("limit", LIMIT_MAX), LIMIT_MAX),
+        has_sizes=bool(query.get("sizes")),
     )

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.conf import settings
 from django.db.models import QuerySet
-from drf_spectacular.utils import OpenApiParameter, extend_schema, extend_schema_field
+from drf_spectacular.utils import extend_schema, extend_schema_field
 from rest_framework import mixins, serializers, viewsets
 from rest_framework.decorators import action
 from rest_framework.request import Request
@@ -19,11 +19,15 @@ from replication.regions.sync_status import bucket_arrival
 from replication.repair import read_repair
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
+from rs3gw.common.rest.api_values import parse_text_values
 from rs3gw.people import members
 from rs3gw.s3 import member_access
+from rs3gw.s3.finding import object_search
+from rs3gw.s3.finding.api import CriteriaSerializer
 from rs3gw.s3.member_access import current_actor
 from rs3gw.storage import listing, local_writes, selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
+from rs3gw.storage.core.key_order import Page
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.quota_serializer import QuotaSerializer, pop_quota
@@ -140,20 +144,30 @@ class ObjectSerializer(Serializer):
 
 
 class ObjectPageSerializer(Serializer):
-    """A page of a listing, in key order."""
+    """A page of a listing, in key order. That of a search may be empty although more follow."""
 
     objects = ObjectSerializer(many=True)
     common_prefixes = serializers.ListField(child=serializers.CharField())
     is_truncated = serializers.BooleanField()
     next_start_after = serializers.CharField()
+    searched_count = serializers.IntegerField(help_text="Roughly how many objects a search read.")
 
 
-class ListingQuerySerializer(Serializer):
+class ListingQuerySerializer(CriteriaSerializer):
     """Which part of a bucket to list."""
 
-    prefix = serializers.CharField(default="", allow_blank=True, trim_whitespace=False)
-    delimiter = serializers.CharField(default="", allow_blank=True, trim_whitespace=False)
-    start_after = serializers.CharField(default="", allow_blank=True, trim_whitespace=False)
+    prefix = serializers.CharField(
+        default="", allow_blank=True, trim_whitespace=False, help_text="Only keys with this prefix."
+    )
+    delimiter = serializers.CharField(
+        default="",
+        allow_blank=True,
+        trim_whitespace=False,
+        help_text="Character that groups keys, often /.",
+    )
+    start_after = serializers.CharField(
+        default="", allow_blank=True, trim_whitespace=False, help_text="Only keys after this one."
+    )
     limit = serializers.IntegerField(default=OBJECTS_MAX, min_value=1, max_value=OBJECTS_MAX)
 
 
@@ -265,31 +279,29 @@ class BucketViewSet(
         current_actor().require(instance, "DeleteBucket")
         bucket_writes.delete_bucket(bucket=instance)
 
-    @extend_schema(
-        parameters=[
-            OpenApiParameter("prefix", str, description="Only keys with this prefix."),
-            OpenApiParameter("delimiter", str, description="Character that groups keys, often /."),
-            OpenApiParameter("start_after", str, description="Only keys after this one."),
-            OpenApiParameter("limit", int, description=f"1 to {OBJECTS_MAX}."),
-        ],
-        responses=ObjectPageSerializer,
-    )
+    @extend_schema(parameters=[ListingQuerySerializer], responses=ObjectPageSerializer)
     @action(detail=True, filter_backends=[])
     def objects(self, request: Request, name: str) -> Response:
-        """List a bucket's objects in key order."""
-        query = ListingQuerySerializer(data=request.query_params)
+        """List or search a bucket's objects in key order."""
+        given = parse_text_values(request.query_params, ListingQuerySerializer())
+        query = ListingQuerySerializer(data=given)
         query.is_valid(raise_exception=True)
         options, bucket = dict(query.validated_data), self.get_object()
-        options["is_visible"] = current_actor().listing_filter(
-            bucket, options["prefix"], options["delimiter"]
-        )
-        read_repair.prepare_listing(bucket)
-        page = listing.list_keys(bucket=bucket, max_keys=options.pop("limit"), **options)
+        page: Page[Entry]
+        if "criteria" in options:
+            page = object_search.search(bucket, **options)
+        else:
+            options["is_visible"] = current_actor().listing_filter(
+                bucket, options["prefix"], options["delimiter"]
+            )
+            read_repair.prepare_listing(bucket)
+            page = listing.list_keys(bucket=bucket, max_keys=options.pop("limit"), **options)
         return Response(
             {
                 "objects": ObjectSerializer(page.entries, many=True).data,
                 "common_prefixes": page.common_prefixes,
                 "is_truncated": page.is_truncated,
                 "next_start_after": page.next_start_after if page.is_truncated else "",
+                "searched_count": getattr(page, "searched_count", 0),
             }
         )

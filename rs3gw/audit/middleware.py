@@ -15,7 +15,15 @@ log = logging.getLogger(__name__)
 READS = frozenset({"GET", "HEAD", "OPTIONS", "TRACE"})
 LOGIN = "/admin/login/"
 # Requests to these paths are recorded only if they report a change.
-QUERY_PATHS = ("/config/plan", "/delete-objects", "/preview", "/outage", "/presign", "/try")
+QUERY_PATHS = (
+    "/config/plan",
+    "/delete-objects",
+    "/preview",
+    "/outage",
+    "/presign",
+    "/space/next",
+    "/try",
+)
 REFUSALS_PER_MINUTE = 60
 
 

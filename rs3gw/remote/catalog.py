@@ -23,7 +23,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
         "audit": "Who changed what",
     },
     "Buckets and access": {
-        "buckets": "List, make and delete buckets; restore an earlier state",
+        "buckets": "List, make, search, restore and delete buckets",
         "users": "S3 accounts and users",
         "keys": "S3 access keys",
         "policies": "Named S3 policies",

@@ -25,6 +25,7 @@ from rs3gw.remote.procedures import (
     backup_commands,
     bucket_commands,
     config_commands,
+    finding_commands,
     node_commands,
     repair_commands,
 )
@@ -35,6 +36,7 @@ PROCEDURES: Sequence[Procedure] = (
     *backup_commands.COMMANDS,
     *bucket_commands.COMMANDS,
     *config_commands.COMMANDS,
+    *finding_commands.COMMANDS,
     *node_commands.COMMANDS,
     *repair_commands.COMMANDS,
 )

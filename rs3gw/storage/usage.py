@@ -38,7 +38,7 @@ _SAME_KEY = (
     "SELECT 1 FROM storage_objectversion o WHERE o.bucket_id = v.bucket_id AND o.key = v.key"
 )
 # Concurrent writes that lost are kept, but do not count. A null version below others does.
-_IS_VERSION = (
+IS_VERSION = (
     f"(is_latest OR version_id <> 'null' OR (EXISTS ({_SAME_KEY} AND o.version_id <> 'null') "
     f"AND NOT EXISTS ({_SAME_KEY} AND o.version_id = 'null' "
     "AND (o.is_latest OR (o.hlc, o.actor) > (v.hlc, v.actor)))))"
@@ -54,9 +54,9 @@ _ORIGINS = (
 )
 _SUMS = (
     f"SELECT {_OBJECTS}, COUNT(*), {_BYTES}, {_ORIGINS} FROM storage_objectversion v "  # noqa: S608
-    f"WHERE {_SHOWN} AND {_IS_VERSION} AND id <= %s {{upper}}"
+    f"WHERE {_SHOWN} AND {IS_VERSION} AND id <= %s {{upper}}"
 )
-_AMOUNT = f"SELECT {_OBJECTS}, {_BYTES} FROM storage_objectversion v WHERE {_IS_VERSION}"  # noqa: S608
+_AMOUNT = f"SELECT {_OBJECTS}, {_BYTES} FROM storage_objectversion v WHERE {IS_VERSION}"  # noqa: S608
 # A plus keeps the planner from using the index of that column.
 _RECENT_ROWS = f"{_AMOUNT} AND id > %s AND +bucket_id = %s"
 _BUCKET_ROWS = f"{_AMOUNT} AND +id > %s AND bucket_id = %s"
@@ -67,7 +67,7 @@ _UNCOUNTED_LOCAL = (
     'origin_region, "placing" '
     f"FROM storage_objectversion ORDER BY id DESC LIMIT {UNCOUNTED_ROWS_MAX}) v "
     "LEFT JOIN storage_bucketusage u ON u.bucket_id = v.bucket_id "
-    f"WHERE v.id > COALESCE(u.counted_to_id, 0) AND state <> 'tombstone' AND {_IS_VERSION} "
+    f"WHERE v.id > COALESCE(u.counted_to_id, 0) AND state <> 'tombstone' AND {IS_VERSION} "
     f"AND {_IS_LOCAL} GROUP BY v.bucket_id"
 )
 

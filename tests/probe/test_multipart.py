@@ -50,6 +50,8 @@ def test_parts_on_three_nodes_become_one_object(cluster, east, bucket):
         ]
         uploads = s3.list_multipart_uploads(Bucket=bucket)["Uploads"]
         assert [u["UploadId"] for u in uploads] == [upload]
+    space = cluster.api(east[1], "GET", f"/api/buckets/{bucket}/space/")["open_uploads"]
+    assert (space["count"], space["size_bytes"] // MIB) == (1, 15)
     done = second.complete_multipart_upload(**here, MultipartUpload={"Parts": sent})
     whole = b"".join(bodies)
     for s3 in (first, second, third):

@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from http import HTTPStatus
 from typing import Any, cast
 
-from django.db.models import Min
+from django.db.models import Min, Sum
 
 from cluster import selectors as cluster_selectors
 from cluster.conf import cluster_config
@@ -139,13 +139,19 @@ def _part_record(part: UploadPart) -> list[Any]:
 
 
 def describe_uploads(
-    bucket: Bucket, prefix: str, key_marker: str, id_marker: str, limit: int
+    bucket: Bucket, prefix: str, key_marker: str, id_marker: str, limit: int, *, has_sizes: bool
 ) -> UploadPage:
     """Return a page of this node's uploads of a bucket."""
     page = selectors.list_uploads(
         bucket, prefix=prefix, key_marker=key_marker, id_marker=id_marker, limit=limit
     )
-    return {"uploads": [_upload_record(upload) for upload in page]}
+    records = [dict(_upload_record(upload)) for upload in page]
+    if has_sizes:
+        parts = UploadPart.objects.filter(upload__in=page).order_by()
+        sizes = dict(parts.values_list("upload__upload_id").annotate(Sum("size_bytes")))
+        for record in records:
+            record["size_bytes"] = int(sizes.get(record["upload_id"], 0))
+    return {"uploads": records}
 
 
 def _other_members() -> list[NodeInfo]:
@@ -267,6 +273,36 @@ def gather_uploads(
                 by_id[record["upload_id"]] = _unsaved_row(bucket, record)
     ordered = sorted(by_id.values(), key=lambda upload: (upload.key, upload.upload_id))
     return ordered[: limit + 1]
+
+
+@dataclass(slots=True)
+class OpenUpload:
+    """An unfinished upload, with the size of its parts on all members."""
+
+    key: str
+    upload_id: str
+    initiated_at: datetime
+    size_bytes: int = 0
+
+
+def gather_sizes(bucket: Bucket, prefix: str, *, limit: int) -> tuple[list[OpenUpload], bool]:
+    """Return about `limit` uploads of each member, and whether no upload or size is missing."""
+    others = _other_members()
+    query = UploadQuery(incarnation=str(bucket.incarnation), prefix=prefix, limit=limit, sizes=1)
+    answers = call_many(_filter_routable(others), LIST_UPLOADS, query).answers.values()
+    is_complete = len(answers) == len(others)
+    by_id: dict[str, OpenUpload] = {}
+    for answer in (describe_uploads(bucket, prefix, "", "", limit, has_sizes=True), *answers):
+        records = answer.get("uploads", [])
+        is_complete &= len(records) <= limit and all("size_bytes" in one for one in records)
+        for record in records:
+            began = datetime.fromisoformat(record["initiated_at"])
+            upload = OpenUpload(record["key"], record["upload_id"], began)
+            by_id.setdefault(upload.upload_id, upload).size_bytes += record.get("size_bytes", 0)
+    unended = [
+        one for one in by_id.values() if not multipart_parts.find_ended_upload(one.upload_id)
+    ]
+    return unended, is_complete
 
 
 def _unsaved_row(bucket: Bucket, record: Json) -> MultipartUpload:

@@ -7,6 +7,7 @@ from rs3gw.s3.admin import (  # noqa: F401
     bucket_jobs,
     copy_pages,
     deleting,
+    finding_pages,
     grants,
     keys,
     member_forms,

@@ -25,7 +25,9 @@ from rs3gw.people import members
 from rs3gw.s3 import bucket_settings, member_access, quota_checks
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.s3.admin.bucket_head import head_of
 from rs3gw.s3.admin.copy_pages import replica_page_context
+from rs3gw.s3.admin.finding_pages import first_folder_sizes
 from rs3gw.s3.admin.rows import DELIMITER, breadcrumbs, encode_key, folder_row, object_row
 from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.objects import admin_actions
@@ -109,11 +111,12 @@ def browse(request: HttpRequest) -> HttpResponse:
     folder = {"bucket": bucket.name, "prefix": prefix}
     deleted = "1" if has_deleted else None
     crumbs = breadcrumbs(bucket, prefix)
+    sizes, sizes_url = first_folder_sizes(bucket, prefix, groups)
     context = {
         "title": crumbs[-1].name or "Folder without a name",
         "bucket": bucket,
         **replica_page_context(request, bucket),
-        "is_public": is_bucket_public(bucket),
+        "head": head_of(request, bucket),
         "prefix_code": encode_key(prefix),
         "keeps_versions": bucket.versioning == "Enabled",
         "can_sign": can_sign(bucket),
@@ -121,7 +124,8 @@ def browse(request: HttpRequest) -> HttpResponse:
         "find": find,
         "here_url": admin_url("browse", **folder),
         "crumbs": crumbs,
-        "folders": [folder_row(bucket, prefix, group) for group in groups],
+        "folders": [(folder_row(bucket, prefix, group), sizes.get(group)) for group in groups],
+        "sizes_url": sizes_url,
         "items": [object_row(bucket, entry, prefix=prefix) for entry in entries],
         "has_deleted": has_deleted,
         "has_marks": bucket.name in replication.regions_by_bucket([bucket.name]),

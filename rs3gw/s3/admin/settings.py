@@ -19,6 +19,7 @@ from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
 from rs3gw.s3 import member_access, quota_checks
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
+from rs3gw.s3.admin.bucket_head import head_of
 from rs3gw.s3.admin.copy_pages import replica_page_context
 from rs3gw.s3.admin.rows import breadcrumbs
 from rs3gw.s3.core.policies.templates import BUCKET_TEMPLATES, bucket_policy_text
@@ -29,7 +30,6 @@ from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.consistency_setting import is_degraded
 from rs3gw.s3.setting_handlers.form_base import DocumentForm, RuleForm, SettingForm
 from rs3gw.s3.setting_handlers.handler_base import SettingHandler, Tab
-from rs3gw.s3.setting_handlers.public_access_block_setting import is_bucket_public
 from rs3gw.storage.models import Bucket
 
 
@@ -70,7 +70,7 @@ def show_settings(request: HttpRequest) -> HttpResponse:
         **replica_page_context(request, bucket),
         "rows": rows,
         "quotas": quota_checks.usage_of(bucket),
-        "is_public": is_bucket_public(bucket),
+        "head": head_of(request, bucket),
         "is_degraded": is_staff and is_degraded(bucket),
         # These two are slow, so they are computed on request only.
         "due": preview(bucket, lifecycle_rules(bucket)) if "due" in request.GET else None,

@@ -7,6 +7,7 @@ from rs3gw.s3.api import objects, policies, sessions, setting_routes, settings
 from rs3gw.s3.api.access_check import AccessCheckView
 from rs3gw.s3.api.access_keys import AccessKeyViewSet
 from rs3gw.s3.api.users import S3UserViewSet
+from rs3gw.s3.finding.api import SpaceNextView, SpaceView
 
 router = SimpleRouter()
 router.trailing_slash = "/?"
@@ -30,6 +31,8 @@ urlpatterns = [
     re_path(rf"{_BUCKET}/settings/(?P<setting>[^/]+)/?$", settings.SettingView.as_view()),
     re_path(rf"{_BUCKET}/lifecycle/preview/?$", settings.LifecyclePreviewView.as_view()),
     re_path(rf"{_BUCKET}/lifecycle/run/?$", settings.LifecycleRunView.as_view()),
+    re_path(rf"{_BUCKET}/space/?$", SpaceView.as_view()),
+    re_path(rf"{_BUCKET}/space/next/?$", SpaceNextView.as_view()),
     re_path(rf"{_BUCKET}/versions/?$", objects.VersionsView.as_view()),
     re_path(rf"{_BUCKET}/object/?$", objects.ObjectView.as_view()),
     re_path(rf"{_BUCKET}/object/content/?$", objects.ContentView.as_view()),

@@ -119,6 +119,7 @@ def test_viewers_may_change_nothing_but_their_own_tokens(callers):
         if method != "GET" and is_allowed(view_at(path), method, path, callers["viewer"])
     }
     previews = {"/api/alerts/preview", "/api/config/plan", "/api/outage", "/api/rules/preview"}
+    previews.add("/api/buckets/{}/space/next")
 
     assert allowed - previews == {"/api/token", "/api/tokens", "/api/tokens/{}"}
 

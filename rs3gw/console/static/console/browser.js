@@ -30,7 +30,10 @@ document.addEventListener("DOMContentLoaded", () => {
     const answer = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (!answer.ok) return;
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
-    document.getElementById("listing").replaceWith(fresh.getElementById("listing"));
+    for (const id of ["listing", "bucket-head", "scan"]) {
+      document.getElementById(id)?.replaceWith(fresh.getElementById(id));
+    }
+    document.dispatchEvent(new Event("listing-replaced"));
     setUpChoosing();
   });
 

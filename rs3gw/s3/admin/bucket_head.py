@@ -1,0 +1,27 @@
+"""The line at the top of a bucket's pages: its size, its endpoint, and whether it is public."""
+
+from typing import Any
+
+from django.conf import settings
+from django.http import HttpRequest
+
+from rs3gw.s3.setting_handlers.public_access_block_setting import is_bucket_public
+from rs3gw.storage import usage
+from rs3gw.storage.core.quotas import Amount
+from rs3gw.storage.models import Bucket
+from rs3gw.storage.selectors import usage_of
+
+
+def head_of(request: HttpRequest, bucket: Bucket) -> dict[str, Any]:
+    """Return `head` for `s3/_bucket_head.html`. A small bucket is counted now."""
+    held = counted_at = None
+    if usage.batch_end_key(bucket.pk, "") is None:
+        held = usage.sum_rows(bucket.pk)
+    elif counted := usage_of(bucket):
+        held, counted_at = Amount(counted.object_count, counted.size_bytes), counted.measured_at
+    return {
+        "held": held,
+        "counted_at": counted_at,
+        "endpoint": settings.RS3GW_PUBLIC_URL.rstrip("/") or request.build_absolute_uri("/")[:-1],
+        "is_public": is_bucket_public(bucket),
+    }

@@ -1,0 +1,1 @@
+"""Compares names and adds up sizes, without I/O."""
