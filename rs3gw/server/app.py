@@ -174,7 +174,7 @@ def s3_port_app() -> WsgiApp:
     """Return the WSGI application of the S3 port."""
     control = ControlHandler()
     endpoint = LeanHandler("rs3gw.s3.views.endpoint", is_s3=True)
-    website = LeanHandler("rs3gw.s3.websites.site_view.endpoint", is_s3=True)
+    website = LeanHandler("rs3gw.s3.website_view.endpoint", is_s3=True)
 
     def app(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         host = environ.get("HTTP_HOST", "")

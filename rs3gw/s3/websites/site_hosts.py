@@ -105,7 +105,7 @@ def _assignments(setting: str) -> Mapping[str, list[str]]:
 def _holder_of(domain: str) -> str:
     for incarnation in _assignments(SETTING).get(domain, ()):
         if row := selectors.find_exact_incarnation(incarnation):
-            bucket = bucket_state.primary_row(row)
+            bucket: Bucket = bucket_state.primary_row(row)
             if bucket.state in selectors.SERVED_STATES and domain_of(bucket) == domain:
                 return bucket.name
     return ""

@@ -9,7 +9,7 @@ from rs3gw.s3.core import name_checks
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.operation_routing import Target
 from rs3gw.s3.notifications import operations as notifications
-from rs3gw.s3.operations import OPERATIONS
+from rs3gw.s3.objects.read import get_object, head_object
 from rs3gw.s3.request import S3Request
 from rs3gw.storage.errors import NoSuchKey
 
@@ -33,7 +33,7 @@ def find(visit: S3Request, key: str, headers: Mapping[str, str]) -> S3Request:
 
 
 def read(request: S3Request) -> HttpResponseBase:
-    run = OPERATIONS[request.operation]
+    run = get_object if request.method == "GET" else head_object
     if request.operation in notifications.NOTIFYING_OPERATIONS and request.bucket.notification:
         return notifications.run_with_notifications(request, run)
     return run(request)
