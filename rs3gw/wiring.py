@@ -295,6 +295,7 @@ def _connect_shared_settings() -> None:
     people.publish_revocation.connect(token_registers.publish_revocation)
     members.read_roles.connect(memberships.roles_of)
     members.write_roles.connect(memberships.set_roles)
+    members.enable_all.connect(memberships.enable_all)
     members.leave_all.connect(memberships.end_all)
     members.check_accounts.connect(memberships.check_accounts)
     team_usage.user_names.connect(memberships.user_names)

@@ -240,6 +240,8 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
         services.set_second_factor_required(obj, is_needed=form.cleaned_data["needs_second_factor"])
         services.set_role(obj, Role(form.cleaned_data["role"]))
         services.set_accounts(obj, form.cleaned_data["accounts"])
+        if "is_active" in form.changed_data:
+            services.enable_memberships(obj)
 
     def delete_model(self, request: HttpRequest, obj: User) -> None:
         services.remove_person(obj)

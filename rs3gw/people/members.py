@@ -18,7 +18,8 @@ from rs3gw.people.core.roles import TeamRole
 read_roles: Slot[[str], dict[str, TeamRole]] = Slot()
 # Makes a person's memberships these. Their keys in other accounts are deleted.
 write_roles: Slot[[Any, Mapping[str, TeamRole]], None] = Slot()
-# Takes a member's ID.
+# These two take a member's ID.
+enable_all: Slot[[str], None] = Slot()
 leave_all: Slot[[str], None] = Slot()
 # Raises `Rs3gwError` unless these accounts can have members.
 check_accounts: Slot[[Collection[str]], None] = Slot()

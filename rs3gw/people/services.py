@@ -180,9 +180,15 @@ def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
 
 
 def set_accounts(user: User, accounts: Mapping[str, TeamRole] | None = None) -> None:
-    """Give a member these accounts, or keep theirs; their keys follow if they were blocked."""
+    """Give a member these accounts, or keep theirs; their keys stop if they were blocked."""
     if members.is_member(user):
         members.write_roles(user, members.accounts_of(user) if accounts is None else accounts)
+
+
+def enable_memberships(user: User) -> None:
+    """Let a member's keys work again after an admin has lifted the block."""
+    if user.is_active and members.is_member(user):
+        members.enable_all(members.member_id_of(user))
 
 
 def check_accounts(role: Role | str | None, accounts: Mapping[str, TeamRole] | None) -> None:
@@ -298,6 +304,8 @@ def change_person(  # noqa: PLR0913  (one for each field)
     if role is not None:
         set_role(user, Role(role))
     set_accounts(user, accounts)
+    if is_active:
+        enable_memberships(user)
     return user
 
 

@@ -1,6 +1,6 @@
 """Authorizes S3 requests against policies and access control lists."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
@@ -8,6 +8,7 @@ from typing import NamedTuple
 from replication.regions.kept_back import bucket_past
 from rs3gw.s3 import bucket_settings, kept_access, policy_context
 from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.accounts.core.member_users import member_id_in
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import allows, without_public_grants
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
@@ -105,10 +106,17 @@ def authorize_put(request: S3Request) -> None:
 def _check_extra_actions(request: S3Request, target: Target) -> None:
     asked = {action for header, action in _EXTRA_ACTIONS.items() if header in request.headers}
     principal = (request.caller.rights or _default_rights(request.caller)).principal
+    # Some clients send "private" with every upload, which a team's writer must be able to use.
+    may_keep_private = not principal.is_user or bool(member_id_in(principal.user_id))
     for action in sorted(asked):
-        is_implied = not principal.is_user and (
-            (action in _IMPLIED_BY_ACL_WRITE and _acl_allows_write(principal, target.bucket))
-            or (action == "s3:PutObjectAcl" and _is_owners_only_acl(request, principal))
+        is_implied = (
+            not principal.is_user
+            and action in _IMPLIED_BY_ACL_WRITE
+            and _acl_allows_write(principal, target.bucket)
+        ) or (
+            may_keep_private
+            and action == "s3:PutObjectAcl"
+            and _is_owners_only_acl(request, principal, request.bucket.owner)
         )
         require_action(request, action, target, is_implied=is_implied)
 
@@ -121,17 +129,16 @@ def _acl_allows_write(principal: Principal, bucket: Bucket) -> bool:
     return config.ownership != "BucketOwnerEnforced" and allows(acl, principal, "WRITE")
 
 
-def _is_owners_only_acl(request: S3Request, principal: Principal) -> bool:
-    """Return whether the new object's list is for its writer and the bucket's owner only.
+def _is_owners_only_acl(request: S3Request, principal: Principal, bucket_owner: str) -> bool:
+    """Return whether the requested list is for its writer and the bucket's owner only.
 
     Bucket policies that let other accounts put objects, and nothing more, often demand such a list.
     """
-    bucket_owner = request.bucket.owner
     owner = principal.account or bucket_owner
     acl = acl_from_headers(
         request.headers, owner=owner, bucket_owner=bucket_owner, directory=cached_users.DIRECTORY
     )
-    return acl is not None and {g.grantee for g in acl.grants} <= {owner, bucket_owner}
+    return acl is None or {g.grantee for g in acl.grants} <= {owner, bucket_owner}
 
 
 def require_action(
@@ -322,12 +329,22 @@ def _authorize_without_bucket(request: S3Request, operation: str) -> None:
         context=context,
     )
     questions = [question]
-    has_lock = request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true"
-    if operation == "CreateBucket" and has_lock:
-        owner = rights.principal.account
-        questions += [replace(question, action=one, bucket_owner=owner) for one in _LOCK_ACTIONS]
+    if operation == "CreateBucket":
+        questions += [
+            replace(question, action=one, bucket_owner=rights.principal.account)
+            for one in _extra_actions_of_new_bucket(request, rights.principal)
+        ]
     if not all(_is_allowed(request, one) for one in questions):
         raise S3Error("AccessDenied", DENIED)
+
+
+def _extra_actions_of_new_bucket(request: S3Request, principal: Principal) -> Iterator[str]:
+    if request.headers.get("x-amz-bucket-object-lock-enabled", "").lower() == "true":
+        yield from _LOCK_ACTIONS
+    # Other users have always needed only s3:CreateBucket for this.
+    is_member = member_id_in(principal.user_id)
+    if is_member and not _is_owners_only_acl(request, principal, principal.account):
+        yield "s3:PutBucketAcl"
 
 
 def _object_owner(request: S3Request, action: str, target: Target, entry: Entry | None) -> str:

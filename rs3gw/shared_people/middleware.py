@@ -16,6 +16,7 @@ PEOPLE_PATHS = (
     "/admin/account/",
     "/admin/password_change/",
     "/admin/teams/",
+    "/api/config/apply",
     "/api/people",
     "/api/teams",
     "/api/token",

@@ -15,6 +15,7 @@ from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
 from rs3gw.s3.accounts import memberships, users
 from rs3gw.s3.accounts.core import member_users
+from rs3gw.s3.accounts.core.checks import DISPLAY_NAME_CHARS_MAX
 from rs3gw.s3.models import S3User
 from rs3gw.storage.core.quotas import Quota
 
@@ -96,6 +97,7 @@ def _managed_team(account: str, by: Any) -> list[S3User]:
         role = members.accounts_of(by).get(account)
         if role != TeamRole.OWNER:
             raise members.NotForMember if role else NoSuchTeam
+        memberships.require_enabled(by, account)
     return list(memberships.all_memberships().filter(account_id=account))
 
 
@@ -124,7 +126,10 @@ def _existing_member(username: str, password: str) -> User | None:
 
 
 def check_new_login(username: str, password: str) -> None:
-    if User.objects.filter(username__iexact=User.normalize_username(username)).exists():
+    # Any other name would be stored differently from how it was typed.
+    if username != User.normalize_username(username)[:DISPLAY_NAME_CHARS_MAX]:
+        raise TeamError(f"Choose a username of at most {DISPLAY_NAME_CHARS_MAX} plain characters.")
+    if User.objects.filter(username__iexact=username).exists():
         raise TeamError(f"The username {username} is taken. Choose another one.")
     try:
         validate_password(password)

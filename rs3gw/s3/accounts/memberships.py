@@ -11,7 +11,7 @@ from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import current_login, members
 from rs3gw.people.core.roles import TeamRole
-from rs3gw.s3.accounts import access_keys, users
+from rs3gw.s3.accounts import access_keys, cached_users, users
 from rs3gw.s3.accounts.core import checks, member_users
 from rs3gw.s3.models import AccessKey, S3User
 
@@ -62,7 +62,7 @@ def set_roles(person: Any, roles: Mapping[str, TeamRole]) -> None:
 
 
 def save(person: Any, account: str, role: TeamRole) -> None:
-    """Add a member to an account, or update the role, the name and whether they are blocked."""
+    """Add a member to an account, or update the role and the name. It never lifts a block."""
     user_id, name = user_id_of(person, account), person.username[: checks.DISPLAY_NAME_CHARS_MAX]
     users.get_user(account)
     with users.change_lock():
@@ -83,9 +83,21 @@ def save(person: Any, account: str, role: TeamRole) -> None:
         if stored and (former != role or (stored["is_enabled"] and not person.is_active)):
             # This ends sessions, and wins over a concurrent change that keeps the former rights.
             value = users.as_revoked(value)
-        value["is_enabled"] = person.is_active
+        value["is_enabled"] = person.is_active and (stored is None or stored["is_enabled"])
         if value != stored:
             users.write_user_register(user_id, value, current_login.name())
+
+
+def enable_all(member_id: str) -> None:
+    for membership in _of_member(member_id).filter(is_enabled=False):
+        users.update_user(membership, is_enabled=True, author=current_login.name())
+
+
+def require_enabled(person: Any, account: str) -> None:
+    """Refuse a member who can log in, but whose user or account an admin has disabled."""
+    user = cached_users.find_user(user_id_of(person, account))
+    if user is None or not user.is_enabled:
+        raise members.NotForMember("This team or your membership is disabled. Ask an admin.")
 
 
 def end(membership: S3User) -> None:

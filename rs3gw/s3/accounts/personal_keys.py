@@ -23,11 +23,13 @@ def keys_of(person: Any) -> QuerySet[AccessKey]:
 
 def owner_of_new_key(person: Any, account: str) -> str:
     """Return the user for a member's next key; the account may be "" if they have only one."""
-    owners = [pair[0] for pair in accounts_by_owner(person).items() if account in ("", *pair)]
+    accounts = accounts_by_owner(person)
+    owners = [pair[0] for pair in accounts.items() if account in ("", *pair)]
     if not owners:
         raise members.NotForMember("You can create keys only in your own teams.")
     if len(owners) > 1:
         raise AccessKeyError("You are in several teams. Name one of them as the key's owner.")
+    memberships.require_enabled(person, accounts[owners[0]])
     if keys_of(person).count() >= KEYS_MAX:
         raise AccessKeyError(f"You have {KEYS_MAX} keys. Delete one first.")
     return owners[0]

@@ -9,7 +9,7 @@ from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3.accounts import users
+from rs3gw.s3.accounts import memberships, users
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
 from tests.integration.s3.sample_policies import allowed, outcome
@@ -183,3 +183,46 @@ def test_configuration_file_makes_members_and_leaves_their_keys_alone(api, ada):
     assert teams(api)["green"] == {"gus": "owner"}
     assert not config.plan(wanted, is_pruning=True).changes
     assert allowed(s3) == {"read", "write"}
+
+
+def test_writer_can_ask_only_for_private_access_lists(ada, bob):
+    s3, bucket = new_key(bob), {"Bucket": "drafts", "ObjectOwnership": "ObjectWriter"}
+    for call, target in (
+        (s3.create_bucket, bucket),
+        (s3.put_object, {"Bucket": "drafts", "Key": "a"}),
+    ):
+        assert outcome(call, **target, ACL="public-read") == "AccessDenied"
+        assert outcome(call, **target, GrantRead='id="root"') == "AccessDenied"
+        assert outcome(call, **target, ACL="private") == "ok"
+    new_key(ada).create_bucket(**bucket | {"Bucket": "open"}, ACL="public-read")
+
+
+@pytest.mark.parametrize("is_whole_team", [False, True])
+def test_disabled_owner_adds_no_member_and_no_key(ada, is_whole_team):
+    own = memberships.user_id_of(User.objects.get(username="ada"), "blue")
+    users.update_user(users.get_user("blue" if is_whole_team else own), is_enabled=False)
+    assert send(ada, "put", BOB, {"role": "owner", "password": PASSWORD}).status_code == 403
+    assert send(ada, "post", "/api/access-keys/", {}).status_code == 403
+
+
+def test_new_role_does_not_enable_a_membership(ada, bob):
+    s3, own = new_key(bob), memberships.user_id_of(User.objects.get(username="bob"), "blue")
+    users.update_user(users.get_user(own), is_enabled=False)
+    assert send(ada, "put", BOB, {"role": "owner"}).status_code == 204
+    assert outcome(s3.list_buckets) == "InvalidAccessKeyId"
+
+
+def test_keys_follow_a_block_on_the_page_of_a_person(console, bob):
+    s3, page = new_key(bob), f"/admin/auth/user/{User.objects.get(username='bob').pk}/change/"
+    form = {"username": "bob", "role": "member", "accounts": "blue:writer"}
+    console.post(page, form)
+    assert outcome(s3.list_buckets) == "InvalidAccessKeyId"
+    console.post(page, form | {"is_active": "on"})
+    assert outcome(s3.list_buckets) == "ok"
+
+
+@pytest.mark.parametrize("name", ["b" * 129, "\N{VULGAR FRACTION ONE HALF}"])
+def test_username_that_would_be_stored_differently_creates_no_team(api, name):
+    team = {"account": "green", "owner": name, "password": PASSWORD}
+    assert send(api, "post", "/api/teams/", team).status_code == 400
+    assert users.find_user("green") is None
