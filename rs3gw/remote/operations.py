@@ -64,6 +64,7 @@ _CONFLICT = "identity bucket key state strategy"
 _REGION = "name kind endpoints is_enabled"
 _TARGET = "/api/notification-targets/{name}/"
 _POLICY, _GROUP = "/api/s3-policies/{name}/", "/api/s3-groups/{name}/"
+_KEY = "/api/access-keys/{access_key_id}/"
 _PAUSE = {
     "pause": "Pause replication; changes are kept.",
     "resume": "Resume, and send the changes that waited.",
@@ -461,7 +462,13 @@ OPERATIONS: Sequence[Operation] = (
         needs="owner",
         takes="name policy",
     ),
-    Operation("keys delete", "DELETE", "/api/access-keys/{access_key_id}/", "Delete a key."),
+    Operation(
+        "keys replace", "POST", f"{_KEY}rotate/", "Create a new key, and let this one expire.",
+        takes="overlap=overlap_seconds",
+    ),
+    Operation("keys disable", "PATCH", _KEY, "Refuse a key.", fixed={"is_enabled": False}),
+    Operation("keys enable", "PATCH", _KEY, "Accept a key again.", fixed={"is_enabled": True}),
+    Operation("keys delete", "DELETE", _KEY, "Delete a key."),
     Operation(
         "explain", "GET", "/api/access-check", "Show why an S3 request is allowed or denied.",
         needs="action",

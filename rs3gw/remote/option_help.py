@@ -30,6 +30,7 @@ _TEXTS = {
     "include": "Only these buckets, such as 'prod-*,app'.",
     "offer_id": "Accept only this offer.",
     "other_region": "Required if fail-over is agreed with several regions.",
+    "overlap": "How long the old key still works; default 7d.",
     "policy": "A policy: JSON, a file, or - for standard input.",
     "buckets prefix": "Only keys with this prefix.",
     "conflicts prefix": "Only keys with this prefix.",

@@ -196,7 +196,7 @@ VIEWS: Mapping[str, View] = {
     "sync": _sync,
     "alerts": _alerts,
     **_steps("alerts", "mute unmute", _muted),
-    "alerts test": lambda _: ["Done."],
+    "alerts test": lambda _: ["The channel accepted a test."],
     "disks": _list(
         "id path use state free_bytes size=total_bytes at_risk=objects_at_risk job_percent "
         "problem job_problem",
@@ -215,7 +215,7 @@ VIEWS: Mapping[str, View] = {
         "usage.size_bytes quota_bytes quota_objects copy=copy.description"
     )),
     "buckets unreturned-writes": _unreturned,
-    "buckets restore": _JOB,
+    "buckets restore": lambda job: [*_JOB(job), "`rs3gw jobs` shows when it is done."],
     "rules": _list(
         "name bucket region to_bucket=destination_bucket is_enabled is_paused waiting",
         "There are no rules.",
@@ -262,9 +262,10 @@ VIEWS: Mapping[str, View] = {
     "conflicts": _CONFLICTS,
     "conflicts list": _CONFLICTS,
     **_steps("conflicts", "show dismiss", _conflict),
-    "keys create": _one(
+    **_steps("keys", "create replace", _one(
         "owner name access_key_id secret_key policy_warnings", "The secret key is shown only now."
-    ),
+    )),
+    **_steps("keys", "disable enable", _one("owner name access_key_id is_enabled last_used_at")),
     **_steps("policies", "show put", _policy),
     "sessions": _sessions,
 }

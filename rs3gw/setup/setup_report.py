@@ -50,7 +50,9 @@ def next_step(files: NodeFiles, outcome: Outcome) -> str:
         folder = files.settings.parent
         enter = "" if folder == Path.cwd() else f"cd {shlex.quote(str(folder))} && "
         flags = " --init --worker" if "RS3GW_SECRET_KEY_FILE" in files.values() else ""
-        return f"Start the node with:\n  {enter}rs3gw serve{flags}"
+        # A node that still runs does not answer at a new address, or with a new certificate.
+        stop = "If the node runs, stop it first. " if outcome is Outcome.CHANGED else ""
+        return f"{stop}Start the node with:\n  {enter}rs3gw serve{flags}"
     if not files.is_service and outcome is Outcome.CHANGED:
         return "Stop the node and start it again to apply them."
     return "The node is running. `rs3gw checklist` shows what is left to do for production."

@@ -58,6 +58,25 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
 
 
 @procedure(
+    "nodes remove",
+    click.Argument(["name"]),
+    flag("--force", "Remove it although a majority of the region is lost."),
+    YES,
+)
+def remove_node(name: str, *, force: bool, yes: bool) -> None:
+    """Remove a failed node that will not come back."""
+    api = invocation.api()
+    # The same request would make the answering node leave.
+    if name == api.send("GET", "/api/cluster/status")["node_id"]:
+        raise RemoteError(f"{name} is the node that answers. Take it out with `rs3gw leave`.")
+    if not yes:
+        invocation.ask(f"Writes that only {name} has will be lost. Remove it?")
+    path = f"/api/cluster/nodes/{quote(name, safe='')}/leave"
+    removed = api.send("POST", path, body={"is_forced": force})
+    invocation.show(removed, lambda _: [f"{name} is removed."])
+
+
+@procedure(
     "confirm",
     flag("--dry-run", "Only show what would start."),
     flag("--force", "Confirm although the original still answers."),
@@ -141,6 +160,7 @@ def export_audit_log() -> None:
 COMMANDS = (
     create_join_token,
     leave,
+    remove_node,
     confirm,
     outage,
     list_audit_entries,

@@ -8,6 +8,7 @@ from cluster import selectors
 from cluster.core.node import Lifecycle
 from cluster.models import Node
 from cluster.services import joining, member_table
+from tests import command_lines
 
 
 @pytest.fixture
@@ -97,6 +98,19 @@ def test_removing_another_node_requires_it_to_have_failed(seeded, administrator,
     ticker.run(20)
     assert administrator.post(path, {"is_forced": "perhaps"}).status_code == 400
     assert administrator.post(path).json() == {"node_id": "node-2", "told": ["node-3"]}
+    assert administrator.get("/api/cluster/nodes/node-2").status_code == 404
+
+
+def test_command_removes_only_a_failed_node(seeded, administrator, ticker, settings):
+    settings.ROOT_URLCONF = "rs3gw.urls"
+    [two] = seeded("node-2")
+    assert "rs3gw leave" in command_lines.run("nodes remove node-1 --yes")[1]
+    assert command_lines.run("nodes remove node-2 --yes")[0] == 1
+
+    two.is_down = True
+    ticker.run(20)
+    assert command_lines.run("nodes remove node-2 --force")[0] == 1
+    assert "is removed" in command_lines.run("nodes remove node-2 --force --yes")[1]
     assert administrator.get("/api/cluster/nodes/node-2").status_code == 404
 
 

@@ -156,7 +156,7 @@ def test_member_stuck_in_initial_copy_can_be_removed_by_force(seeded, network):
     deliver(views.receive_gossip, "node-2", {"records": [waits.to_json()]})
     assert Node.objects.get(node_id="node-2").liveness == Liveness.ALIVE
 
-    with pytest.raises(ClusterConflict, match="Make it leave the cluster from its own admin"):
+    with pytest.raises(ClusterConflict, match="only a failed node can be removed"):
         leaving.remove("node-3")
     leaving.remove("node-2", is_forced=True)
 

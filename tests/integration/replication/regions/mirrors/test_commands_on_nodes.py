@@ -84,6 +84,19 @@ def test_new_user_gets_a_key(new_region):
     assert "exists" in run(us, "users create --id shop", status=1)
 
 
+def test_key_is_replaced_and_disabled(new_region):
+    us = new_region(US)
+    old = json.loads(run(us, "users create --id shop --json"))["access_key"]
+    path = f"access-keys/{old}/"
+
+    assert "Secret key" in run(us, f"keys replace {old} --overlap 2d")
+    assert us.api("GET", path)["ends_at"]
+    run(us, f"keys disable {old}")
+    assert not us.api("GET", path)["is_enabled"]
+    run(us, f"keys enable {old}")
+    assert us.api("GET", path)["is_enabled"]
+
+
 @pytest.mark.parametrize("option", ["--url=", "--token=of-a-viewer"])
 def test_line_for_another_node_never_acts_on_this_one(new_region, option):
     us = new_region(US)
