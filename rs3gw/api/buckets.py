@@ -22,8 +22,8 @@ from rs3gw.common.rest.api_operations import Data, Serializer, operation, serial
 from rs3gw.common.rest.api_values import parse_text_values
 from rs3gw.people import members
 from rs3gw.s3 import member_access
+from rs3gw.s3.api.finding import CriteriaSerializer
 from rs3gw.s3.finding import object_search
-from rs3gw.s3.finding.api import CriteriaSerializer
 from rs3gw.s3.member_access import current_actor
 from rs3gw.storage import listing, local_writes, selectors
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name

@@ -6,8 +6,8 @@ from rest_framework.routers import SimpleRouter
 from rs3gw.s3.api import objects, policies, sessions, setting_routes, settings
 from rs3gw.s3.api.access_check import AccessCheckView
 from rs3gw.s3.api.access_keys import AccessKeyViewSet
+from rs3gw.s3.api.finding import SpaceNextView, SpaceView
 from rs3gw.s3.api.users import S3UserViewSet
-from rs3gw.s3.finding.api import SpaceNextView, SpaceView
 
 router = SimpleRouter()
 router.trailing_slash = "/?"
