@@ -294,6 +294,8 @@ def _connect_notifications() -> None:
 def _connect_shared_settings() -> None:
     people.publish_revocation.connect(token_registers.publish_revocation)
     members.read_roles.connect(memberships.roles_of)
+    members.read_enabled_roles.connect(memberships.enabled_roles_of)
+    members.remove_namesakes.connect(memberships.end_namesakes)
     members.write_roles.connect(memberships.set_roles)
     members.enable_all.connect(memberships.enable_all)
     members.leave_all.connect(memberships.end_all)

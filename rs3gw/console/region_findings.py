@@ -127,7 +127,7 @@ def _failover_advice(name: str) -> tuple[str, list[Button]]:
         )
     elif is_main_there or has_copies:
         first = "Its buckets cannot be written here. " if is_main_there else ""
-        advice = "If it is lost, fail over to this region. The page shows what would be missing."
+        advice = "If it is lost, fail over to this region. You first see what would be missing."
         return first + advice, [OPEN_FAILOVER, _open_region_button(name)]
     return advice, [_open_region_button(name), OPEN_FAILOVER]
 

@@ -85,7 +85,7 @@ class RoleForm(forms.ModelForm):  # type: ignore[type-arg]
 
 
 def _teams_text(user: User) -> str:
-    return ", ".join(f"{name}:{role}" for name, role in members.accounts_of(user).items())
+    return ", ".join(f"{name}:{role}" for name, role in members.assigned_accounts(user).items())
 
 
 def _override_field_labels(fields: Mapping[str, forms.Field]) -> None:

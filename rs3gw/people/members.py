@@ -16,6 +16,10 @@ from rs3gw.people.core.roles import TeamRole
 
 # Takes a member's ID, and returns their role in each account.
 read_roles: Slot[[str], dict[str, TeamRole]] = Slot()
+# The same, without memberships that are disabled.
+read_enabled_roles: Slot[[str], dict[str, TeamRole]] = Slot()
+# Ends the memberships of other people with a person's name.
+remove_namesakes: Slot[[Any], None] = Slot()
 # Makes a person's memberships these. Their keys in other accounts are deleted.
 write_roles: Slot[[Any, Mapping[str, TeamRole]], None] = Slot()
 # These two take a member's ID.
@@ -41,6 +45,12 @@ def is_member(user: Any) -> bool:
 
 
 def accounts_of(user: Any) -> dict[str, TeamRole]:
+    """Return the accounts in which a member may act now."""
+    return read_enabled_roles(member_id_of(user)) if is_member(user) else {}
+
+
+def assigned_accounts(user: Any) -> dict[str, TeamRole]:
+    """Return a member's accounts, also while they are blocked."""
     return read_roles(member_id_of(user)) if is_member(user) else {}
 
 

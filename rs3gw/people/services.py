@@ -149,6 +149,7 @@ def share_with_all_nodes(user: User) -> None:
         "person", user.username, {"logs in on": "this node"}, {"logs in on": "all nodes"}
     )
     Person.objects.update_or_create(user=user, defaults={"replaces": True})
+    members.remove_namesakes(user)
 
 
 def role_of(user: Any) -> Role | None:
@@ -182,7 +183,7 @@ def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
 def set_accounts(user: User, accounts: Mapping[str, TeamRole] | None = None) -> None:
     """Give a member these accounts, or keep theirs; their keys stop if they were blocked."""
     if members.is_member(user):
-        members.write_roles(user, members.accounts_of(user) if accounts is None else accounts)
+        members.write_roles(user, members.assigned_accounts(user) if accounts is None else accounts)
 
 
 def enable_memberships(user: User) -> None:

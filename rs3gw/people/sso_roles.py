@@ -25,7 +25,11 @@ def role_of(claims: Mapping[str, Any]) -> Role | None:
 def apply(user: User, subject: str, claims: Mapping[str, Any]) -> None:
     services.set_role(user, role_of(claims), member_id=_member_id(subject))
     teams = {name: role for name, role in _teams_of(claims).items() if _can_join(name)}
-    if teams != members.accounts_of(user):
+    assigned = members.assigned_accounts(user)
+    if assigned and not members.accounts_of(user):
+        # Each node has its own row for this person, so a block shows only in the memberships.
+        raise members.NotForMember("An admin has blocked you.")
+    if teams != assigned:
         services.set_accounts(user, teams)
 
 

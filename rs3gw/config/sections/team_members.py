@@ -26,7 +26,9 @@ def _validate_fields(name: str, fields: Fields) -> Fields:
 def _read() -> dict[str, Fields]:
     return {
         person.username: {
-            "accounts": {name: str(role) for name, role in members.accounts_of(person).items()},
+            "accounts": {
+                name: str(role) for name, role in members.assigned_accounts(person).items()
+            },
             "email": person.email,
             "is_active": person.is_active,
         }

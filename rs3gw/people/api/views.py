@@ -162,7 +162,7 @@ class PersonSerializer(serializers.ModelSerializer[User]):
         return services.role_of(user) or ""
 
     def get_accounts(self, user: User) -> dict[str, str]:
-        return dict(members.accounts_of(user))
+        return dict(members.assigned_accounts(user))
 
     def get_needs_second_factor(self, user: User) -> bool:
         return services.person_for_user(user).needs_second_factor

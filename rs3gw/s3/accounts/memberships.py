@@ -34,7 +34,15 @@ def _of_member(member_id: str) -> QuerySet[S3User]:
 
 
 def roles_of(member_id: str) -> dict[str, TeamRole]:
-    rows = _of_member(member_id).order_by("account_id")
+    return _roles_in(_of_member(member_id))
+
+
+def enabled_roles_of(member_id: str) -> dict[str, TeamRole]:
+    return _roles_in(_of_member(member_id).filter(is_enabled=True))
+
+
+def _roles_in(found: QuerySet[S3User]) -> dict[str, TeamRole]:
+    rows = found.order_by("account_id")
     return {row.account_id: role for row in rows if (role := member_users.role_in(row.policies))}
 
 
@@ -115,6 +123,12 @@ def end(membership: S3User) -> None:
 def end_all(member_id: str) -> None:
     for membership in _of_member(member_id):
         end(membership)
+
+
+def end_namesakes(person: Any) -> None:
+    for membership in all_memberships().filter(display_name=person.username):
+        if member_users.member_id_in(membership.user_id) != members.member_id_of(person):
+            end(membership)
 
 
 def _delete_keys(user_id: str) -> None:

@@ -226,3 +226,23 @@ def test_username_that_would_be_stored_differently_creates_no_team(api, name):
     team = {"account": "green", "owner": name, "password": PASSWORD}
     assert send(api, "post", "/api/teams/", team).status_code == 400
     assert users.find_user("green") is None
+
+
+def test_person_who_replaces_a_namesake_ends_that_ones_keys(bob, settings):
+    s3 = new_key(bob)
+    # As on a node that has a bob of its own.
+    User.objects.filter(username="bob").delete()
+    other = make_member("bob", red="owner")
+    settings.RS3GW_CLUSTER_ENABLED = True
+
+    people.share_with_all_nodes(other)
+
+    settings.RS3GW_CLUSTER_ENABLED = False
+    assert outcome(s3.list_buckets) == "InvalidAccessKeyId"
+    assert teams(logged_in(other)) == {"red": {"bob": "owner"}}
+
+
+def test_member_who_was_blocked_at_another_node_sees_no_bucket(bob):
+    user_id = memberships.user_id_of(User.objects.get(username="bob"), "blue")
+    users.update_user(users.get_user(user_id), is_enabled=False)
+    assert bob.get("/api/buckets/").json()["results"] == []
