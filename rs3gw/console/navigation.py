@@ -130,6 +130,7 @@ MEMBER_SECTIONS = (
     ("Keys", "admin:my-keys", "key"),
     ("Usage", "admin:usage", "history"),
     ("Teams", "admin:teams", "people"),
+    ("Your login", "mfa_index", "audit"),
 )
 _PAGES = {each.name: each for each in all_pages()}
 

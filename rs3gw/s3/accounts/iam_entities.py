@@ -96,7 +96,7 @@ def _stored_entities(account: str, kind: Kind) -> Iterator[Entity]:
     for user_id, created_at in users.values_list("user_id", "created_at"):
         if not member_users.member_id_in(user_id):
             own = Details(created_at_ms=clock.to_ms(created_at))
-            own.update(stored.get(user_id) or {})
+            own.update(stored.get(user_id) or Details())
             yield Entity(kind, user_id, number, own.get("name", user_id), own)
 
 

@@ -107,7 +107,7 @@ def _holder_of(domain: str) -> str:
         if row := selectors.find_exact_incarnation(incarnation):
             bucket: Bucket = bucket_state.primary_row(row)
             if bucket.state in selectors.SERVED_STATES and domain_of(bucket) == domain:
-                return bucket.name
+                return str(bucket.name)
     return ""
 
 

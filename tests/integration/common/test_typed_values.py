@@ -21,7 +21,7 @@ from tests.command_lines import management_commands
 PLAIN = {
     *("quota_objects", "soft_events", "hard_events", "count", "part_number", "limit", "offset"),
     *("port", "priority", "queue_limit", "compression_level", "files", "lane", "shard", "weight"),
-    "after",
+    *("after", "keep"),
 }
 # For each unit, a text and its number.
 SAMPLES = {

@@ -33,6 +33,7 @@ VALUES = st.recursive(
 SOUND = {
     "backups": ("default", {"destination": "/var/backups/rs3gw"}),
     "users": ("alice", {}),
+    "members": ("ada", {}),
     "access_keys": ("KEY", {}),
     "buckets": ("photos", {}),
     "regions": ("eu-west-1", {"endpoints": ["10.0.0.5:9001"]}),

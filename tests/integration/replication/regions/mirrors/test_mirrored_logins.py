@@ -10,6 +10,7 @@ from allauth.mfa.totp.internal import auth as totp
 from django.contrib.auth import authenticate
 from django.contrib.auth.models import User
 from django.core.management import call_command
+from django.db import connection
 from django.test import Client, RequestFactory
 from django.urls import reverse
 
@@ -31,8 +32,12 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     AP,
     EU,
     US,
+    Region,
     mirror,
     pair,
+    repair,
+    restore,
+    synchronize,
     work,
 )
 from tests.mirrors import fail_over
@@ -302,3 +307,30 @@ def test_team_is_managed_at_the_standby_after_a_fail_over(mirrored):
         assert access_keys.find_key(key_id) is None
         assert members.accounts_of(logs_in("C", PASSWORD)) == {"blue": "reader"}
         assert differences(EU) == {}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("way", ["restored", "rebuilt"])
+def test_lost_region_gets_its_team_back_without_those_who_left(mirrored, network, tmp_path, way):
+    us, eu = mirrored
+    with us.entered():
+        ada, bob = (services.make_token(make_member(name, blue="owner"))[1] for name in "AB")
+    keys = [us.rest("POST", "access-keys/", {}, token=one).json() for one in (ada, bob)]
+    exchange(us, eu)
+    backup = us.back_up()
+    us.rest("DELETE", "teams/blue/members/B", token=ada)
+    exchange(us, eu)
+
+    if way == "restored":
+        us = restore(network, us, backup)
+        synchronize(us)
+        synchronize(eu)
+    else:
+        empty = Region(US, tmp_path / "empty", connection.connection).set_up()
+        us = network.sites[US] = empty.cloned(tmp_path / "rebuilt")
+        us.api("POST", "mirrors/join", {"token": eu.api("POST", "mirrors/invite")["token"]})
+    repair(us, eu, rounds=3)
+
+    assert us.rest("GET", "teams/", token=ada).json()["results"][0]["members"] == {"A": "owner"}
+    answers = [us.s3(key["access_key_id"], "GET", "/", secret=key["secret_key"]) for key in keys]
+    assert [answer.status for answer in answers] == [200, 403]
