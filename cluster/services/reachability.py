@@ -20,6 +20,7 @@ from rs3gw.common.prepared_query import prepared
 logger = logging.getLogger(__name__)
 SECTION = "views"
 VIEWS_SENT_MAX = 50
+UNREACHABLE_AFTER_SECONDS = 45.0
 RTT_MS_MAX = 1e6
 _own_view = cached_while_quiet(
     prepared(
@@ -58,6 +59,14 @@ def store_local_reachability(
             _remember_round_trip(old, new)
     if stored:
         delete_departed_views()
+
+
+def unreachable_peers() -> list[str]:
+    """Return the members that are up, but have not answered this node's heartbeats for a while."""
+    up = {node.node_id for node in selectors.routable()}
+    before = clock.now() - UNREACHABLE_AFTER_SECONDS
+    cut_off = (row for row in _own_view() if row.liveness == Liveness.ALIVE and not row.reaches)
+    return [row.node_id for row in cut_off if row.node_id in up and row.since.timestamp() < before]
 
 
 def _has_changed(old: PeerView, new: PeerView) -> bool:

@@ -291,6 +291,13 @@ groups:
 # <!-- generated: condition_list prometheus -->
 
 # These read the findings, as the nodes' own alerts do.
+      - alert: Rs3gwNodeUnreachable
+        expr: rs3gw_condition_value{id="node_unreachable"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.subject }}, which is up."
+          runbook: docs/alerts.md#rs3gwnodeunreachable
       - alert: Rs3gwWorkerDown
         expr: max without (instance) (rs3gw_condition_value{id="worker_down"}) > 0
         for: 1m

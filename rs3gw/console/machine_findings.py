@@ -8,7 +8,7 @@ from django.conf import settings
 
 from cluster import certificates
 from cluster import selectors as cluster
-from cluster.services import disk_space
+from cluster.services import disk_space, reachability
 from replication.repair.healing import body_health
 from rs3gw.common import clock, node_confirmation, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -30,6 +30,7 @@ def machine_findings() -> list[Finding]:
     return [
         *_unconfirmed_findings(),
         *write_findings(),
+        *_unreachable_findings(),
         *disk_findings(),
         *_space_findings(),
         *_certificate_findings(),
@@ -48,6 +49,11 @@ def _unconfirmed_findings() -> Iterator[Finding]:
 def write_findings() -> Iterator[Finding]:
     if problem := write_health.problem():
         yield declared.WRITES_FAIL.finding(detail=problem.reason)
+
+
+def _unreachable_findings() -> Iterator[Finding]:
+    for node_id in reachability.unreachable_peers():
+        yield declared.NODE_UNREACHABLE.finding(about=node_id, buttons=[OPEN_NODES])
 
 
 def _space_findings() -> Iterator[Finding]:

@@ -1,7 +1,7 @@
 """Tells the other members what this node finds, so that all give the same verdict.
 
 Gossip carries the worker's last findings, and they stay in memory. A member is asked only if it has
-reported something that this node does not see, so a problem that has ended is not shown.
+fallen silent, or has reported something that this node does not see and that may have ended.
 """
 
 import logging
@@ -118,21 +118,21 @@ def news(known: Sequence[Finding], *, is_of_region: bool = False) -> list[Findin
     known = [one for one in known if one.is_problem]
     # A worker that is down does not withdraw its last report.
     stopped = {name for one in known if one.condition is WORKER_DOWN for name in one.subjects}
-    recent = [
-        (node, report)
-        for node, age, report in _last_reports()
-        if age <= REPORT_KEPT_SECONDS and node.node_id not in stopped
-    ]
+    heard = [one for one in _last_reports() if one[1] < math.inf and one[0].node_id not in stopped]
+    recent = [(node, report if age <= REPORT_KEPT_SECONDS else []) for node, age, report in heard]
+    # A node whose database takes no writes cannot gossip, but it still answers.
+    silent = [node for node, age, _ in heard if age > SILENT_AFTER_SECONDS and not is_of_region]
 
     def unknown(node: NodeInfo, report: Report) -> list[Finding]:
         found = (_finding_of(node, one) for one in report)
         wanted = (one for one in found if one.condition.is_of_region or not is_of_region)
         return finding_lists.news(wanted, known)
 
-    asked = [node for node, report in recent if unknown(node, report)][:MEMBERS_ASKED_MAX]
+    asked = [node for node, report in recent if unknown(node, report)]
+    asked += [node for node in silent if node not in asked and node.state == NodeState.ACTIVE]
     if not asked:
         return []
-    fresh = call_many(asked, FINDINGS, None).answers
+    fresh = call_many(asked[:MEMBERS_ASKED_MAX], FINDINGS, None).answers
     found = (one for node, last in recent for one in unknown(node, fresh.get(node.node_id, last)))
     return finding_lists.news(found, ())
 

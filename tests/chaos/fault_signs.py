@@ -23,7 +23,7 @@ SIGNS = {
     faults.partitioned: Sign((OTHERS, [VICTIM]), *_GONE),
     faults.mute: Sign((VICTIM,), *_GONE),
     faults.deaf: Sign((VICTIM,), *_GONE),
-    faults.bridged: Sign((0, VICTIM), "oldest_waiting", "Rs3gwReplicationLate"),
+    faults.bridged: Sign((0, VICTIM), "node_unreachable", "Rs3gwNodeUnreachable"),
     faults.full_disk: Sign((VICTIM,), *_UNWRITABLE),
     faults.disk_without_names: Sign((VICTIM,), *_UNWRITABLE),
     faults.failing_disk: Sign((VICTIM, "write"), *_UNWRITABLE),

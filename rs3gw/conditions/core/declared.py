@@ -61,6 +61,14 @@ NODE_FAILED = Condition(
     changes_with_time=True,
     alerts=[Alert("Rs3gwNodeFailed", "A node has failed", _CRITICAL, for_seconds=_MINUTE)],
 )
+NODE_UNREACHABLE = Condition(
+    id="node_unreachable",
+    tone="warn",
+    sentence="{node} cannot reach {about}, which is up",
+    advice="Other nodes pass its changes on. Check the network and firewalls between the two.",
+    subject=Subject.NODE,
+    alerts=[Alert("Rs3gwNodeUnreachable", "A node cannot reach another", for_seconds=_MINUTE)],
+)
 WORKER_DOWN = Condition(
     id="worker_down",
     tone="bad",
