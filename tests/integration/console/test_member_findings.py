@@ -69,6 +69,14 @@ def test_finding_that_has_ended_since_its_report_is_not_shown(member, api, monke
     assert api.get("/api/overview").json()["id"] == "all_clear"
 
 
+def test_member_that_can_no_longer_gossip_is_asked(member, api, monkeypatch):
+    patient = replace(member_findings.FINDINGS, timeout_seconds=60)
+    monkeypatch.setattr(member_findings, "FINDINGS", patient)
+    member([], answered=[finding("writes_fail")])
+    monkeypatch.setattr(member_findings, "SILENT_AFTER_SECONDS", -1)
+    assert api.get("/api/overview").json()["id"] == "writes_fail"
+
+
 @pytest.mark.parametrize("name", ["writes_fail", "of_a_later_release"])
 def test_own_trouble_of_a_member_is_shown_and_left_to_its_alerts(member, api, name):
     member([finding(name)])
