@@ -62,10 +62,10 @@ def store_local_reachability(
 
 
 def unreachable_peers() -> list[str]:
-    """Return the members that are up, but have not answered this node's heartbeats for a while."""
-    up = {node.node_id for node in selectors.routable()}
+    """Return the members that stay suspect: others reach them, but this node does not."""
+    up = {n.node_id for n in selectors.registered_peers() if n.liveness == Liveness.SUSPECT}
     before = clock.now() - UNREACHABLE_AFTER_SECONDS
-    cut_off = (row for row in _own_view() if row.liveness == Liveness.ALIVE and not row.reaches)
+    cut_off = (row for row in _own_view() if not row.reaches)
     return [row.node_id for row in cut_off if row.node_id in up and row.since.timestamp() < before]
 
 
