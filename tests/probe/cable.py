@@ -7,6 +7,8 @@ import socketserver
 import threading
 from urllib.parse import urlsplit
 
+from tests.probe.cluster import wait_until
+
 
 class Cable(socketserver.ThreadingTCPServer):
     daemon_threads = True
@@ -33,3 +35,14 @@ class Cable(socketserver.ThreadingTCPServer):
                     if self.is_cut or not data:
                         return
                     other[source].sendall(data)
+
+
+def wait_until_only_cables_are_used(cluster):
+    """A node goes around an entered address that is cut before it has ever answered."""
+
+    def uses_only_cables(node):
+        (other,) = {one["region"] for one in cluster.nodes} - {node["region"]}
+        known = cluster.api(node, "GET", f"/api/regions/{other}/")["addresses"]
+        return {one["state"] for one in known if one["is_learnt"]} == {"behind_endpoint"}
+
+    wait_until(lambda: all(map(uses_only_cables, cluster.nodes)), 120, "only the cables are used")

@@ -10,7 +10,7 @@ import pytest
 import requests
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.probe.cable import Cable
+from tests.probe.cable import Cable, wait_until_only_cables_are_used
 from tests.probe.cluster import wait_until
 from tests.probe.objects import read
 
@@ -31,6 +31,7 @@ class Sites:
             path = f"/api/regions/{there['region']}/"
             cluster.api(here, "PATCH", path, {"endpoints": [cable.url]})
             cluster.api(here, "PUT", f"{path}shares/", {"shares": ["failover"]})
+        wait_until_only_cables_are_used(cluster)
         self.s3[self.east["node_id"]].create_bucket(Bucket=BUCKET)
         rule = {"name": "orders", "bucket": BUCKET, "region": WEST}
         cluster.api(self.east, "POST", "/api/rules/", rule)

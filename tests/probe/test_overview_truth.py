@@ -11,7 +11,7 @@ import pytest
 import requests
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.probe.cable import Cable
+from tests.probe.cable import Cable, wait_until_only_cables_are_used
 from tests.probe.cluster import wait_until
 
 pytestmark = pytest.mark.long
@@ -33,6 +33,7 @@ class Regions:
         for node, other, cables in ((self.us, EU, self.to_eu), (self.eu, US, self.to_us)):
             endpoints = [cable.url for cable in cables]
             self.api(node, "PATCH", f"/api/regions/{other}/", {"endpoints": endpoints})
+        wait_until_only_cables_are_used(cluster)
         self.browsers = {
             node["node_id"]: stack.enter_context(self._log_in(node)) for node in cluster.nodes
         }

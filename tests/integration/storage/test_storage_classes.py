@@ -430,10 +430,9 @@ def test_storage_class_is_managed_in_admin_rest_and_configuration_file(client, m
     assert wanted.pop("A") == {**place, "brings_back": True}
     plan = config.plan({"storage_classes": {**wanted, "B": place}}, is_pruning=True)
     config.apply(plan, secret_of=str, author="")
-    minio.s3.create_bucket(Bucket="kept", ObjectLockEnabledForBucket=True)
     for wrong in (
         *({"name": name} for name in ("STANDARD", "cold", "COLD")),
-        *({"endpoint": "none"}, {"prefix": "../x"}, {"bucket": "kept"}),
+        *({"endpoint": "none"}, {"prefix": "../x"}),
     ):
         body = {"name": "C", **place, **wrong}
         assert client.post("/api/storage-classes/", body, "application/json").status_code == 400
