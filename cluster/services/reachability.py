@@ -27,6 +27,7 @@ _own_view = cached_while_quiet(
         PeerView.objects.filter(observer__in=Node.objects.filter(is_self=True).values("node_id"))
     )
 )
+_working_links = cached_while_quiet(prepared(PeerView.objects.filter(reaches=True)))
 
 
 def store_local_reachability(
@@ -62,11 +63,13 @@ def store_local_reachability(
 
 
 def unreachable_peers() -> list[str]:
-    """Return the members that stay suspect: others reach them, but this node does not."""
-    up = {n.node_id for n in selectors.registered_peers() if n.liveness == Liveness.SUSPECT}
-    before = clock.now() - UNREACHABLE_AFTER_SECONDS
-    cut_off = (row for row in _own_view() if not row.reaches)
-    return [row.node_id for row in cut_off if row.node_id in up and row.since.timestamp() < before]
+    """Return the members that this node has not reached for a while, although others do."""
+    own, before = _own_view(), clock.now() - UNREACHABLE_AFTER_SECONDS
+    silent = {row.node_id for row in own if not row.reaches and row.since.timestamp() < before}
+    if not silent:
+        return []
+    witnesses = {row.node_id for row in own if row.reaches}
+    return sorted(silent & {row.node_id for row in _working_links() if row.observer in witnesses})
 
 
 def _has_changed(old: PeerView, new: PeerView) -> bool:
