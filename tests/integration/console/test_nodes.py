@@ -243,3 +243,14 @@ def test_empty_list_shows_explanation(console):
     assert HINTS["replication.comparison"] in page
     assert f'<a href="{reverse("admin:inner")}">All pages</a>' in page
     assert "Nothing matches" in console.get(url, {"state__exact": "done"}).content.decode()
+
+
+@pytest.mark.parametrize("do_others_reach_it", [True, False])
+def test_member_that_only_others_reach_is_reported(members, api, do_others_reach_it):
+    then = clock.utcnow() - timedelta(minutes=5)
+    for observer, reaches in (("node-1", False), ("node-2", do_others_reach_it)):
+        PeerView.objects.create(
+            observer=observer, node_id="node-3", reaches=reaches, since=then, told_at=then
+        )
+    found = {one["id"] for one in api.get("/api/overview").json()["findings"]}
+    assert ("node_unreachable" in found) == do_others_reach_it
