@@ -7,7 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import psutil
@@ -160,7 +160,7 @@ class Machine:
         server = psutil.Process(self._server.pid)
         processes = [server, *server.children(recursive=True)]
         for process in processes:
-            if is_running(process.pid):
+            with suppress(psutil.NoSuchProcess):
                 process.send_signal(signal.SIGKILL)
         self._server.wait()
         wait_until(lambda: not any(is_running(one.pid) for one in processes), 20, "the node ends")

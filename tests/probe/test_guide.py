@@ -6,6 +6,7 @@ import socket
 import ssl
 import threading
 from contextlib import ExitStack
+from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
@@ -45,12 +46,19 @@ def machines():
         yield made
 
 
+def wait_for_channel(machine, name):
+    """A standby that was too busy to take a new channel fetches it a few seconds later."""
+    wait_until(lambda: name in machine.shell("rs3gw --json alerts channels"), SECONDS, name)
+
+
 def follow_page(machines, own_values):
     """Run each block with the reader's values for the examples; return what was printed."""
     printed = []
     for name, script in commands_in(PAGE):
         values = own_values | ({"TOKEN": token_in(printed[-1])} if "TOKEN" in script else {})
         typed = re.sub("|".join(map(re.escape, values)), lambda m, v=values: v[m[0]], script)
+        if "rs3gw alerts test" in script:
+            wait_for_channel(machines[name], script.split()[-1])
         if "rs3gw setup" in script:
             machines[name].start(typed)
             machines[name].wait_until_ready()
@@ -70,10 +78,12 @@ def test_page_leads_to_two_sites_with_tls_backup_and_alert(machines, webhook, tm
     steps = re.findall(r"^\*\*\d+\.\*\*", (ROOT / "docs/guide" / PAGE).read_text(), re.MULTILINE)
     assert len(commands_in(PAGE)) < len(steps) <= STEPS_MAX
 
+    # No second backup becomes due during the test.
+    later = datetime.now(UTC) + timedelta(hours=12)
     printed = follow_page(
         machines,
         {
-            "/var/backups/rs3gw": str(tmp_path / "backups"),
+            "/var/backups/rs3gw": f"{tmp_path}/backups --at {later:%H:%M}",
             "https://chat.example.com/hook": f"http://127.0.0.1:{webhook.server_port}/",
             "rs3gw setup": "rs3gw setup --set RS3GW_LOCAL_TARGETS=loopback",
         },
