@@ -127,7 +127,9 @@ def test_two_teams_need_no_admin_before_and_after_a_fail_over(sites, log_in):
     def has_everything():
         people = {row["username"] for row in west.api("GET", "/api/people/")["results"]}
         served = [site_text(west, f"{team}-east") == f"{team}-east" for team in OWNERS]
-        return all(served) and people >= set(OWNERS.values())
+        known = {row["access_key_id"] for row in west.api("GET", "/api/access-keys/")["results"]}
+        has_keys = all(key_id in known for key_id, _ in keys.values())
+        return all(served) and has_keys and people >= set(OWNERS.values())
 
     wait_until(has_everything, SECONDS, "the standby has the owners and serves their sites")
     west.shell("rs3gw failover promote eu-west-1 --yes")

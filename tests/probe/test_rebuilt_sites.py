@@ -2,7 +2,7 @@
 
 import hashlib
 import os
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -58,12 +58,26 @@ def describe(s3, name):
 def wait_until_equal(machines, key):
     first, *others = (machine.s3(key) for machine in machines)
 
-    def are_equal():
-        with suppress(ClientError):
-            wanted = contents(first)
-            return all(contents(other) == wanted for other in others)
+    different = []
 
-    wait_until(are_equal, SECONDS, "all nodes show the same")
+    def are_equal():
+        try:
+            wanted, *found = map(contents, (first, *others))
+        except ClientError as error:
+            different[:] = [error]
+        else:
+            different[:] = [
+                (machine.name, name, wanted.get(name), one.get(name))
+                for machine, one in zip(machines[1:], found, strict=True)
+                for name in wanted | one
+                if wanted.get(name, ()) != one.get(name, ())
+            ]
+        return not different
+
+    try:
+        wait_until(are_equal, SECONDS, "all nodes show the same")
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {different[:10]}") from None
 
 
 def invite(origin, standby):

@@ -27,10 +27,9 @@ def route_of(lane: Lane) -> Route | None:
         return None
 
     def select(entry: LogEntry) -> OutgoingEvent | None:
-        event = entry.event
-        return (
-            None if event.origin_node == node_id or node_id in event.via else OutgoingEvent(entry)
-        )
+        # Not by name: a node of another region, or of this one before a rebuild, may share it.
+        is_its_own = entry.event.actor & ~member_progress.SHARD_MASK == node.actor
+        return None if is_its_own else OutgoingEvent(entry)
 
     is_async = default_write_mode() == ReplicationMode.ASYNCHRONOUS
     return Route(
