@@ -5,11 +5,12 @@ from typing import Any
 from django.conf import settings
 from django.http import HttpRequest
 
+from rs3gw.common.web.own_urls import public_url
 from rs3gw.s3.accounts.core.client_lines import lines_to_paste
 
 
 def for_rest(request: HttpRequest, key_id: str, secret: str) -> dict[str, Any]:
-    endpoint = settings.RS3GW_PUBLIC_URL.rstrip("/") or request.build_absolute_uri("/")[:-1]
+    endpoint = public_url(request)
     region = settings.RS3GW_REGION
     lines = lines_to_paste(endpoint=endpoint, region=region, key_id=key_id, secret=secret)
     return {"endpoint": endpoint, "clients": lines}

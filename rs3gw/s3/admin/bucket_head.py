@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from django.conf import settings
 from django.http import HttpRequest
 
+from rs3gw.common.web.own_urls import public_url
 from rs3gw.s3.setting_handlers.public_access_block_setting import is_bucket_public
 from rs3gw.storage import usage
 from rs3gw.storage.core.quotas import Amount
@@ -22,6 +22,6 @@ def head_of(request: HttpRequest, bucket: Bucket) -> dict[str, Any]:
     return {
         "held": held,
         "counted_at": counted_at,
-        "endpoint": settings.RS3GW_PUBLIC_URL.rstrip("/") or request.build_absolute_uri("/")[:-1],
+        "endpoint": public_url(request),
         "is_public": is_bucket_public(bucket),
     }

@@ -1,6 +1,5 @@
 """The page of one object: its details, location, tags and versions, and links to share it."""
 
-from django.conf import settings
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
@@ -9,6 +8,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.log.visibility import latest_changes
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
+from rs3gw.common.web.own_urls import public_url
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people.members import NotForMember
 from rs3gw.s3 import member_access
@@ -97,7 +97,7 @@ def _presigned_link(request: HttpRequest, bucket: Bucket, key: str, version_id: 
     query = {"response-content-disposition": admin_actions.content_disposition(key)}
     if version_id:
         query["versionId"] = version_id
-    endpoint = settings.RS3GW_PUBLIC_URL.rstrip("/") or request.build_absolute_uri("/")[:-1]
+    endpoint = public_url(request)
     return make_link(
         bucket, LinkRequest(key=key, expires_seconds=seconds, query=query), endpoint=endpoint
     )

@@ -24,6 +24,7 @@ from rs3gw.common import crowd, typed_values
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
 from rs3gw.common.units import parse_count
+from rs3gw.common.web.own_urls import public_url, requested_url
 from rs3gw.people.core.roles import TeamRole
 from rs3gw.s3 import member_access, quota_checks
 from rs3gw.s3.api import serializers
@@ -427,9 +428,7 @@ class PresignView(APIView):
             query=query,
             access_key_id=data.get("access_key_id"),
         )
-        here = request.build_absolute_uri("/")[:-1]
-        public = settings.RS3GW_PUBLIC_URL.rstrip("/")
-        endpoint = here if data["is_for_this_address"] else public or here
+        endpoint = requested_url(request) if data["is_for_this_address"] else public_url(request)
         bucket = selectors.get_bucket(name)
         if bucket.writes_held_for and data["is_for_this_address"] and method in ("PUT", "POST"):
             # A browser would send the whole body before it reads the refusal.
