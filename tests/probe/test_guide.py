@@ -4,13 +4,12 @@ import json
 import re
 import socket
 import ssl
-import threading
 from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from tests import webhooks
 from tests.probe.cluster import ROOT, wait_until
 from tests.probe.machines import Machine, commands_in, token_in, wait_for_level
 
@@ -20,20 +19,10 @@ STEPS_MAX = 15
 SECONDS = 180
 
 
-class Webhook(BaseHTTPRequestHandler):
-    def do_POST(self):
-        self.server.calls.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-        self.send_response(204)
-        self.end_headers()
-
-
 @pytest.fixture
 def webhook():
-    with ThreadingHTTPServer(("127.0.0.1", 0), Webhook) as server:
-        server.calls = []
-        threading.Thread(target=server.serve_forever).start()
+    with webhooks.webhook() as server:
         yield server
-        server.shutdown()
 
 
 @pytest.fixture
@@ -84,7 +73,7 @@ def test_page_leads_to_two_sites_with_tls_backup_and_alert(machines, webhook, tm
         machines,
         {
             "/var/backups/rs3gw": f"{tmp_path}/backups --at {later:%H:%M}",
-            "https://chat.example.com/hook": f"http://127.0.0.1:{webhook.server_port}/",
+            "https://chat.example.com/hook": webhook.url,
             "rs3gw setup": "rs3gw setup --set RS3GW_LOCAL_TARGETS=loopback",
         },
     )
@@ -97,7 +86,10 @@ def test_page_leads_to_two_sites_with_tls_backup_and_alert(machines, webhook, tm
     assert "passed" in printed
     assert len({certificate_at(machine.port + 1) for machine in machines.values()}) == 4
     assert len([path for path in (tmp_path / "backups").rglob("*") if path.is_file()]) == 3
-    assert {call["region"] for call in webhook.calls} == {"us-east-1", "eu-west-1"}
+    assert {json.loads(body)["region"] for _, body in webhook.messages} == {
+        "us-east-1",
+        "eu-west-1",
+    }
     wait_until(lambda: open_items() == {"tls", "second_factor"}, SECONDS, "two items are left")
     for name in ("east-1", "east-2", "east-3"):
         wait_for_level(machines[name], "ok", SECONDS)
