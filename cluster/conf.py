@@ -8,12 +8,10 @@ from django.conf import settings
 from django.core.signals import setting_changed
 from django.dispatch import receiver
 
-from cluster.core import protocol_versions, tls_policy
+from cluster.core import announced_levels, tls_policy
 from cluster.core.config import ClusterConfig, ReplicationMode
 from cluster.core.node import (
     LABEL_COMMIT,
-    LABEL_FEATURES,
-    LABEL_PROTOCOL,
     LABEL_SECRETS,
     LABEL_SETTINGS,
     LABEL_TLS,
@@ -129,17 +127,9 @@ def configured_labels() -> Mapping[str, str]:
         labels[LABEL_TLS] = settings.RS3GW_CLUSTER_TLS
     if keys.label:
         labels[LABEL_SECRETS] = keys.label
-    if protocol_versions.advertised_range():
-        labels[LABEL_PROTOCOL] = protocol_versions.advertised_range()
+    labels |= announced_levels.own_labels()
     if commit():
         labels[LABEL_COMMIT] = commit()
-    labels[LABEL_FEATURES] = (
-        "failover gate history mail minio notifications people read-through sts timed-pauses"
-        " kept-marks"
-        " endpoint-class mirror notification_formats people-shares forwarded-bodies"
-        " promises"
-        f" {WRITE_CAUSES} third-region-copies"
-    )
     labels[LABEL_SETTINGS] = to_label(shared_settings())
     return labels
 

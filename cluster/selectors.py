@@ -40,6 +40,7 @@ from rs3gw.common import (
 )
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared
+from rs3gw.common.releases import Level
 
 SNAPSHOT_SECONDS = 0.5
 # Self-reported values: columns of the row, and fields of `NodeAttributes` and `NodeInfo`.
@@ -291,6 +292,11 @@ def node_counts() -> dict[str, int]:
 
 def peer_views() -> list[PeerView]:
     return ROUND_TRIPS.all_current(PeerView.objects.filter(observer=identity.load().node_id))
+
+
+def nodes_below(level: Level) -> list[str]:
+    """Return the other nodes whose release is older than a level."""
+    return [n.node_id for n in registered_members() if not n.is_self and n.level < level]
 
 
 def nodes_without(feature: str) -> list[str]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
+from cluster.core import announced_levels
 from cluster.core.copy_sources import PendingSources, pending_sources_from_label
 from cluster.core.protocol_versions import VERSION_1_ONLY
 
@@ -118,6 +119,11 @@ class NodeInfo:
     @property
     def protocol(self) -> str:
         return self.metadata.get(LABEL_PROTOCOL, VERSION_1_ONLY)
+
+    @property
+    def level(self) -> int:
+        """The level of its release, to compare with `releases.Level`."""
+        return announced_levels.level_of_member(self.version, self.metadata)
 
     @property
     def commit(self) -> str:
