@@ -18,6 +18,7 @@ from django.db.models import F, Q
 
 from cluster import selectors as cluster_selectors
 from replication.core.events import ReplicationEvent
+from replication.core.setting_table import SETTINGS
 from replication.log import registers, write_holds
 from replication.log.core.bucket_names import (
     BucketFamily,
@@ -370,11 +371,23 @@ def _save_family_rows(family: BucketFamily, rows: Mapping[str, Bucket], name: st
         state=BucketState(str(family.standing)),
         alias_of=None,
         settings_revision=F("settings_revision") + 1,
-        **registers.bucket_row_columns(
-            [f"bucket:{generation}" for generation in undeleted or [family.home]]
-        ),
+        **columns_from_settings([rows[one] for one in undeleted or [family.home]]),
     )
     write_holds.update_bucket(shown, family.owner)
+
+
+def columns_from_settings(counted: Iterable[Bucket]) -> dict[str, str]:
+    """Return the settings that are also columns of a bucket's row, from the generations given."""
+    values = registers.settings_of(*counted).read_all()
+    texts = {
+        setting.column: values[name]["text"] if name in values else ""
+        for name, setting in SETTINGS.items()
+        if setting.column
+    }
+    if texts["history"] or "object_lock" in values:
+        # Two nodes may have set history or an object lock, and ended versioning at the same time.
+        texts["versioning"] = "Enabled"
+    return texts
 
 
 def _generation_from_row(row: Bucket, name: str) -> BucketGeneration:

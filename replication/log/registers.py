@@ -7,11 +7,12 @@ value on this node, in the transaction of the write.
 
 import json
 import logging
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import KW_ONLY, dataclass
-from typing import Any, Generic, TypeVar, cast, is_typeddict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, replace
+from datetime import datetime
+from typing import Any, Generic, TypedDict, TypeVar, cast, is_typeddict
 
-from django.db.models import F, Q, QuerySet
+from django.db.models import F, Max, Q, QuerySet
 
 from replication.core.register_sharing import Sharing
 from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS, Scope
@@ -19,15 +20,19 @@ from replication.log import notification_hooks
 from replication.models import Register, RegisterRevision
 from rs3gw.common import cache, clock, database, json_codec
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.siblings import Stamp
+from rs3gw.storage.models import Bucket
 
-# Settings that are also columns of the bucket's row.
-IN_BUCKET_ROW = {name: setting.column for name, setting in SETTINGS.items() if setting.column}
 ACCOUNT_SCOPE = "s3_user"
 REVISIONS_KEPT = 100
 Value = Mapping[str, object] | None
 T = TypeVar("T")
 logger = logging.getLogger(__name__)
+BY_STAMP = ("hlc", "actor", "seq")
+BY_ARRIVAL = ("pk",)
+_WRITE_COLUMNS = ("value", "actor", "seq", "hlc", "author")
+_HLC = "SELECT hlc FROM replication_register WHERE scope = %s AND name = %s"
 _EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
 _VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
 _LAST_DELETE = (
@@ -37,12 +42,56 @@ _LAST_DELETE = (
 
 
 @dataclass(frozen=True, slots=True)
+class Write(Generic[T]):
+    """A write of a register: its current one, or one of its history.
+
+    Attributes:
+        json: The value as it is stored and sent; None for a delete.
+        arrived_at: When this node stored it.
+        is_winner: False if a later write had arrived before it.
+    """
+
+    kind: "Kind[T]"
+    scope: str
+    name: str
+    json: Value
+    actor: int
+    seq: int
+    hlc: int
+    author: str
+    arrived_at: datetime
+    is_winner: bool = True
+
+    @property
+    def value(self) -> T | None:
+        """The typed value; None for a delete."""
+        return self.kind.decode_optional(self.json)
+
+    @property
+    def is_deleted(self) -> bool:
+        return self.json is None
+
+    @property
+    def part(self) -> str:
+        """What follows the colon in its scope, such as the incarnation of a bucket."""
+        return self.scope.partition(":")[2]
+
+    @property
+    def stamp(self) -> Stamp:
+        return Stamp(self.actor, self.seq, self.hlc)
+
+
+@dataclass(frozen=True, slots=True)
 class Kind(Generic[T]):
-    """The declaration of a scope. `rs3gw.wiring` lists all of them.
+    """The declaration of a scope, and the only way to read it. `rs3gw.wiring` lists all of them.
+
+    A package that lies below the one with `apply` declares only scope and shape. The higher one
+    completes that with `dataclasses.replace`, and is the one that `rs3gw.wiring` lists.
 
     Attributes:
         scope: Its name, or its part before the first colon.
         shape: The type of its values: a `TypedDict`, or a dataclass.
+        has_parts: Its scopes are `scope:part`. It reads all parts, or those chosen by `within`.
         apply: Called with the name and the winning value, None if it was deleted.
         keeps: Returns whether the current value must stay although a later one arrives, such as a
             revoked key. Its result may depend on the two values only.
@@ -55,18 +104,109 @@ class Kind(Generic[T]):
     scope: str
     shape: type[T]
     _: KW_ONLY
+    has_parts: bool = False
     apply: Callable[[str, T | None], object] | None = None
     keeps: Callable[[T | None, T | None], bool] | None = None
     permanent: str | None = None
     sharing: Sharing | None = None
     encode: Callable[[T], Mapping[str, object]] = json_codec.encode
+    _scopes: tuple[str, ...] | None = None
+
+    def within(self, *parts: object) -> "Kind[T]":
+        """Return this kind for some parts only. Of a name in several, the newest write counts."""
+        return replace(self, _scopes=tuple(f"{self.scope}:{part}" for part in parts))
+
+    @property
+    def single_scope(self) -> str:
+        """The scope that a write goes to."""
+        (scope,) = self._scopes if self._scopes is not None else (self.scope,)
+        assert ":" in scope or not self.has_parts, "choose a part with `within`"
+        return scope
 
     def read(self, name: str) -> T | None:
         """Return the value of a register, None if it was never set or was deleted."""
-        return self.decode_optional(read(self.scope, name))
+        if self._has_several_scopes:
+            last = self.last_write(name)
+            return last.value if last else None
+        row = database.fetch_one(_VALUE, (self.single_scope, name))
+        return None if row is None or row[0] is None else self.decode(json.loads(row[0]))
 
     def read_all(self) -> dict[str, T]:
-        return {name: self.decode(value) for name, value in read_all([self.scope]).items()}
+        """Return the value of each register that is set, by its name."""
+        newest = {one.name: one.json for one in self.current()}
+        return {name: self.decode(value) for name, value in newest.items() if value is not None}
+
+    def read_before(self, name: str, hlc: int) -> T | None:
+        """Return the last value that a register had before a time; deletes are skipped."""
+        earlier = self.history(
+            name, hlc__lt=hlc, is_winner=True, is_deleted=False, order_by=("-hlc",), limit=1
+        )
+        return earlier[0].value if earlier else None
+
+    def last_write(self, name: str) -> Write[T] | None:
+        """Return the write of a register that counts, which may be a delete."""
+        return next(reversed(self.current(name=name)), None)
+
+    def last_write_hlc(self, name: str) -> int:
+        """Return the time of the write that counts, 0 if there was none."""
+        row = database.fetch_one(_HLC, (self.single_scope, name))
+        return int(row[0]) if row else 0
+
+    def last_delete_hlc(self, name: str) -> int:
+        """Return when a register was last deleted, even if it was set again; 0 for never."""
+        row = database.fetch_one(_LAST_DELETE, (self.single_scope, name))
+        return int(row[0] or 0) if row else 0
+
+    def current(self, *conditions: Q, limit: int | None = None, **where: object) -> list[Write[T]]:
+        """Return the write that counts of each register, deletes too, the oldest first.
+
+        Conditions are Django's lookups on `name`, `value`, `is_deleted`, `hlc`, `actor`, `author`.
+        """
+        rows = self._rows(*conditions, **where).order_by(*BY_STAMP)
+        columns = rows.values_list("scope", "name", *_WRITE_COLUMNS, "updated_at")
+        return [Write(self, *row) for row in columns[:limit]]
+
+    def exists(self, *conditions: Q, **where: object) -> bool:
+        """Return whether `current` would find anything."""
+        return self._rows(*conditions, **where).exists()
+
+    def prepared(self, limit: int | None = None, **where: object) -> Callable[[], list[Write[T]]]:
+        """Return `current` for a query that runs every second; its SQL is written once."""
+        rows = self._rows(**where).values_list("scope", "name", *_WRITE_COLUMNS, "updated_at")
+        query = prepared(rows[:limit] if limit else rows.order_by(*BY_STAMP))
+        return lambda: [Write(self, *row) for row in query()]
+
+    def history(
+        self,
+        name: str | None = None,
+        *conditions: Q,
+        order_by: Sequence[str] = BY_STAMP,
+        limit: int | None = None,
+        **where: object,
+    ) -> list[Write[T]]:
+        """Return the kept writes of a register, or of all; `order_by=BY_ARRIVAL` as they came here.
+
+        Conditions are those of `current`, with `is_winner`, and `register__name` for `name`.
+        """
+        named = {} if name is None else {"register__name": name}
+        rows = RegisterRevision.objects.filter(self._in_scope("register__"), *conditions)
+        columns = ("register__scope", "register__name", *_WRITE_COLUMNS, "created_at", "is_winner")
+        found = rows.filter(**named, **where).order_by(*order_by).values_list(*columns)
+        return [Write(self, *row) for row in found[:limit]]
+
+    @property
+    def _has_several_scopes(self) -> bool:
+        return self.has_parts if self._scopes is None else len(self._scopes) != 1
+
+    def _rows(self, *conditions: Q, **where: object) -> QuerySet[Register]:
+        return Register.objects.filter(self._in_scope(""), *conditions, **where)
+
+    def _in_scope(self, path: str) -> Q:
+        if self._scopes is not None:
+            return Q((f"{path}scope__in", self._scopes))
+        if self.has_parts:
+            return Q((f"{path}scope__startswith", f"{self.scope}:"))
+        return Q((f"{path}scope", self.scope))
 
     def decode_optional(self, value: Value) -> T | None:
         return None if value is None else self.decode(value)
@@ -77,12 +217,44 @@ class Kind(Generic[T]):
         except ValueError as error:
             if not is_typeddict(self.shape):
                 raise
-            # Earlier releases stored values unchecked, and the other fields must stay usable.
+            # Before 807d75d1, values were stored unchecked, and the other fields must stay usable.
             logger.warning("a register of kind %s has an unexpected value: %s", self.scope, error)
             return cast("T", value)
 
 
+class SettingValue(TypedDict):
+    text: str
+
+
+class AccountValue(TypedDict, total=False):
+    """What packages below `rs3gw.s3` read of an account; its `USERS` has all fields."""
+
+    account_id: str
+    is_enabled: bool
+    limited_account: str
+    created_at_ms: int
+
+
+# Its parts are the incarnations of buckets.
+BUCKET_SETTINGS = Kind("bucket", SettingValue, has_parts=True)
+ACCOUNTS = Kind(ACCOUNT_SCOPE, AccountValue)
 _kinds: dict[str, Kind[Any]] = {}
+
+
+def settings_of(*generations: Bucket) -> Kind[SettingValue]:
+    """Return the settings of these rows of a bucket."""
+    return BUCKET_SETTINGS.within(*(one.incarnation for one in generations))
+
+
+def kind_of(scope: str) -> Kind[Any]:
+    """Return the kind for a scope that an event names; raises `KeyError` for an unknown one."""
+    name, colon, part = scope.partition(":")
+    return _kinds[name].within(part) if colon else _kinds[name]
+
+
+def newest_revision_id() -> int:
+    """Return a number that grows with each write of any register on this node."""
+    return int(RegisterRevision.objects.aggregate(last=Max("pk"))["last"] or 0)
 
 
 def define(*kinds: Kind[Any]) -> None:
@@ -165,19 +337,6 @@ def read_newest(scopes: Iterable[str], name: str) -> Value:
     rows = Register.objects.filter(scope__in=list(scopes), name=name)
     newest = max(rows, key=lambda row: (row.hlc, row.actor, row.seq), default=None)
     return None if newest is None or newest.is_deleted else newest.value
-
-
-def bucket_row_columns(scopes: Iterable[str]) -> dict[str, str]:
-    """Return the columns of a bucket's row, from the scopes of its incarnations that count."""
-    values = read_all(scopes)
-    texts = {
-        column: str(values[name]["text"]) if name in values else ""
-        for name, column in IN_BUCKET_ROW.items()
-    }
-    if texts["history"] or "object_lock" in values:
-        # Two nodes may have set history or an object lock, and ended versioning at the same time.
-        texts["versioning"] = "Enabled"
-    return texts
 
 
 def read_all(scopes: Iterable[str]) -> dict[str, Mapping[str, object]]:

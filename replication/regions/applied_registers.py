@@ -1,5 +1,6 @@
 """Applies the registers of regions, rules, pairings and limits on this node."""
 
+from dataclasses import replace
 from typing import Any, NotRequired, TypedDict
 
 from django.db.models import F
@@ -29,12 +30,6 @@ from rs3gw.common import cache, clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket
 
-BUCKET_SCOPE = "bucket"
-
-
-class SettingValue(TypedDict):
-    text: str
-
 
 class LimitValue(TypedDict):
     bytes_per_second: int
@@ -44,7 +39,7 @@ class LimitValue(TypedDict):
     changed_by: NotRequired[str]
 
 
-def apply_setting(name: str, value: SettingValue | None) -> None:
+def apply_setting(name: str, value: registers.SettingValue | None) -> None:
     """Update a bucket's row after one of its settings changed.
 
     Every write needs versioning, quota and conflict strategy, so the row has copies of them.
@@ -54,11 +49,9 @@ def apply_setting(name: str, value: SettingValue | None) -> None:
     if bucket is None:
         return
     home = bucket_state.primary_row(bucket)
-    scopes = [
-        f"{BUCKET_SCOPE}:{one.incarnation}" for one in bucket_state.undeleted_generations(home)
-    ]
+    columns = bucket_state.columns_from_settings(bucket_state.undeleted_generations(home))
     Bucket.objects.filter(pk=home.pk).update(
-        settings_revision=F("settings_revision") + 1, **registers.bucket_row_columns(scopes)
+        settings_revision=F("settings_revision") + 1, **columns
     )
 
 
@@ -142,8 +135,8 @@ REGIONS = registers.Kind(
     ),
 )
 RULES = registers.Kind(RULE_SCOPE, RuleValue, apply=apply_rule, sharing=Sharing(share=Share.RULES))
-SHARED = registers.Kind(SHARED_SCOPE, SharedValue, apply=apply_shared_definition)
+SHARED = registers.Kind(SHARED_SCOPE, SharedValue, has_parts=True, apply=apply_shared_definition)
 PAIRINGS = registers.Kind(pairing_keys.PAIRING_SCOPE, PairingValue, apply=apply_pairing)
 PARTNERS = registers.Kind(pairing_keys.PARTNER_SCOPE, PartnerValue, apply=apply_partner)
-BUCKET_SETTINGS = registers.Kind(BUCKET_SCOPE, SettingValue, apply=apply_setting)
+BUCKET_SETTINGS = replace(registers.BUCKET_SETTINGS, apply=apply_setting)
 LIMITS = registers.Kind(BANDWIDTH_SCOPE, LimitValue, apply=apply_limit)

@@ -23,9 +23,24 @@ T = TypeVar("T")
 def write_register(
     kind: registers.Kind[T], name: str, value: T | None, *, author: str = ""
 ) -> ReplicationEvent:
-    """Set a register of a kind, or delete it with None; see `put_register`."""
+    """Set a register here at once, or delete it with None; return the event for other nodes."""
+    return write_registers(kind, {name: value}, author=author)[0]
+
+
+def write_registers(
+    kind: registers.Kind[T], values: Mapping[str, T | None], *, author: str = ""
+) -> list[ReplicationEvent]:
+    """Set a few registers of a kind in one transaction; `values` has them by name."""
+    encoded = {name: None if one is None else kind.encode(one) for name, one in values.items()}
+    return put_registers(scope=kind.single_scope, values=encoded, author=author)
+
+
+def write_local_register(
+    kind: registers.Kind[T], name: str, value: T | None, *, author: str = ""
+) -> None:
+    """Set a register on this node only."""
     encoded = None if value is None else kind.encode(value)
-    return put_register(scope=kind.scope, name=name, value=encoded, author=author)
+    commit.run(lambda: registers.write_local(kind.single_scope, name, encoded, author))
 
 
 def delete_register(*, scope: str, name: str, author: str = "") -> None:
