@@ -17,6 +17,14 @@ class Terminal(io.StringIO):
         return True
 
 
+class Pipe(io.TextIOWrapper):
+    def __init__(self):
+        super().__init__(io.BytesIO(), encoding="utf-8", write_through=True)
+
+    def getvalue(self):
+        return self.buffer.getvalue().decode()
+
+
 def management_commands():
     ours = ("rs3gw", "cluster", "replication")
     return sorted(name for name, app in get_commands().items() if app.startswith(ours))
@@ -30,11 +38,11 @@ def listed_commands(group=commands.remote, prefix=""):
             yield from listed_commands(command, f"{prefix}{word} ")
 
 
-def run(line, *, api=None, screen=Terminal):
-    """Return the status and the output of a line; with `api`, as if `--url` led there."""
+def run(line, *, api=None, screen=Terminal, errors=None):
+    """Return the status and the output of a line; `api` replaces the API of this node."""
     words, output, status = routing.management_words(shlex.split(line)), screen(), 0
     wide = mock.patch.dict(os.environ, COLUMNS="200", DJANGO_COLORS="nocolor")
-    with wide, redirect_stdout(output), redirect_stderr(output):
+    with wide, redirect_stdout(output), redirect_stderr(errors or output):
         try:
             if (
                 api
