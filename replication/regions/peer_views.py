@@ -79,7 +79,7 @@ def pair(caller: Caller, request: PairRequest) -> PairAnswer:
             invite_id,
             region=request["region"],
             endpoints=request["endpoints"],
-            shares=request.get("shares"),
+            shares=request["shares"],
             uses_tls=request.get("uses_tls", False),
         )
     mirror_steps.offer_after_pairing(invite_id, request["region"], request.get("last_mirror"))

@@ -36,7 +36,7 @@ class PairRequest(Addresses):
     region: str
     last_mirror: NotRequired[LastMirror]
     uses_tls: NotRequired[bool]
-    shares: NotRequired[Any]
+    shares: dict[str, int]
 
 
 class SealedKey(TypedDict):
@@ -44,8 +44,8 @@ class SealedKey(TypedDict):
 
 
 class PairAnswer(Addresses, SealedKey):
-    region: NotRequired[str]
-    shares: NotRequired[Any]
+    region: str
+    shares: Any
 
 
 #: Answers this region's addresses; the token can still be used.
@@ -103,7 +103,7 @@ class LinkList(TypedDict):
 
     nodes: tuple[int, int]
     links: Any
-    read_through: NotRequired[list[str]]
+    read_through: list[str]
 
 
 class ContactAnswer(TypedDict):
@@ -113,9 +113,9 @@ class ContactAnswer(TypedDict):
     has_paused: bool
     has_worker: bool
     nodes: tuple[int, int]
-    has_objects_at_risk: NotRequired[bool]
-    has_parked_changes: NotRequired[bool]
-    failure_cause: NotRequired[str]
+    has_objects_at_risk: bool
+    has_parked_changes: bool
+    failure_cause: str
 
 
 class StrategyQuery(TypedDict):
@@ -128,11 +128,10 @@ _FREE_BYTES: Format[int | None] = text_of().converted(
 #: Answers whether a range of a bucket's keys (`after`, `until`, `through`) matches the sender's
 #: `sum` and `count` of its own writes; with `items`, which of them are `lacking` here and which
 #: `others` of the sender's writes are present, unless the keys have other names here
-#: (`has_same_keys`). What is older than `since`, when the sender's bucket was made, is left out,
-#: and the answer repeats that moment. Only the `bucket` that accepts the changes of the source's
-#: `account` counts. `shown` are the items that are current there, `misplaced` those that wait for
-#: an upgrade of its members. What was deleted with the bucket is `lacking` only if the question has
-#: `refills`. With `bodies`, a second list of items, it also answers which of those are
+#: (`has_same_keys`). What is older than `since`, when the sender's bucket was made, is left out.
+#: Only the `bucket` that accepts the changes of the source's `account` counts. `shown` are the
+#: items that are current there. What was deleted with the bucket is `lacking` only if the question
+#: has `refills`. With `bodies`, a second list of items, it also answers which of those are
 #: `unreadable`, and which lacking items it has `never_applied`, and whether it `knows_bucket`.
 COPIES = Endpoint(
     "POST",
@@ -169,8 +168,7 @@ RULES = Endpoint("GET", "/_cluster/rules", request=EMPTY, answer=json_of(RuleLis
 LINKS = Endpoint("GET", "/_cluster/links", request=EMPTY, answer=json_of(LinkList), scopes=_PAIRED)
 #: Answers whether this node reaches the sender's region (`reaches_caller`), `has_paused`
 #: replication to it and `has_worker`, whether its region `has_objects_at_risk` or
-#: `has_parked_changes` for the sender, and `nodes` as in `links`. After a 404, the sender uses
-#: `ping`.
+#: `has_parked_changes` for the sender, and `nodes` as in `links`.
 CONTACT = Endpoint(
     "GET", "/_cluster/contact", request=EMPTY, answer=json_of(ContactAnswer), scopes=_PAIRED
 )
@@ -288,7 +286,7 @@ class EntryRequest(TypedDict):
 
 class EntryAnswer(TypedDict):
     event: dict[str, Any]
-    bucket: NotRequired[dict[str, Any]]
+    bucket: dict[str, Any]
     is_being_copied: bool
 
 

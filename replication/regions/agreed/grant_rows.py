@@ -1,8 +1,8 @@
 """Keeps the rows of grants and claimed buckets in sync with their registers.
 
-Members of an earlier release do not know these registers, and would hold up the settings behind
-them. So a change that no admin waits for is first marked `unsent` in its row, where it counts at
-once. `publish_unsent` writes the registers when every member can read them.
+A migration writes no registers, and neither does a node that takes no writes. So a change that no
+admin waits for is first marked `unsent` in its row, where it counts at once. `publish_unsent`
+writes the registers later.
 """
 
 from collections.abc import Mapping
@@ -13,7 +13,6 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster
-from cluster.core.node import GATE_FEATURE
 from replication.log import registers
 from replication.log.writes.register_writes import put_register
 from replication.models import ClaimedBucket, ReplicationGrant, Unsent
@@ -70,12 +69,12 @@ def end_grants_and_claims(**where: str) -> None:
 
 
 def publish_unsent(*, author: str = "") -> bool:
-    """Write the registers of unsent changes, if all members know them; return if none is left."""
+    """Write the registers of unsent changes; return whether none is left."""
     tables: Mapping[str, Any] = {GRANT_SCOPE: ReplicationGrant, CLAIM_SCOPE: ClaimedBucket}
     unsent = {scope: model.objects.exclude(unsent="") for scope, model in tables.items()}
     if not any(rows.exists() for rows in unsent.values()):
         return True
-    if cluster.nodes_without(GATE_FEATURE) or cluster.write_refusal_reason():
+    if cluster.write_refusal_reason():
         return False
     for scope, rows in unsent.items():
         for key in list(rows.values_list("pk", flat=True)):

@@ -57,7 +57,7 @@ def apply_change() -> None:
 
 
 def store_missing_reasons() -> None:
-    """Give their `mirror_reasons` to the buckets that an earlier release has made."""
+    """Give their `mirror_reasons` to the buckets that were stored before 807d75d1."""
     if Bucket.objects.filter(alias_of=None, mirror_reasons="").exists():
         commit.run(write_holds.update_buckets)
 

@@ -21,9 +21,9 @@ STATEMENTS = registers.Kind("region-statement", Statement, apply=registers.inval
 
 
 def counting_regions() -> list[str]:
-    """Return the regions that give receipts; none while a member here cannot store them."""
+    """Return the regions that give receipts."""
     paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW)
-    return [] if region_identity.older_nodes() else list(paired.values_list("name", flat=True))
+    return list(paired.values_list("name", flat=True))
 
 
 def receiver_id(region: str) -> str:

@@ -20,7 +20,7 @@ from rs3gw.storage.models import ObjectVersion
 
 SCOPE = "region-identity"
 AUTHOR = "mirror"
-# Of a region that was paired by an earlier release, until it is restored.
+# Of a region that was paired before 807d75d1, until it is restored.
 FIRST = Identity(id="first")
 
 
@@ -50,7 +50,7 @@ def older_nodes() -> list[str]:
 
 
 def remember(region: str, reported: Identity, author: str = AUTHOR) -> None:
-    if reported != load(region) and not older_nodes():
+    if reported != load(region):
         wait_for_members(write_register(IDENTITIES, region, reported, author=author))
 
 
@@ -73,8 +73,7 @@ def record_restore() -> None:
 
 def publish_local() -> None:
     for row in Register.objects.filter(scope=SCOPE, actor=0):
-        if not older_nodes():
-            put_register(scope=SCOPE, name=row.name, value=row.value, author=AUTHOR)
+        put_register(scope=SCOPE, name=row.name, value=row.value, author=AUTHOR)
 
 
 def _next_identity(running: set[int]) -> Identity:

@@ -133,7 +133,7 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
     if database.fetch_one(_HAS_RULE, (name,)):
         stored = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
     former = None if stored is None else stored.to_rule()
-    # An earlier version writes fewer options: the others are at their defaults.
+    # Stored before 1901a5e7: fewer options. The others are at their defaults.
     options = {option: value[option] for option in OPTION_NAMES if option in value}
     # Another region may have written this time, so limit it to the allowed clock skew.
     latest_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)

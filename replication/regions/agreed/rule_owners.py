@@ -1,7 +1,7 @@
 """Keeps the owner in each rule's row: the account whose bucket the rule was made for.
 
 The register records the account and a time. It has no account if the rule was made before its
-bucket, and neither if an earlier release saved it. So the owner also depends on the buckets and
+bucket, and neither if it was saved before 1901a5e7. So the owner also depends on the buckets and
 accounts that this node knows, and is computed again when they change.
 """
 
@@ -43,7 +43,7 @@ def binding_from_register(name: str, home: str, value: Value) -> OwnerBinding:
 
 
 def _last_revision_with_binding(name: str, home: str, value: Value) -> Value | None:
-    """Return the revision that a node of an earlier release has saved again without its binding."""
+    """Return the revision that a node from before 1901a5e7 saved again without its binding."""
     scope, register = register_key(Share.RULES, name, home)
     revisions = RegisterRevision.objects.filter(register__scope=scope, register__name=register)
     for earlier in filter(None, revisions.order_by("-hlc").values_list("value", flat=True)):
@@ -91,7 +91,7 @@ def on_account_saved(account: str) -> None:
 
 
 def after_migration(apps: Apps | None = None, **_: object) -> None:
-    """Give the rules that an earlier release has stored their owners."""
+    """Give the rules that were stored before 1901a5e7 their owners."""
     if apps is not None and _has_all_fields(apps):
         recompute_owners(BucketReplicationConfig.objects.all())
 

@@ -16,7 +16,6 @@ from cluster.core.tls_policy import TlsMode
 from replication.log import registers
 from replication.log.writes.register_writes import write_register
 from replication.models import RegionKind, ReplicationRegion
-from replication.regions.agreed import region_identity
 from replication.regions.core.node_addresses import HTTPS
 from rs3gw.common.commit_detection import cached_while_quiet
 
@@ -95,7 +94,7 @@ def _required() -> frozenset[str]:
 def _store(name: str, *, is_required: bool) -> None:
     if is_required == (name in _required()):
         return
-    if cluster.write_refusal_reason() or (is_required and region_identity.older_nodes()):
+    if cluster.write_refusal_reason():
         return
     write_register(LINKS, name, Requirement(is_required=is_required), author=AUTHOR)
     if is_required:

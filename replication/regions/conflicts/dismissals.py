@@ -5,12 +5,10 @@ Nothing is written to the key, so the decision reaches the other members as a re
 
 from typing import TypedDict
 
-from cluster import selectors as cluster_selectors
-from cluster.conf import WRITE_CAUSES
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import write_register
-from rs3gw.storage import commit, conflicts
+from rs3gw.storage import conflicts
 from rs3gw.storage.models import ConflictRecord, ConflictState
 
 SCOPE = "dismissed-conflict"
@@ -30,12 +28,7 @@ def dismiss(record: ConflictRecord, *, author: str) -> None:
         raise ControlError("The key still holds these writes. Choose the one to keep.")
     if record.state != ConflictState.OPEN:
         return
-    value: Dismissal = {"author": author}
-    if cluster_selectors.nodes_without(WRITE_CAUSES):
-        # They would refuse the register.
-        commit.run(lambda: apply_register(record.identity, value))
-    else:
-        write_register(DISMISSALS, record.identity, value, author=author)
+    write_register(DISMISSALS, record.identity, Dismissal(author=author), author=author)
 
 
 def apply_register(identity: str, value: Dismissal | None) -> None:

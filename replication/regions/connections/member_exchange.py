@@ -10,7 +10,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from http import HTTPStatus
 from typing import NotRequired, TypedDict
 
 from cluster import certificates
@@ -156,17 +155,12 @@ def _exchange(region: ReplicationRegion, own: MemberList, addresses: Sequence[st
     destination = replace(region_routes.region_destination(region), addresses=tuple(addresses))
     endpoint = region_requests.encrypted_endpoint(region.name, EXCHANGE)
     replies = call_many(event_transport.peer_clients(destination), endpoint, own)
-    # A node of an earlier release works, but cannot be learnt.
-    older = set(replies.refused_with(HTTPStatus.NOT_FOUND)).intersection(region.endpoints)
-    reported = _merged(replies.answers or ({} if older else _ask_own_members(region.name)))
+    reported = _merged(replies.answers or _ask_own_members(region.name))
 
     def record(known: KnownAddresses) -> KnownAddresses:
         if replies.answers:
             known = known.with_members(reported["members"], reported["left"])
-        known = replace(known, silent=[one for one in known.silent if one not in older])
-        return _with_added(reported, known).after_calls(
-            replies.answers, replies.errors.keys() - older
-        )
+        return _with_added(reported, known).after_calls(replies.answers, replies.errors.keys())
 
     address_file.update(region, record)
     modes = {address: answer.get("tls", "") for address, answer in replies.answers.items()}

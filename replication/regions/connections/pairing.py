@@ -173,7 +173,7 @@ def join_region(
     _save_region(token.region, message["endpoints"][:ENDPOINTS_MAX], _first_keys(key), author)
     tls_links.start(token.region, uses_tls=token.needs_tls)
     receipts.reset(token.region)
-    share_agreements.receive_offer(token.region, {"shares": message.get("shares")})
+    share_agreements.receive_offer(token.region, {"shares": message["shares"]})
     return ReplicationRegion.objects.get(name=token.region)
 
 

@@ -97,9 +97,8 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
     had_same_accounts = current is None or current.has_same_accounts
     if has_same_accounts is False and had_same_accounts:
         _refuse_if_mirrored(name, "it needs the same accounts")
-        openings.require_gate_on_all_nodes()
     if current is None or not current.sealed_pairing_key:
-        # A node of an older release may have removed a former region of this name.
+        # A node from before 1901a5e7 may have removed a region of this name, and left its openings.
         openings.close_all(name, author=author)
     if not ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exists():
         # It is no part of what the person has changed.

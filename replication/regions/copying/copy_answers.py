@@ -10,8 +10,6 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
 
-from cluster import selectors as cluster_selectors
-from cluster.core.node import GATE_FEATURE
 from replication.core.index_digest import Item
 from replication.log import bucket_state
 from replication.log.status.selectors import bucket_rules, frontiers
@@ -28,6 +26,7 @@ from replication.regions.core.copy_comparison import (
 from replication.regions.gate import destination_buckets, lock_and_history_checks
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import rows, selectors, version_attributes
 from rs3gw.storage.core.attribute_merging import ACL
@@ -49,7 +48,7 @@ class _Requester:
 
     Attributes:
         writers: The writer ids of that region.
-        account: The owner of the source; "" if an earlier release asks.
+        account: The owner of the source.
         shares_bucket: Whether it may learn of keys that others wrote.
     """
 
@@ -72,9 +71,8 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         until=str(question["until"]),
         through_hlc=int(question["through"]),
         has_same_keys=question["has_same_keys"] is True,
-        # A node of an earlier release does not send it.
-        since_hlc=int(question.get("since", 0)),
-        refills=question.get("refills") is True,
+        since_hlc=int(question["since"]),
+        refills=question["refills"] is True,
     )
     total, count = int(str(question["sum"]), 16), int(question["count"])
     items = [item_from_json(values) for values in question.get("items", [])]
@@ -82,7 +80,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     if len(items) + len(with_bodies) > ITEMS_MAX:
         raise ValueError(f"more than {ITEMS_MAX} items")
     name, incarnation = str(question["bucket"]), str(question["incarnation"])
-    account = str(question.get("account", ""))
+    account = str(question["account"])
     bucket = destination_buckets.find_destination(region, name, incarnation, account)
     asker = _Requester(
         writers=local_versions.region_writer_ids(region),
@@ -94,9 +92,7 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     if "items" not in question:
         return {"is_equal": not page.until and checksum_of(their_writes) == (total, count)}
     covered = [item for item in items if not page.until or item.key <= page.until]
-    # Versions return as stand-ins, which older members rule out.
-    refills = span.refills and not cluster_selectors.nodes_without(GATE_FEATURE)
-    deleted = EMPTY_CLOCK if refills else _clock_of_deleted_copy(name, incarnation)
+    deleted = EMPTY_CLOCK if span.refills else _clock_of_deleted_copy(name, incarnation)
     missed = [item for item in covered if not deleted.covers(item.actor, item.seq)]
     lacking = set(missed) if bucket is None else _missing_items(bucket, missed, asker)
     others = [
@@ -106,22 +102,26 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         if not lock_and_history_checks.is_locked(their_writes[item])
     ]
     shown = {item for item, entry in their_writes.items() if entry.is_latest}
-    misplaced = set() if bucket is None else _items_waiting_for_upgrade(lacking)
     unreadable = _unreadable_items(bucket, with_bodies, asker) if bucket and with_bodies else set()
     never_applied = _never_applied(lacking) if "bodies" in question else set()
     return {
-        "since": span.since_hlc,
+        **_fields_for_807d75d1(span),
         "until": page.until,
         "lacking": [index for index, item in enumerate(items) if item in lacking],
         "others": [item_to_json(item) for item in others],
         "shown": [index for index, item in enumerate(items) if item in shown],
-        "misplaced": [index for index, item in enumerate(items) if item in misplaced],
         "knows_bucket": bool(
             bucket or (incarnation and bucket_state.find_known_bucket(incarnation))
         ),
         "never_applied": [index for index, item in enumerate(items) if item in never_applied],
         "unreadable": [index for index, item in enumerate(with_bodies) if item in unreadable],
     }
+
+
+@fallback_for(Level.V0_2_0_807D75D1)
+def _fields_for_807d75d1(span: KeyRange) -> dict[str, object]:
+    """Without these, it distrusts `others`, and probes where each version is stored."""
+    return {"since": span.since_hlc, "misplaced": []}
 
 
 def _never_applied(items: Collection[Item]) -> set[Item]:
@@ -224,14 +224,6 @@ def _missing_items(bucket: Bucket, items: Sequence[Item], asker: _Requester) -> 
         elif version in versions or (row is not None and not _has_attribute_change(row, item)):
             lacking.add(item)
     return lacking
-
-
-def _items_waiting_for_upgrade(lacking: Collection[Item]) -> set[Item]:
-    """Return the lacking items that need a stand-in, if older members rule that out."""
-    if not lacking or not cluster_selectors.nodes_without(GATE_FEATURE):
-        return set()
-    elsewhere = local_versions.stored_locations([(item.actor, item.seq) for item in lacking])
-    return {item for item in lacking if (item.actor, item.seq) in elsewhere}
 
 
 def _is_new_write(siblings: Sequence[Sibling], item: Item, asker: _Requester) -> bool:

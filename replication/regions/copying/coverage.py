@@ -33,7 +33,6 @@ from replication.regions.agreed import mirror_notices, mirror_terms, receipts
 from replication.regions.agreed.mirror_notices import Kind
 from replication.regions.copying.copy_removal import former_rules
 from replication.regions.copying.receipt_tally import RECOUNT
-from replication.regions.core.copy_comparison import MISPLACED
 from replication.regions.core.receipt_values import Receipt, Statement
 from rs3gw.common import cache, clock, process_state
 from rs3gw.storage.models import Bucket
@@ -42,7 +41,8 @@ from rs3gw.storage.selectors import SERVED_STATES
 # On PostgreSQL, a change may commit after one with a higher number.
 KEEP_SECONDS = 5.0
 _KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY, CopyKind.LEAVE)
-_NOT_SENT = frozenset({MISPLACED, Cause.REFUSED})
+# Jobs that were stored up to 807d75d1 may have the first of these causes.
+_NOT_SENT = frozenset({"in_former_destination", Cause.REFUSED})
 
 
 class Coverage(Enum):

@@ -273,9 +273,7 @@ def bucket_setup_events(selection: Selection) -> list[OutgoingEvent]:
         payload = {"name": row.name, "author": row.author}
         if row.value is not None:
             payload["text"] = row.value["text"]
-        event = _bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload)
-        # An earlier release passes a change on to its members again only if a rule has placed it.
-        events.append(restoration_event(event, last_selection_change_hlc(selection.ranked)))
+        events.append(_bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload))
     events = [
         outgoing_settings.marked(entry_conversion.as_copy(event), selection.ranked)
         for event in events

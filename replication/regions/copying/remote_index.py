@@ -4,7 +4,7 @@ An rs3gw region is compared by sums and dots, an S3 endpoint by listing its keys
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from django.conf import settings
@@ -16,11 +16,9 @@ from replication.log.senders import Original, Sender
 from replication.log.sending.event_transport import PeerSender
 from replication.regions.copying.local_versions import Selection
 from replication.regions.core.copy_comparison import (
-    ATTRIBUTE,
     ComparisonResponse,
     KeyRange,
     checksum_of,
-    encode_attribute_change,
     item_from_json,
     item_to_json,
 )
@@ -31,9 +29,7 @@ from replication.regions.transforms.core.event_rewriting import bucket_mapping
 if TYPE_CHECKING:
     from replication.regions.s3_endpoints.sender import S3Sender
 
-PROBE_PAGES_MAX = 20
 LOOKUP_ITEMS_MAX = 500
-_NO_SUCH_CHANGE = encode_attribute_change("place", (0, 0, 0))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,7 +43,7 @@ class Destination:
 
 @dataclass(frozen=True, slots=True)
 class Lookup:
-    """A region's answer about single items. An earlier release reports only `lacking`.
+    """A region's answer about single items.
 
     Attributes:
         never_applied: Lacking items that it cannot have deleted, because it never had them.
@@ -77,8 +73,8 @@ def look_up(
         reply = _ask_by_name(sender, destination, some, bodies)
         try:
             found.lacking.update(some[index] for index in reply["lacking"])
-            found.never_applied.update(some[index] for index in reply.get("never_applied", ()))
-            found.unreadable.update(bodies[index] for index in reply.get("unreadable", ()))
+            found.never_applied.update(some[index] for index in reply["never_applied"])
+            found.unreadable.update(bodies[index] for index in reply["unreadable"])
         except (KeyError, IndexError, TypeError) as error:
             raise PeerError(f"The region sent an unreadable answer: {error!r}") from None
     return found
@@ -148,8 +144,7 @@ def _compare_with_region(
     items = [original.item for original in expected]
     question = _question(destination, span, items)
     # Try one sum first. The other region sums up only what this region wrote.
-    local = [one.item for one in expected if one.parcel.event.written_in == settings.RS3GW_REGION]
-    is_local = len(local) == len(items)
+    is_local = all(one.parcel.event.written_in == settings.RS3GW_REGION for one in expected)
     if (
         span.has_same_keys
         and is_local
@@ -159,49 +154,12 @@ def _compare_with_region(
     reply = _request_comparison(
         sender, {**question, "items": [item_to_json(item) for item in items]}
     )
-    # An earlier release ignores `since` and also names copies of earlier buckets of that name.
-    is_of_this_bucket = reply.get("since") == span.since_hlc
-    answer = ComparisonResponse(
+    return ComparisonResponse(
         until=str(reply["until"]),
         lacking=frozenset(items[int(index)] for index in reply["lacking"]),
-        others=tuple(map(item_from_json, reply["others"])) if is_of_this_bucket else (),
-        shown=frozenset(items[int(index)] for index in reply.get("shown", ())),
+        others=tuple(map(item_from_json, reply["others"])),
+        shown=frozenset(items[int(index)] for index in reply["shown"]),
     )
-    if "misplaced" in reply:
-        misplaced = frozenset(items[int(index)] for index in reply["misplaced"])
-        return replace(answer, lacking=answer.lacking - misplaced, misplaced=misplaced)
-    unsure = [
-        item
-        for item in local
-        if item.kind not in {ATTRIBUTE, "tombstone"} and item not in answer.lacking
-        if not answer.until or item.key <= answer.until
-    ]
-    return replace(answer, misplaced=_find_misplaced(sender, question, unsure))
-
-
-def _find_misplaced(
-    sender: PeerSender, question: Mapping[str, object], items: Sequence[Item]
-) -> frozenset[Item]:
-    """Return the versions that a region of an earlier release has, but not in this place.
-
-    Such a region looks for a version in all its buckets. Asked for a change that no version has,
-    it says which versions it stores anywhere, and lists what the bucket really holds.
-    """
-    if not items:
-        return frozenset()
-    probes = [item_to_json(replace(i, kind=ATTRIBUTE, detail=_NO_SUCH_CHANGE)) for i in items]
-    keys = [item.key for item in items]
-    after = question["after"] if question["has_same_keys"] else min(keys)[:-1]
-    asked = {**question, "until": max(keys), "has_same_keys": True, "since": 0, "items": probes}
-    misplaced: set[Item] = set()
-    for _ in range(PROBE_PAGES_MAX):
-        reply = _request_comparison(sender, {**asked, "after": after})
-        stored = {items[int(index)] for index in reply["lacking"]}
-        in_bucket = set(map(item_from_json, reply["others"]))
-        misplaced |= {item for item in stored - in_bucket if item.key > str(after)}
-        if not (after := reply["until"]):
-            break
-    return frozenset(misplaced)
 
 
 def _request_comparison(sender: PeerSender, question: Mapping[str, object]) -> dict[str, Any]:

@@ -20,7 +20,7 @@ from replication.log.sending import drain, operator_actions
 from replication.log.status import member_progress, selectors
 from replication.models import CopyKind, Delivery, DeliveryState, DestinationKind, RefusedBucket
 from replication.regions.gate import permission_queries
-from replication.regions.refusals import refusal_registers, refused_buckets
+from replication.regions.refusals import refused_buckets
 from replication.regions.refusals.core import NO_LONGER_REFUSED, ResendBackoff, describe_refusal
 from rs3gw.common import clock, process_state
 from rs3gw.common.errors import Rs3gwError
@@ -109,10 +109,8 @@ def _recheck_bucket(region: str, bucket: str) -> None:
         return
     reason = reason or (known.reason if known else _describe_refusal(enabled[0], found["message"]))
     refused_buckets.record_refusal(enabled[0], reason, since=found["since"] or clock.utcnow())
-    # Older nodes know a failed version only by its row.
-    if not refusal_registers.nodes_needing_upgrade():
-        for newest_dropped in parked.order_by("-pk")[PARKED_MAX : PARKED_MAX + 1]:
-            operator_actions.drop_all(parked.filter(pk__lte=newest_dropped.pk))
+    for newest_dropped in parked.order_by("-pk")[PARKED_MAX : PARKED_MAX + 1]:
+        operator_actions.drop_all(parked.filter(pk__lte=newest_dropped.pk))
 
 
 def _describe_refusal(rule: Rule, message: str) -> str:

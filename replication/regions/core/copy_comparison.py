@@ -13,7 +13,6 @@ from rs3gw.storage.core.siblings import NULL_VERSION
 
 ATTRIBUTE = "attribute"
 # Causes of differences that sending does not repair.
-MISPLACED = "in_former_destination"
 UNKNOWN_WRITE = "unknown_write"
 LOST_THERE = "lost_there"
 BUCKET_LOST_THERE = "bucket_lost_there"
@@ -24,10 +23,6 @@ _AFTER_SNAPSHOT = (
     "run `rs3gw confirm`."
 )
 ADVICE = {
-    MISPLACED: (
-        "{region} has objects of {bucket}, such as {key}, only in a former destination. Upgrade "
-        "all its nodes; the next comparison then copies them."
-    ),
     UNKNOWN_WRITE: (
         "In {region}, {key} of {bucket} was changed in this region's name by a write that this "
         "region does not have: a second node with its keys ran, or a lost disk had the change. "
@@ -81,15 +76,12 @@ class ComparisonResponse:
         lacking: The named items that the copy lacks.
         others: The asking region's other writes in the copy.
         shown: The named items that are the current versions of their keys there.
-        misplaced: Named items that the region has elsewhere, and cannot store twice before its
-            upgrade.
     """
 
     until: str = ""
     lacking: frozenset[Item] = frozenset()
     others: tuple[Item, ...] = ()
     shown: frozenset[Item] = frozenset()
-    misplaced: frozenset[Item] = frozenset()
 
 
 def item_to_json(item: Item) -> list[str | int]:
@@ -160,8 +152,6 @@ def find_differences(
     result += [
         Difference(key, Cause.DELETED_HERE, (), tuple(items)) for key, items in deleted.items()
     ]
-    misplaced = {item.key for item in answer.misplaced}
-    result += [Difference(key, MISPLACED, (), ()) for key in misplaced]
     return sorted(result, key=lambda difference: (difference.key, difference.cause))
 
 

@@ -1,6 +1,6 @@
 """The registers that define remote regions, rules and pairings, as they are stored.
 
-An earlier release writes fewer fields.
+Those that were stored before 1901a5e7 have fewer fields.
 """
 
 from typing import Any, Required, TypedDict

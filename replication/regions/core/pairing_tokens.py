@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 PREFIX = "rs3gw-pair-"
-# Begins the secret of a region that accepts only TLS. Earlier releases refuse further fields.
+# Begins the secret of a region that accepts only TLS. 807d75d1 refuses a token with more fields.
 TLS_MARK = "tls."
 TOKEN_CHARS_MAX = 2000
 ENDPOINTS_MAX = 32

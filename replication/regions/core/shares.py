@@ -41,7 +41,6 @@ PERSON_SCOPE = "person"
 TOKEN_SCOPE = "api_token"  # noqa: S105  (names a kind of register)
 USED_CODE_SCOPE = "used_code"
 TARGET_SCOPE = "notification_target"
-# The label of nodes that know the kinds in `NEEDS_FEATURE`, and replicate API tokens.
 FEATURE = "people-shares"
 _NAME = re.compile(r"[^/\x00-\x1f]{1,63}")
 # The kinds of settings that a region offers to share, each with its start in ms since 1970.
@@ -131,10 +130,11 @@ MEANINGS: Mapping[Share, str] = {
     Share.TARGETS: "notification targets, with their secrets",
     Share.SESSIONS: "revocations of temporary credentials",
 }
-NEEDS_FEATURE = frozenset({Share.PEOPLE, Share.TARGETS, Share.SESSIONS})
 # What both regions of a mirror share. Storage classes are left out on purpose: both copies of an
 # object would be at one endpoint, where either region could delete them.
-MIRROR_SHARES = frozenset({Share.USERS, Share.FAILOVER, *NEEDS_FEATURE})
+MIRROR_SHARES = frozenset(
+    {Share.USERS, Share.FAILOVER, Share.PEOPLE, Share.TARGETS, Share.SESSIONS}
+)
 HOMED: Mapping[Share, str] = {Share.REGIONS: REGION_SCOPE, Share.RULES: RULE_SCOPE}
 
 

@@ -58,7 +58,7 @@ def parse_limits(text: str) -> GuardLimits:
     try:
         return core.limits_from_json(json.loads(text or "{}"), default_limits())
     except (ValueError, AttributeError) as error:
-        # Another release wrote this setting; the default limits still protect the bucket.
+        # A later release wrote this setting; the default limits still protect the bucket.
         logger.error("the delete guard %s cannot be read: %s", text, error)  # noqa: TRY400
         return default_limits()
 

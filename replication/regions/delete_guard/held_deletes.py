@@ -123,8 +123,8 @@ def apply_decisions() -> None:
 
 
 def _add_missing_marks(hold: DeleteHold) -> None:
-    """Mark the versions of deletes that were held before all members were upgraded."""
-    while marking.can_mark():
+    """Mark the versions of deletes that were held while a member was older than 807d75d1."""
+    while True:
         unchecked = hold.deletes.filter(pk__gt=_marked_through.get(hold.pk, 0))
         page = list(unchecked.order_by("pk")[:PAGE_ROWS])
         if not page:

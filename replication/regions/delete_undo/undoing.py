@@ -7,7 +7,7 @@ from itertools import accumulate
 
 from django.conf import settings
 
-from cluster.errors import PeerError, PeerRefused
+from cluster.errors import PeerError
 from cluster.rpc import call
 from replication.core.events import RESTORES
 from replication.core.rules import Rule
@@ -46,10 +46,8 @@ def take_turn(wave: Wave, is_over: Callable[[], bool]) -> None:
         progress = _undo_page(wave, progress, restore)
         while not progress.finished_ms and not is_over():
             progress = _undo_page(wave, progress, restore)
-    except PeerError as error:
-        is_old = isinstance(error, PeerRefused) and error.status == 404
-        until = "is upgraded" if is_old else "answers"
-        problem = f"The undo goes on when the main region {until}, or after a fail-over."
+    except PeerError:
+        problem = "The undo goes on when the main region answers, or after a fail-over."
     except Rs3gwError as error:
         problem = error.message
     wave_registers.save(wave.name, replace(progress, problem=problem or progress.problem))

@@ -3,13 +3,12 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from http import HTTPStatus
 
 from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
-from cluster.errors import PeerError, PeerRefused
+from cluster.errors import PeerError
 from cluster.rpc import call_many
 from replication.log.member_endpoints import FRONTIER, FrontierQuery
 from replication.log.status import member_progress, selectors
@@ -135,13 +134,8 @@ def _is_ahead(node: NodeInfo, frontiers: Mapping[str, int], applied: Mapping[int
 
 def _fetch_lags(region: str) -> _RegionLags:
     asked_at, seconds = clock.monotonic(), dict[str, float]()
-    try:
-        for bucket, lag, _ in region_requests.call_region(region, REGION_LAG, {}, TIMEOUT_SECONDS):
-            seconds[bucket] = max(seconds.get(bucket, 0.0), float("inf") if lag is None else lag)
-    except PeerRefused as error:
-        # The first release cannot tell, and waiting would not change that.
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise
+    for bucket, lag, _ in region_requests.call_region(region, REGION_LAG, {}, TIMEOUT_SECONDS):
+        seconds[bucket] = max(seconds.get(bucket, 0.0), float("inf") if lag is None else lag)
     return _RegionLags(asked_at, seconds)
 
 

@@ -157,7 +157,7 @@ class BucketReport:
 
     @property
     def has_no_bucket(self) -> bool:
-        """Whether the bucket is gone; an earlier release signals that by omitting the owner."""
+        """Whether the bucket is gone. A report stored before 1901a5e7 only lacks the owner then."""
         return self.is_deleted or bool(self.unfit and not self.owner)
 
     @property

@@ -166,7 +166,7 @@ def _sum_node_reports(
             if part is None or part.is_sending != local.is_sending:
                 blocker = (
                     f"{node_id} does not report its changes, so they are not counted: "
-                    "wait for it, or start, upgrade or remove it."
+                    "wait for it, or start or remove it."
                 )
                 part = BucketReport(bucket="", other_bucket="", blocker=blocker)
             parts.append(part)
@@ -196,7 +196,6 @@ def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:
 
 
 def _deleted_bucket_report(report: BucketReport) -> BucketReport:
-    """Return the report of a deleted bucket; it must not block an earlier release either."""
     unfit = f"The bucket {report.bucket} was deleted in {settings.RS3GW_REGION}."
     return replace(report, is_deleted=True, is_sending=False, unfit=unfit, blocker="")
 

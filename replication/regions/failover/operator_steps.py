@@ -6,7 +6,6 @@ from dataclasses import replace
 from django.conf import settings
 from django.db import transaction
 
-from cluster import selectors as cluster
 from cluster.errors import PeerError
 from replication.log.errors import ControlError
 from replication.regions.agreed import mirror_terms
@@ -50,8 +49,6 @@ def promote(
     Raises:
         ControlError: It cannot be done, or not without loss.
     """
-    if older := cluster.nodes_without("failover"):
-        raise ControlError(f"Upgrade {', '.join(older)} first: that release cannot refuse writes.")
     if not 1 <= hold_seconds <= HOLD_SECONDS_MAX:
         raise ControlError(f"Writes can be refused for 1 to {HOLD_SECONDS_MAX} seconds.")
     current = takeover_plan.build_plan(region, buckets)

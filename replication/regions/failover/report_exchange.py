@@ -82,7 +82,7 @@ def call_region(
         except PeerRefused as error:
             raise PeerError(f"{region} refuses: {json.loads(error.body)['message']}") from None
     except (BrokenAnswer, KeyError, TypeError, ValueError):
-        raise BrokenAnswer(f"The answer of {region} is unreadable. Is it upgraded?") from None
+        raise BrokenAnswer(f"The answer of {region} is unreadable.") from None
 
 
 @cached_while_quiet
@@ -100,7 +100,7 @@ def exchange_reports(region: str, *, compare: bool = False) -> None:
         fields["buckets"] = [
             asdict(json_codec.decode(BucketReport, one)) for one in reply["buckets"]
         ]
-        fields["summary"] = asdict(json_codec.decode(RegionSummary, reply.get("summary", {})))
+        fields["summary"] = asdict(json_codec.decode(RegionSummary, reply["summary"]))
         _merge_decisions(region, reply)
     except PeerError as error:
         fields = {"error": error.message}

@@ -10,8 +10,6 @@ from typing import Any
 
 from django.conf import settings
 
-from cluster import selectors as cluster_selectors
-from cluster.conf import WRITE_CAUSES
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.failure_causes import Cause
 from replication.core.setting_table import SETTINGS, Scope
@@ -39,26 +37,16 @@ _IGNORED = Refusal("superseded")
 
 def check_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:
     """Return an event as it is applied here, or why it is not."""
-    if event.kind in _DELETE_KINDS:
-        event = _without_unknown_cause(event)
     if event.origin_region == settings.RS3GW_REGION and admitted.way is AdmissionMode.SAME_BUCKET:
         # It was allowed here once, and has come back.
         return event
     if admitted.is_copy:
-        return _with_default_retention(copy_policies.rename_bucket_in_policy(event), admitted)
+        return _with_default_retention(event, admitted)
     event = replace(event, bucket_incarnation=admitted.incarnation)
     if event.kind not in entry_conversion.KEY_KINDS:
         return _check_bucket_change(event, admitted)
     bucket = admitted.bucket
     return event if bucket is None else _check_key_change(event, admitted, bucket)
-
-
-def _without_unknown_cause(event: ReplicationEvent) -> ReplicationEvent:
-    """Make an expiry an ordinary delete while some members would treat it as one."""
-    headers = dict(event.payload.get("headers", {}))
-    if not headers.pop("cause", "") or not cluster_selectors.nodes_without(WRITE_CAUSES):
-        return event
-    return replace(event, payload={**event.payload, "headers": headers})
 
 
 def _check_bucket_change(event: ReplicationEvent, admitted: Admitted) -> ReplicationEvent | Refusal:

@@ -128,23 +128,20 @@ def _is_name_taken(region: str, holder: Bucket, way: AdmissionMode | Refused) ->
     return mirror is None or not mirror_terms.includes_bucket(mirror, holder)
 
 
-def find_destination(region: str, name: str, incarnation: str, account: str = "") -> Bucket | None:
+def find_destination(region: str, name: str, incarnation: str, account: str) -> Bucket | None:
     """Return the bucket here into which a region's changes for a name and incarnation go.
 
     Args:
-        account: The owner of the bucket there. With it, the result is None if the changes are
-            refused. Without it, tell that region only about its own writes in the result.
+        account: The owner of the bucket there. The result is None if its changes are refused.
     """
-    if not account:
-        return selectors.find_bucket(name)
     source = Source(name=name, incarnation=incarnation, account=account, home_region=region)
     decision = admit_source(region, source)
     return decision.bucket if isinstance(decision, Admitted) else None
 
 
-def accepts_object_acl(bucket: Bucket, account: str = "") -> bool:
+def accepts_object_acl(bucket: Bucket, account: str) -> bool:
     """Return whether every access list of an account's objects is applied in a bucket here."""
-    if account not in ("", bucket.owner):
+    if account != bucket.owner:
         return False
     is_own = bucket.region == settings.RS3GW_REGION
     return not (is_own and s3_rules.current_rules().blocks_public_acls(bucket))

@@ -11,7 +11,6 @@ from typing import TypedDict
 
 from django.conf import settings
 
-from cluster import selectors as cluster
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, json_of
 from replication.core.events import RESTORES, ReplicationEvent
@@ -25,7 +24,7 @@ from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.gate import s3_rules
 from replication.regions.gate.arriving_deletes import fetch_moved_bodies
 from replication.regions.kept_back import bucket_past
-from replication.regions.kept_deletes import kept_versions, undo_choice
+from replication.regions.kept_deletes import kept_versions
 from replication.regions.kept_deletes.core import key_plan
 from replication.regions.kept_deletes.kept_versions import Deleted
 from rs3gw.common import clock, ids
@@ -83,8 +82,6 @@ def _require_mirror(mirror: Mirror | None, name: str) -> None:
     )
     if not is_covered:
         raise ControlError(f"In {own}, {name} is not part of the mirror. You can {OTHER_BUCKET}.")
-    if old := cluster.nodes_without(undo_choice.FEATURE):
-        raise ControlError(f"Upgrade these nodes of {own} first: {', '.join(old)}.")
 
 
 def prepare_bucket(wanted: Wanted) -> Bucket:

@@ -10,7 +10,6 @@ from typing import TypedDict
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion, registers
 from replication.log.writes.register_writes import write_register
-from replication.regions.agreed import region_identity
 from rs3gw.common import database
 
 _OF_OTHERS = (
@@ -33,7 +32,7 @@ def record(region: str, event: ReplicationEvent, *, inline: Container[str]) -> N
     """Check the bodies of an arriving object, except those whose bytes its batch has."""
     for sha256, _ in entry_conversion.event_bodies(event):
         is_known = sha256 not in inline and database.fetch_one(_OF_OTHERS, (sha256, region) * 2)
-        if is_known and not is_unproven(region, sha256) and not region_identity.older_nodes():
+        if is_known and not is_unproven(region, sha256):
             write_register(UNPROVEN, f"{region}/{sha256}", Unproven(), author=region)
 
 

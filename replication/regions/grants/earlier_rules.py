@@ -1,7 +1,7 @@
 """Grants accounts the destinations of the rules that they had before grants were needed.
 
-`rs3gw check --upgrade` calls `find_legacy_rules` on an earlier release's tables, so it reads only
-columns which those have.
+`rs3gw check --upgrade` calls `find_legacy_rules` before the migration, so it reads only columns
+that the tables of 0.1.0 have.
 """
 
 from collections.abc import Iterator
@@ -28,7 +28,7 @@ from rs3gw.common import clock
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LegacyRule:
-    """A rule that a release without grants has saved last.
+    """A rule that was last saved before 1901a5e7, which brought grants.
 
     Attributes:
         listed_buckets: What its owner's grant must list, so that the owner can make it again.
@@ -60,7 +60,7 @@ class LegacyRule:
 
 
 def find_legacy_rules(**where: str) -> Iterator[LegacyRule]:
-    """Yield the rules of earlier releases, or those `where` columns have certain values."""
+    """Yield all legacy rules, or those `where` columns have certain values."""
     columns = ("name", "home", "bucket", "destination_bucket", "transforms")
     rows = BucketReplicationConfig.objects.filter(**where)
     for row in rows.values(*columns, "region__name", "region__kind"):
@@ -104,14 +104,14 @@ def grant_destinations(**where: str) -> None:
 
 
 def on_rule_saved(name: str, value: registers.Value) -> None:
-    """Create the grant for a rule saved by a member that is not upgraded yet."""
+    """Create the grant for a rule that a member saved before 1901a5e7, and has sent only now."""
     is_of_member = value and value.get("saved_in", "") in ("", settings.RS3GW_REGION)
     if value and is_of_member and "owner_since_ms" not in value:
         grant_destinations(name=name)
 
 
 def after_migration(apps: Apps | None = None, **_: object) -> None:
-    """Make the grants for the rules that an earlier release has stored."""
-    # `migrate` may stop at the tables of an earlier release.
+    """Make the grants for the rules that were stored before 1901a5e7."""
+    # `migrate` may stop at tables without grants.
     if apps is not None and grant_rows.has_grant_tables(apps):
         grant_destinations()

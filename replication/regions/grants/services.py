@@ -2,8 +2,6 @@
 
 from collections.abc import Iterable
 
-from cluster import selectors as cluster
-from cluster.core.node import GATE_FEATURE
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import delete_register, write_register
 from replication.models import (
@@ -78,8 +76,7 @@ def grant(
             keeps those of its grant.
 
     Raises:
-        ControlError: The account or region does not exist, a pattern is invalid, or a member runs
-            an earlier release.
+        ControlError: The account or region does not exist, or a pattern is invalid.
     """
     patterns = validate_grant(account=account, buckets=buckets or ())
     owner = grant_rows.account_of(account) if account.isprintable() else None
@@ -100,7 +97,6 @@ def grant(
             f"Leave the buckets empty: {region} is an rs3gw region, and decides itself which of "
             "its buckets an account may use."
         )
-    _require_upgraded()
     if buckets is None and (former := find(account=account, region=region)):
         patterns = former.buckets
     wanted = ReplicationGrant(
@@ -124,10 +120,8 @@ def revoke(*, account: str, region: str, keeps_rules: bool = False, author: str 
 
     Raises:
         NoSuchGrant: There is no such grant.
-        ControlError: A member runs an earlier release.
     """
     revoked = get(account=account, region=region)
-    _require_upgraded()
     delete_register(scope=grant_rows.GRANT_SCOPE, name=str(revoked), author=author)
     rows = [] if keeps_rules else dependent_rules(revoked)
     disable_rules(rows, author=author)
@@ -154,8 +148,3 @@ def enabled_rules(*, account: str, region: str) -> list[BucketReplicationConfig]
         region__name=region, owner=account, is_enabled=True, home=""
     )
     return [row for row in rows if is_made_through_s3(row.name)]
-
-
-def _require_upgraded() -> None:
-    if older := cluster.nodes_without(GATE_FEATURE):
-        raise ControlError(f"Upgrade {', '.join(older)} first: its release has no grants.")

@@ -8,7 +8,6 @@ from typing import Any
 
 from django.conf import settings
 
-from cluster import selectors as cluster
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion, event_log
 from replication.log.sending.worker_wakeup import notifier
@@ -28,16 +27,10 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import Bucket
 
-FEATURE = "kept-marks"
 # A delete marker hides all versions of its key, and each may become the current one here.
 HIDDEN_VERSIONS_MAX = 100
 # Given a version and the mark of a delete, returns the version's new `kept`.
 Change = Callable[[Entry, KeptMark], Mapping[str, Any]]
-
-
-def can_mark() -> bool:
-    """Return False while a member of an earlier release could not apply a mark."""
-    return not cluster.nodes_without(FEATURE)
 
 
 def mark_versions(deletes: Sequence[ReplicationEvent]) -> None:
@@ -64,7 +57,7 @@ def _without_mark(entry: Entry, mark: KeptMark) -> Mapping[str, Any]:
 def _change_all(deletes: Sequence[ReplicationEvent], change: Change) -> None:
     # Refused deletes come again and again, and then need no commit.
     needed = [event for event in deletes if any(_changes(event, change))]
-    if needed and can_mark():
+    if needed:
         for shard in set(short_transactions.run_each(needed, partial(_write_marks, change))):
             notifier.notify(shard)
 

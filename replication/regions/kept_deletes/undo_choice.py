@@ -4,7 +4,6 @@ from typing import TypedDict
 
 from django.conf import settings
 
-from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import write_register
@@ -14,8 +13,6 @@ from rs3gw.people import current_login
 
 SCOPE = "delete-undo"
 PERMISSION = "replication.change_replicationregion"
-# Earlier releases would serve the bucket that has the kept versions.
-FEATURE = "promises"
 
 
 class Choice(TypedDict):
@@ -42,8 +39,7 @@ def obstacle() -> str:
     """Return why this region cannot keep deleted objects; "" if it can."""
     if not settings.RS3GW_DELETE_UNDO_PERIOD_SECONDS:
         return "RS3GW_DELETE_UNDO_PERIOD is 0. Set it on all nodes of this region first."
-    old = cluster.nodes_without(FEATURE)
-    return f"Upgrade these nodes first: {', '.join(old)}." if old else ""
+    return ""
 
 
 def start_with_mirror(mirror: Mirror, *, author: str) -> None:

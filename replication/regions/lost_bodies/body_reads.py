@@ -3,9 +3,8 @@
 import hashlib
 import logging
 from collections.abc import Iterable, Iterator, Sequence
-from http import HTTPStatus
 
-from cluster.errors import PeerError, PeerRefused, PeerTimeout
+from cluster.errors import PeerError, PeerTimeout
 from cluster.rpc import recent_failures
 from cluster.transport import PeerClient
 from replication.log import bodies, region_bodies
@@ -75,9 +74,6 @@ class _Download:
                 logger.warning("%s does not send the body %s: %s", region, self._rest.sha256, error)
                 if isinstance(error, PeerTimeout):
                     recent_failures.record_failure(client.name)
-                if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
-                    # It runs an earlier release, so a retry would not help.
-                    self._answered.add(region)
             else:
                 self._answered.add(region)
                 return

@@ -174,7 +174,7 @@ class State:
     mirror: Mirror | None = None
     offer: Offer | None = None
     ended: tuple[str, ...] = ()
-    last_mirror_ms: int | None = None
+    last_mirror_ms: int = 0
     is_unfilled: bool = False
 
     @property
@@ -212,7 +212,7 @@ class State:
             mirror=parse_mirror(region, mirror) if mirror else None,
             offer=Offer.from_json(offer) if offer else None,
             ended=tuple(map(str, value.get("ended", ())))[-ENDED_IDS_MAX:],
-            last_mirror_ms=int(value["last_mirror_ms"]) if "last_mirror_ms" in value else None,
+            last_mirror_ms=int(value.get("last_mirror_ms", 0)),
             is_unfilled=value.get("is_unfilled") is True,
         )
 

@@ -10,7 +10,7 @@ from django.conf import settings
 from cluster.errors import PeerError, PeerRefused
 from replication.log.errors import ControlError, StaleEdit
 from replication.models import ReplicationRegion
-from replication.regions.agreed import mirror_terms, region_identity
+from replication.regions.agreed import mirror_terms
 from replication.regions.connections import pairing
 from replication.regions.core.mirror_agreement import WRITES_MAIN, Terms
 from replication.regions.mirrors import (
@@ -241,10 +241,8 @@ def check_before_pairing(invite_id: str, region: str, theirs: LastMirror | None)
     if theirs and returning_regions.has_forgotten(state, theirs):
         raise ControlError(returning_regions.wrong_direction(behind=own, ahead=region))
     last = mirror_terms.last_mirror_with(region)
-    if last and last.origin == region and (theirs is None or region_identity.older_nodes()):
-        raise ControlError(
-            f"To refill {region}, upgrade all nodes of both regions, and use `rs3gw mirror join`."
-        )
+    if last and last.origin == region and theirs is None:
+        raise ControlError(f"To refill {region}, use this token with `rs3gw mirror join`.")
 
 
 def offer_after_pairing(invite_id: str, region: str, theirs: LastMirror | None) -> None:
@@ -270,9 +268,7 @@ def pair_for_offer(token: str, *, author: str) -> Offer | None:
     else:
         _refuse_if(preconditions.local_refusal_reason(region, is_origin=False))
     last_mirror = returning_regions.describe_last_mirror(region)
-    pairing.join_region(
-        token, author=author, last_mirror=None if region_identity.older_nodes() else last_mirror
-    )
+    pairing.join_region(token, author=author, last_mirror=last_mirror)
     if last_mirror["is_active"]:
         _call_region(region, lambda row: state_exchange.synchronize(row, author=author))
     state = mirror_states.read(region)
@@ -319,8 +315,6 @@ def _call_region(region: str, request: Callable[[ReplicationRegion], T]) -> T:
     while True:
         try:
             return request(row)
-        except state_exchange.OldRelease as error:
-            raise ControlError(error.message) from None
         except PeerError as error:
             is_key_unknown = isinstance(error, PeerRefused) and error.status in (401, 403)
             if not is_key_unknown or clock.monotonic() > deadline:

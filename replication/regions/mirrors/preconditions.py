@@ -2,12 +2,9 @@
 
 from django.conf import settings
 
-from cluster import selectors as cluster
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from rs3gw.common.commit_detection import cached_while_quiet
-
-FEATURE = "mirror"
 
 
 @cached_while_quiet
@@ -37,8 +34,6 @@ def pair_refusal_reason(region: str, *, is_origin: bool) -> str:
 def local_refusal_reason(region: str, *, is_origin: bool) -> str:
     """Return why this region cannot take a role in a mirror with `region`; "" if it can."""
     own = settings.RS3GW_REGION
-    if older := cluster.nodes_without(FEATURE):
-        return f"Upgrade {', '.join(older)} in {own} first: its release has no mirrors."
     for mirror in mirror_terms.active_mirrors():
         if mirror.region == region:
             continue

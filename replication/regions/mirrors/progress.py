@@ -21,7 +21,6 @@ from replication.regions.agreed import (
     mirror_notices,
     mirror_terms,
     receipts,
-    region_identity,
 )
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import coverage
@@ -340,7 +339,7 @@ def fetch_report(region: str, *, for_offer: bool) -> Report:
     destination = region_routes.region_destination(row)
     peer = event_transport.peer_group(destination, node_timeout_seconds=3.0)
     query = ReportQuery(for_offer=for_offer)
-    if for_offer and not region_identity.older_nodes():
+    if for_offer:
         query["past"] = returning_regions.own_past(region)
     return call(peer, MIRROR_REPORT, query)
 
@@ -354,7 +353,7 @@ def handle_report(caller: Caller, query: ReportQuery) -> Report:
         caller.region, state, for_offer=query["for_offer"] and is_offered
     )
     returned = None
-    if mirror and is_offered and "past" in query and not region_identity.older_nodes():
+    if mirror and is_offered and "past" in query:
         returned = returning_regions.buckets_to_return(mirror, query["past"])
     if mirror and returned is not None:
         mirror = replace(mirror, inherited=mirror.inherited | {caller.region})

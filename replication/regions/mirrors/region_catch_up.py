@@ -28,7 +28,7 @@ from replication.regions.sending import region_routes
 from replication.regions.sharing import share_comparison
 from replication.regions.standby import unmirrored_deletes
 from rs3gw.common import clock, hlc, process_state
-from rs3gw.storage.models import ObjectVersion
+from rs3gw.common.releases import Level, fallback_for
 
 LOST_COUNT_MAX = 10_000
 LOST_BUCKETS_MAX = 10
@@ -41,19 +41,18 @@ _refilled: dict[str, Mirror] = process_state.resettable({})
 
 
 class Behind(TypedDict):
-    """`written` has the last change of each of the caller's writers that it still has.
-
-    An earlier release sends no `identity`. Its own lost changes are only counted.
-    """
+    """`written` has the last change of each of the caller's writers; only 807d75d1 reads it."""
 
     since_ms: int
     is_restored: bool
+    has_rejoined: bool
+    identity: dict[str, Any]
     written: dict[str, int]
-    identity: NotRequired[dict[str, Any]]
-    has_rejoined: NotRequired[bool]
 
 
 class CatchUp(TypedDict):
+    """807d75d1 only counts the caller's lost changes while it has an older member."""
+
     is_sent: bool
     lost_count: int
     lost_buckets: NotRequired[list[str]]
@@ -132,18 +131,19 @@ def advance(mirror: Mirror) -> bool:
 
 def _report_behind(mirror: Mirror, notice: Notice) -> None:
     if notice.is_restored and not region_identity.load_own().lost_before_hlc:
-        # An earlier release has recorded this restore.
+        # Restored before 807d75d1: the notice was stored without a new identity.
         region_identity.record_restore()
     if notice.is_restored and _resent_for.get(mirror.region) != notice.since_ms:
         # First, because keys that were deleted since the backup work here until then.
         share_comparison.resend_differing_settings(mirror.region, author="mirror")
         _resent_for[mirror.region] = notice.since_ms
-    retained = local_versions.retained_frontiers(region_identity.own_frontiers())
-    written = {str(actor): seq for actor, seq in retained.items()}
-    request = Behind(since_ms=notice.since_ms, is_restored=notice.is_restored, written=written)
-    if not region_identity.older_nodes():
-        request["identity"] = asdict(region_identity.load_own())
-        request["has_rejoined"] = notice.has_rejoined
+    request = Behind(
+        since_ms=notice.since_ms,
+        is_restored=notice.is_restored,
+        has_rejoined=notice.has_rejoined,
+        identity=asdict(region_identity.load_own()),
+        written=_retained_changes(),
+    )
     destination = region_routes.region_destination(
         ReplicationRegion.objects.get(name=mirror.region)
     )
@@ -154,6 +154,12 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
             notice, is_sent=answer["is_sent"], count=answer["lost_count"], buckets=buckets
         )
         mirror_notices.save(mirror, Kind.BEHIND_HERE, answered)
+
+
+@fallback_for(Level.V0_2_0_807D75D1)
+def _retained_changes() -> dict[str, int]:
+    retained = local_versions.retained_frontiers(region_identity.own_frontiers())
+    return {str(actor): seq for actor, seq in retained.items()}
 
 
 def _age_seconds(notice: Notice) -> float:
@@ -167,35 +173,21 @@ def handle_catch_up(caller: Caller, request: Behind) -> CatchUp:
     if mirror is None:
         return CatchUp(is_sent=False, lost_count=0)
     with reject_parse_errors():
-        written = {int(actor): int(seq) for actor, seq in request["written"].items()}
-    returns_changes = "identity" in request and not region_identity.older_nodes()
-    if returns_changes:
-        region_identity.remember(
-            caller.region, region_identity.IDENTITIES.decode(request["identity"])
-        )
+        theirs = region_identity.IDENTITIES.decode(request["identity"])
+    region_identity.remember(caller.region, theirs)
     notice = mirror_notices.read(mirror, Kind.BEHIND_THERE)
-    if (
-        notice is None
-        or notice.since_ms != request["since_ms"]
-        or (notice.count and returns_changes)
-    ):
+    # Stored up to 807d75d1: a notice whose lost changes were only counted. They are sent now.
+    if notice is None or notice.since_ms != request["since_ms"] or notice.count:
         notice = Notice(
             since_ms=request["since_ms"],
             is_restored=request["is_restored"],
-            has_rejoined=request.get("has_rejoined", False),
+            has_rejoined=request["has_rejoined"],
         )
         # First, because the job decides by it what to send.
         mirror_notices.save(mirror, Kind.BEHIND_THERE, notice)
         _send_missing(mirror, notice)
         notice = mirror_notices.read(mirror, Kind.BEHIND_THERE) or notice
-    is_recent = _age_seconds(notice) < LOST_SHOWN_SECONDS
-    is_counted = notice.is_restored and is_recent and not returns_changes
-    lost = _buckets_of_lost_objects(caller.region, written, notice) if is_counted else []
-    buckets = sorted(set(lost))[:LOST_BUCKETS_MAX]
-    mirror_notices.save(
-        mirror, Kind.BEHIND_THERE, replace(notice, count=len(lost), buckets=tuple(buckets))
-    )
-    return CatchUp(is_sent=notice.is_sent, lost_count=len(lost), lost_buckets=buckets)
+    return CatchUp(is_sent=notice.is_sent, lost_count=0)
 
 
 def send_settings_changed_as_standby(mirror: Mirror) -> None:
@@ -266,13 +258,3 @@ def _is_first_copy_open(mirror: Mirror) -> bool:
 def _update_notice(mirror: Mirror, before: Notice, after: Notice) -> None:
     if mirror_notices.read(mirror, Kind.BEHIND_THERE) == before:
         mirror_notices.save(mirror, Kind.BEHIND_THERE, after)
-
-
-def _buckets_of_lost_objects(region: str, written: dict[int, int], notice: Notice) -> list[str]:
-    """Return the bucket of each key whose last change a region has lost."""
-    current = ObjectVersion.objects.filter(is_latest=True, hlc__lt=hlc.pack(notice.since_ms))
-    names: list[str] = []
-    for actor in local_versions.region_writer_ids(region):
-        lost = current.filter(actor=actor, seq__gt=written.get(actor, 0))
-        names += lost.values_list("bucket__name", flat=True)[: LOST_COUNT_MAX - len(names)]
-    return names

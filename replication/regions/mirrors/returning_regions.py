@@ -63,9 +63,7 @@ def has_forgotten(state: State, last: LastMirror) -> bool:
     known = (state.mirror and state.mirror.mirror_id, state.offer and state.offer.offer_id)
     if not last["id"] or last["id"] in (*known, *state.ended):
         return False
-    # An earlier release does not say when its last mirror began.
-    since_ms = state.last_mirror_ms
-    return last["is_active"] if since_ms is None else since_ms < last["since_ms"]
+    return state.last_mirror_ms < last["since_ms"]
 
 
 def refill_advice(*, behind: str, ahead: str) -> str:

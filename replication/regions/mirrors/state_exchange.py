@@ -6,10 +6,9 @@ from typing import Any, TypedDict
 
 from django.conf import settings
 
-from cluster.errors import PeerError, PeerRefused
+from cluster.errors import PeerError
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import JSON_OBJECT, Endpoint, call, json_of
-from cluster.rpc.membership_endpoints import PING
 from replication.log.sending import event_transport
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_notices, region_identity
@@ -43,20 +42,18 @@ class StateAnswer(TypedDict):
     refusal: str
 
 
-class OldRelease(PeerError):
-    retryable = False
-
-
 def _message(region: str, state: State) -> dict[str, Any]:
-    message = {**state.to_json(), "last_mirror_ms": returning_regions.last_mirror_ms(region)}
-    message["is_unfilled"] = returning_regions.is_unfilled(region)
-    if region_identity.older_nodes():
-        return message
-    return {**message, "identity": asdict(region_identity.load_own())}
+    return {
+        **state.to_json(),
+        "last_mirror_ms": returning_regions.last_mirror_ms(region),
+        "is_unfilled": returning_regions.is_unfilled(region),
+        "identity": asdict(region_identity.load_own()),
+    }
 
 
 def _read_message(region: str, message: dict[str, Any]) -> State:
     """Return another region's state, and store its identity before anything is sent there."""
+    # 807d75d1 sends none while it has an older member, and must still hear of a mirror's end.
     if "identity" in message:
         region_identity.remember(region, region_identity.IDENTITIES.decode(message["identity"]))
     return State.from_json(region, message)
@@ -122,14 +119,7 @@ def _describe_change(before: State, after: State) -> str:
 def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:
     """Return the other region's state, and why it refuses the offer; raises `PeerError`."""
     client = event_transport.reachable_client(region_routes.region_destination(region))
-    try:
-        answer = call(client, MIRROR_STATE, _message(region.name, ours))
-    except PeerRefused as error:
-        if error.status != 404:
-            raise
-        node = call(client, PING, None).get("node_id", client.address)
-        message = f"Upgrade {node} in {region.name} first: its release has no mirrors."
-        raise OldRelease(message) from None
+    answer = call(client, MIRROR_STATE, _message(region.name, ours))
     try:
         return _read_message(region.name, answer["state"]), answer["refusal"][:REFUSAL_CHARS_MAX]
     except (KeyError, TypeError, ValueError, AttributeError):

@@ -11,7 +11,6 @@ from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError
 from replication.log.writes.register_writes import delete_register, write_register
 from replication.models import BucketOpening, RefusalCause, RegionKind, ReplicationRegion
-from replication.regions.refusals import refusal_registers
 from replication.regions.refusals import services as refusals
 from rs3gw.common import clock
 from rs3gw.storage.models import Bucket
@@ -83,15 +82,6 @@ def close_all(region: str, *, author: str) -> None:
     """End the openings of a region that is removed, so that a later one of its name has none."""
     for opening in BucketOpening.objects.filter(region=region):
         close_bucket(bucket=opening.bucket, region=region, account=opening.account, author=author)
-
-
-def require_gate_on_all_nodes() -> None:
-    """Raise `ControlError` if a node here would still accept every change of a paired region."""
-    if older := refusal_registers.nodes_needing_upgrade():
-        raise ControlError(
-            f"Upgrade {', '.join(older)} first: older releases accept the changes of every account "
-            "of a paired region."
-        )
 
 
 def check_account(account: str) -> None:

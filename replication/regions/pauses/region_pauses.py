@@ -7,7 +7,6 @@ then, so a node that was down cannot overwrite a later pause.
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
-from cluster import selectors as cluster
 from replication.core.pause import Pause
 from replication.log import registers
 from replication.log.errors import ControlError
@@ -33,11 +32,6 @@ def pause(
         raise ControlError(f"{regions[0].name} is paused.")
     if until and not now < until <= now + PAUSE_DURATION_MAX:
         raise ControlError("A pause must end within the next 90 days, such as tomorrow 06:00.")
-    if until and (older := cluster.nodes_without("timed-pauses")):
-        raise ControlError(
-            f"The older release on {', '.join(older)} cannot end a pause automatically. Leave the "
-            "end time empty and resume by hand, or upgrade first."
-        )
     for region in regions:
         own_people.require_for_origin("pause", region.name)
     wanted = Pause(author, now, until and until.astimezone(UTC), reason)

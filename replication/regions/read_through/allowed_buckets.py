@@ -3,20 +3,19 @@
 A new offer is sent at once, and all offers come with the report of links every minute. An offer
 grants nothing: the source checks its rules at each read.
 
-An offer lists each bucket as `NAME`, and as `NAME/OWNER`, which earlier releases leave out.
+An offer lists each bucket as `NAME/OWNER`, or as `NAME` while its rule has no owner.
 """
 
 from collections.abc import Collection, Iterable, Sequence
-from http import HTTPStatus
+from contextlib import suppress
 
 from django.db.models import F
 
 from cluster import selectors as cluster_selectors
-from cluster.errors import PeerError, PeerRefused
+from cluster.errors import PeerError
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import start_calls
 from replication.core.rules import Rule
-from replication.log.errors import ControlError
 from replication.log.sending import link_breakers
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.read_through import region_requests
@@ -35,30 +34,18 @@ def buckets_offered_to(region: str) -> list[str]:
         region__name=region, is_enabled=True, read_through=True
     )
     rows = rules.select_related("region")
-    return sorted({entry for row in rows for entry in _offer_entries(row.to_rule())})
+    return sorted({_offer_entry(row.to_rule()) for row in rows})
 
 
-def _offer_entries(rule: Rule) -> list[str]:
-    name = rule.target_bucket
-    return [name, f"{name}/{rule.owner}"] if rule.owner else [name]
+def _offer_entry(rule: Rule) -> str:
+    return f"{rule.target_bucket}/{rule.owner}" if rule.owner else rule.target_bucket
 
 
 def send_offer(rule: Rule) -> None:
-    """Offer a rule that is about to be saved; refuse it if a release is too old for it."""
-    older = cluster_selectors.nodes_without("read-through")
-    try:
-        region_requests.call_region(
-            rule.region,
-            OFFER,
-            Offer(buckets=[*buckets_offered_to(rule.region), *_offer_entries(rule)]),
-        )
-    except PeerError as error:
-        if isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND:
-            older.append(rule.region)
-    if older:
-        raise ControlError(
-            f"Upgrade {', '.join(older)} first: older releases do not support read-through."
-        )
+    """Offer a rule that is about to be saved; a region that does not answer hears of it later."""
+    offer = Offer(buckets=[*buckets_offered_to(rule.region), _offer_entry(rule)])
+    with suppress(PeerError):
+        region_requests.call_region(rule.region, OFFER, offer)
 
 
 def received_offers() -> Offers:

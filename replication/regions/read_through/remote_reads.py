@@ -83,13 +83,7 @@ def _unreplicated_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entr
 def _admitted_event(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEvent | None:
     """Return a response's event as it would arrive; None unless it is of the bucket's owner."""
     event = ReplicationEvent.from_wire(reply["event"])
-    record = reply.get("bucket")
-    if record is None:
-        # An earlier release does not name the owner, so only a copy of its bucket is served.
-        if selectors.find_incarnation(event.bucket_incarnation) != bucket:
-            return None
-        record = {"owner": bucket.owner, "region": bucket.region}
-    source = Source.from_record(event.bucket_incarnation, {**record, "name": bucket.name})
+    source = Source.from_record(event.bucket_incarnation, {**reply["bucket"], "name": bucket.name})
     decision = destination_buckets.admit_source(region, source)
     if source.account != bucket.owner or isinstance(decision, Refused) or decision.bucket != bucket:
         return None

@@ -26,6 +26,12 @@ REPLACE_AFTER = timedelta(hours=1)
 RESEND_SECONDS_MIN = 15.0
 RESEND_SECONDS_MAX = 600.0
 CLEARINGS_MAX = 3
+TEXT_CHARS_MAX = 1024
+
+
+def sanitize_text(text: str, chars_max: int = TEXT_CHARS_MAX) -> str:
+    """Sanitise a text from another region so that every database can store it."""
+    return text[:chars_max].replace("\x00", "?").encode(errors="replace").decode()
 
 
 def needs_operator(cause: str, message: str) -> bool:

@@ -10,8 +10,9 @@ from typing import TypedDict
 
 from replication.core.rules import Rule
 from replication.log import bucket_owners, registers
+from replication.log.writes.register_writes import write_register
 from replication.models import RefusedBucket
-from replication.regions.refusals import refusal_registers
+from replication.regions.refusals.core import sanitize_text
 from rs3gw.common import cache, clock
 
 SCOPE = "refused-bucket"
@@ -31,7 +32,7 @@ def refusal_for_rule(rule: Rule) -> RefusedBucket | None:
 
 def record_refusal(rule: Rule, reason: str, *, since: datetime) -> None:
     """Record that a rule's destination refuses writes from `since` on, and why."""
-    reason = refusal_registers.sanitize_text(reason)
+    reason = sanitize_text(reason)
     if known := RefusedBucket.objects.filter(region=rule.region, bucket=rule.bucket).first():
         is_same = (known.destination_bucket, known.reason) == (rule.target_bucket, reason)
         if is_same and known.since <= since:
@@ -42,19 +43,19 @@ def record_refusal(rule: Rule, reason: str, *, since: datetime) -> None:
         "reason": reason,
         "since_ms": int(since.timestamp() * 1000) - 1,
     }
-    refusal_registers.store_register(SCOPE, f"{rule.region}/{rule.bucket}", value, _apply)
+    write_register(REFUSED_BUCKETS, f"{rule.region}/{rule.bucket}", value)
 
 
 def clear_refusal(region: str, bucket: str) -> None:
     """Record that a region no longer refuses a bucket."""
     if RefusedBucket.objects.filter(region=region, bucket=bucket).exists():
-        refusal_registers.store_register(SCOPE, f"{region}/{bucket}", None, _apply)
+        write_register(REFUSED_BUCKETS, f"{region}/{bucket}", None)
 
 
 def clear_for_former_owner(region: str, bucket: str) -> None:
     """Clear a refusal that was recorded before the bucket's name passed to another account."""
     name = f"{region}/{bucket}"
-    # During an upgrade there is no register, and the region's next answer decides.
+    # Stored beside a member from before 1901a5e7: no register. The region's next answer decides.
     if REFUSED_BUCKETS.read(name) and bucket_owners.is_register_for_former_owner(
         SCOPE, name, bucket
     ):

@@ -1,15 +1,15 @@
 """Records which changes of paired regions this region has refused, for all of its nodes."""
 
 import logging
-from collections.abc import Mapping
-from typing import Any, TypedDict
+from typing import Final, TypedDict
 
 from django.db import DatabaseError
 from django.db.models import QuerySet
 
 from replication.log import registers
+from replication.log.writes.register_writes import write_register
 from replication.models import Refusal, RefusalCause
-from replication.regions.refusals import core, refusal_registers
+from replication.regions.refusals import core
 from rs3gw.common import cache, clock, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared
@@ -17,6 +17,7 @@ from rs3gw.common.prepared_query import prepared
 logger = logging.getLogger(__name__)
 SCOPE = "refusal"
 _UNSTORED_MAX = 1000
+_IDENTITY: Final = ("bucket", "account", "cause")
 # Changes that this process has refused since it last stored their refusal.
 _unstored: dict[tuple[str, int], int] = process_state.resettable({})
 _clearings = process_state.resettable(core.ClearRateLimiter())
@@ -53,17 +54,19 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
         cause: A value of `RefusalCause`.
         key: The key of one of the changes, "" if it has none.
     """
-    identity = {
-        "bucket": refusal_registers.sanitize_text(bucket, 63),
-        "account": refusal_registers.sanitize_text(account, 64),
-        "cause": str(cause),
-    }
-    example = {
-        "message": refusal_registers.sanitize_text(message),
-        "key": refusal_registers.sanitize_text(key),
-    }
+    now_ms = clock.now_ms()
+    refusal = RefusalValue(
+        bucket=core.sanitize_text(bucket, 63),
+        account=core.sanitize_text(account, 64),
+        cause=str(cause),
+        message=core.sanitize_text(message),
+        key=core.sanitize_text(key),
+        count=max(count, 1),
+        first_ms=now_ms,
+        last_ms=now_ms,
+    )
     try:
-        _record(region, identity, example, max(count, 1))
+        _record(region, refusal)
     except (Rs3gwError, DatabaseError, OSError) as error:
         logger.warning("could not record a refusal of changes from %s: %s", region, error)
 
@@ -86,7 +89,7 @@ def dismiss_all(region: str, *, author: str, **fields: str) -> int:
     """
     slots = list(Refusal.objects.filter(region=region, **fields).values_list("slot", flat=True))
     for slot in slots:
-        _store(region, slot, None, author)
+        write_register(REFUSALS, f"{region}/{slot}", None, author=author)
     return len(slots)
 
 
@@ -95,10 +98,9 @@ def _denied_bucket_accounts(region: str) -> frozenset[tuple[str, str]]:
     return frozenset((bucket, account) for by, bucket, account in _denials() if by == region)
 
 
-def _record(
-    region: str, identity: Mapping[str, str], example: Mapping[str, str], count: int
-) -> None:
-    now = clock.utcnow()
+def _record(region: str, refusal: RefusalValue) -> None:
+    now, count = clock.utcnow(), refusal["count"]
+    identity = {name: refusal[name] for name in _IDENTITY}
     stored = active_refusals().filter(region=region, **identity).first()
     if stored is None:
         used = dict(Refusal.objects.filter(region=region).values_list("slot", "last_at"))
@@ -114,29 +116,25 @@ def _record(
             if len(_unstored) < _UNSTORED_MAX:
                 _unstored[region, slot] = count
             return
-        count += stored.count
-    now_ms = clock.now_ms()
-    first_ms = now_ms if stored is None else round(stored.first_at.timestamp() * 1000)
-    value = {**identity, **example, "count": count, "first_ms": first_ms, "last_ms": now_ms}
-    _store(region, slot, value, "")
+        refusal["count"] = count + stored.count
+        refusal["first_ms"] = round(stored.first_at.timestamp() * 1000)
+    write_register(REFUSALS, f"{region}/{slot}", refusal)
 
 
-def _store(region: str, slot: int, value: registers.Value, author: str) -> None:
-    refusal_registers.store_register(SCOPE, f"{region}/{slot}", value, _apply, author=author)
-
-
-def _apply(name: str, value: Mapping[str, Any] | None) -> None:
+def _apply(name: str, value: RefusalValue | None) -> None:
     region, _, slot = name.partition("/")
     rows = Refusal.objects.filter(region=region, slot=int(slot))
     rows.delete()
     if value is not None:
-        copied = ("bucket", "account", "cause", "message", "key", "count")
         rows.create(
             region=region,
             slot=int(slot),
+            message=value["message"],
+            key=value["key"],
+            count=value["count"],
             first_at=clock.from_ms(value["first_ms"]),
             last_at=clock.from_ms(value["last_ms"]),
-            **{field: value[field] for field in copied},
+            **{field: value[field] for field in _IDENTITY},
         )
     cache.invalidate()
 

@@ -1,7 +1,7 @@
 """Buckets and connections at S3 endpoints that no rule may write to, regardless of its author.
 
-`rs3gw check --upgrade` calls `refusal_reason` on the tables of an earlier release, so no query here
-reads whole rows.
+`rs3gw check --upgrade` calls `refusal_reason` before the migration, so no query here reads whole
+rows.
 """
 
 from replication.log.errors import ControlError

@@ -8,7 +8,7 @@ from functools import cache
 from django.conf import settings
 
 from cluster import transport as cluster_transport
-from replication.core.events import EventKind, ReplicationEvent
+from replication.core.events import ReplicationEvent
 from replication.core.failure_causes import Cause, reason_text
 from replication.log import bucket_state, entry_conversion
 from replication.log.bucket_state import SHARD_MASK
@@ -144,9 +144,6 @@ def _results_per_source_event(
             code, reason = by_dot.get((event.actor, event.seq), _UNANSWERED)
             if code == "need_body" and not database.fetch_one(_VERSION, (event.actor, event.seq)):
                 # The version was deleted or replaced here before its bytes were sent.
-                code, reason = "superseded", ""
-            if event.kind == EventKind.PUT_OBJECT_KEPT and reason.startswith(Cause.NEEDS_UPGRADE):
-                # An earlier release has no use for the notice.
                 code, reason = "superseded", ""
             if code not in DELIVERED_CODES:
                 break

@@ -14,7 +14,6 @@ from django.conf import settings
 from django.db import transaction
 from django.db.models import Q
 
-from cluster import selectors as cluster
 from cluster import transport as cluster_transport
 from cluster.rpc import call
 from replication.core.events import ReplicationEvent
@@ -70,9 +69,6 @@ def share_with_region(
             f"The mirror with {region.name} needs the shares {', '.join(sorted(needed))}. "
             "Keep them, or end the mirror first."
         )
-    added = (wanted & core.NEEDS_FEATURE).difference(offered_shares(region.name)[0])
-    if added and (older := cluster.nodes_without(core.FEATURE)):
-        raise ControlError(f"Upgrade {', '.join(older)} before you share {min(added)}.")
     save_offer(region.name, wanted, author=author)
     try:
         exchange_offers(region, author=author)

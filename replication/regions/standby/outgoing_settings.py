@@ -10,7 +10,7 @@ from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state, entry_conversion, registers
 from replication.log.writes import bucket_writes
 from replication.models import Register, RegisterRevision
-from replication.regions.agreed import lost_changes, mirror_terms, region_identity
+from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
 from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket
@@ -86,12 +86,8 @@ def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
 
 def _is_left_from_main(event: ReplicationEvent, mirror: Mirror) -> bool:
     """Return whether this region made a change as the main one, and is handing over now."""
-    return (
-        mirror_terms.roles(mirror).is_handing_over
-        and mirror_terms.was_main_at(mirror, event.hlc)
-        # An earlier release refuses it, and the fail-over would never end.
-        and bool(region_identity.of(mirror.region))
-    )
+    is_handing_over = mirror_terms.roles(mirror).is_handing_over
+    return is_handing_over and mirror_terms.was_main_at(mirror, event.hlc)
 
 
 def is_deletion_sent(mirror: Mirror, deleted: Bucket) -> bool:

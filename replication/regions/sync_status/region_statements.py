@@ -6,11 +6,9 @@ The buckets are named only after a change in either region. Otherwise neither us
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from http import HTTPStatus
 
 from django.conf import settings
 
-from cluster.errors import PeerRefused
 from cluster.rpc import call
 from cluster.rpc.calls import Peer
 from replication.log.sending import event_transport
@@ -40,7 +38,6 @@ from rs3gw.storage.selectors import SERVED_STATES
 logger = logging.getLogger(__name__)
 TEXT_CHARS_MAX = 200
 NODE_SECONDS = 2.0
-UPGRADE_CHECK_SECONDS = 60.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,8 +52,6 @@ class _Question:
 
 # By region: its version and the buckets that were named last, and what it said about them.
 _answered: dict[str, tuple[object, Statement]] = process_state.resettable({})
-# Until when each region is taken to run a release without statements.
-_old_until: dict[str, float] = process_state.resettable({})
 
 
 def refresh(only: str = "") -> bool:
@@ -68,7 +63,7 @@ def refresh(only: str = "") -> bool:
         if question is None or contact.state is ContactState.SILENT:
             continue
         try:
-            _store(question, _ask_any_release(question))
+            _store(question, _ask(question))
         except Rs3gwError as error:
             logger.debug("%s has made no statement about its copies: %s", name, error.message)
     return has_any
@@ -115,22 +110,6 @@ def _read_question(region: str) -> _Question | None:
                 created=None,
             )
     return _Question(region=row, buckets=buckets, blank=blank, last=receipts.last_statement(region))
-
-
-def _ask_any_release(question: _Question) -> Statement:
-    name = question.region.name
-    if clock.monotonic() >= _old_until.get(name, 0.0):
-        try:
-            return _ask(question)
-        except PeerRefused as error:
-            if error.status != HTTPStatus.NOT_FOUND:
-                raise
-            _old_until[name] = clock.monotonic() + UPGRADE_CHECK_SECONDS
-    blank, last = question.blank, question.last
-    if last.receiver == blank.receiver:
-        # What its upgraded nodes have reported still holds.
-        blank = replace(blank, absent=last.absent, unreadable=last.unreadable)
-    return replace(blank, identity=last.identity)
 
 
 def _ask(question: _Question) -> Statement:

@@ -5,7 +5,6 @@ region reaches this one, so both notice a link that is cut in one direction.
 """
 
 import logging
-import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
@@ -17,7 +16,6 @@ from cluster.core.node import NodeState
 from cluster.errors import PeerError, PeerRefused
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import call_many
-from cluster.rpc.membership_endpoints import PING
 from cluster.transport import PeerClient
 from replication.log.sending import event_transport, link_breakers
 from replication.log.status import link_reports
@@ -46,10 +44,8 @@ PROBE_SHARE = 0.6
 PROBE_SECONDS_MIN = 1.0
 PROBE_SECONDS_MAX = 10.0
 WORKER_CHECK_SECONDS = 0.3
-UPGRADE_CHECK_SECONDS = 600.0
 ERROR_CHARS_MAX = 500
 NODES_MAX = 10_000
-NOT_FOUND = 404
 _BEST_FIRST = (
     ContactState.ANSWERING,
     ContactState.ONE_WAY,
@@ -69,8 +65,6 @@ _watched = cached_while_quiet(
 _trackers: dict[str, ContactTracker] = process_state.resettable({})
 # The address of each region that gave the last good response.
 _preferred: dict[str, str] = process_state.resettable({})
-# When each address was found to run a release without `CONTACT`.
-_found_old_at: dict[str, float] = process_state.resettable({})
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,23 +186,9 @@ def _probe_nodes(clients: Sequence[PeerClient]) -> dict[str, Contact]:
         return {}
     seconds = PROBE_SHARE * settings.RS3GW_HEARTBEAT_INTERVAL_SECONDS
     seconds = min(PROBE_SECONDS_MAX, max(PROBE_SECONDS_MIN, seconds))
-    current = [client for client in clients if not _runs_old_release(client)]
-    replies = call_many(current, CONTACT, None, timeout_seconds=seconds)
-    _found_old_at.update(dict.fromkeys(replies.refused_with(NOT_FOUND), clock.monotonic()))
-    old = [client for client in clients if _runs_old_release(client)]
-    pings = call_many(old, PING, None, timeout_seconds=seconds)
-    return (
-        {
-            name: _contact_from_error(error)
-            for name, error in (replies.errors | pings.errors).items()
-        }
-        | dict.fromkeys(pings.answers, Contact(state=ContactState.ANSWERING))
-        | {name: _contact_from_response(answer) for name, answer in replies.answers.items()}
-    )
-
-
-def _runs_old_release(client: PeerClient) -> bool:
-    return clock.monotonic() - _found_old_at.get(client.name, -math.inf) < UPGRADE_CHECK_SECONDS
+    replies = call_many(clients, CONTACT, None, timeout_seconds=seconds)
+    failed = {name: _contact_from_error(error) for name, error in replies.errors.items()}
+    return failed | {name: _contact_from_response(one) for name, one in replies.answers.items()}
 
 
 def _contact_from_error(error: PeerError) -> Contact:
@@ -222,8 +202,8 @@ def _contact_from_response(answer: ContactAnswer) -> Contact:
     nodes_up, nodes = (min(NODES_MAX, max(0, count)) for count in answer["nodes"])
     contact = Contact(
         has_paused=answer["has_paused"],
-        has_objects_at_risk=answer.get("has_objects_at_risk", False),
-        has_parked_changes=answer.get("has_parked_changes", False),
+        has_objects_at_risk=answer["has_objects_at_risk"],
+        has_parked_changes=answer["has_parked_changes"],
         nodes_up=min(nodes_up, nodes),
         nodes=nodes,
     )
@@ -231,7 +211,7 @@ def _contact_from_response(answer: ContactAnswer) -> Contact:
         return replace(contact, state=ContactState.NO_WORKER)
     if answer["reaches_caller"]:
         return replace(contact, state=ContactState.ANSWERING)
-    if (cause := answer.get("failure_cause", "")) in PROBLEMS:
+    if (cause := answer["failure_cause"]) in PROBLEMS:
         error = "Its requests to this region fail. Its overview says what to do."
         contact = replace(contact, cause=cause, error=error)
     return replace(contact, state=ContactState.ONE_WAY)

@@ -220,4 +220,4 @@ def _cache_received_buckets(region: str, edges: list[Edge]) -> None:
 
 def _parse_links(answer: LinkList) -> tuple[list[ReportedLink], tuple[int, int], list[str]]:
     up, nodes = (min(10_000, max(0, count)) for count in answer["nodes"])
-    return links_from_json(answer["links"]), (up, nodes), answer.get("read_through", [])[:EDGES_MAX]
+    return links_from_json(answer["links"]), (up, nodes), answer["read_through"][:EDGES_MAX]

@@ -35,7 +35,6 @@ from replication.models import (
 from replication.regions.agreed import receipts, region_identity
 from replication.regions.copying import coverage, receipt_tally
 from replication.regions.core.receipt_values import Receipt, Statement, is_listed
-from replication.regions.refusals import refusal_registers
 from replication.regions.refusals.core import NO_LONGER_REFUSED
 from replication.regions.sync_status.core.status_from_lanes import (
     ArrivalStatus,
@@ -267,8 +266,6 @@ def _undelivered_changes() -> tuple[dict[tuple[str, int, bool], list[int]], int 
 def _omitted_from_report() -> Q:
     """Return which refused changes a report leaves out, so that they do not crowd out others."""
     is_no_version = Q(cause__in=PER_BUCKET_CAUSES) & ~Q(event__kind__in=_VERSION_KINDS)
-    if refusal_registers.nodes_needing_upgrade():
-        return is_no_version
     # Every node knows that these have failed.
     of_refused_bucket = RefusedBucket.objects.filter(
         region=OuterRef("lane__destination"),

@@ -278,20 +278,16 @@ def handle_region_query(region: str, query: Mapping[str, object]) -> dict[str, o
         ValueError: The question has another form.
     """
     name, incarnation, account = (query.get(one) for one in ("bucket", "incarnation", "account"))
-    if not isinstance(account, str | None):
-        raise ValueError("An account is a name.")
-    if isinstance(name, str) and incarnation is None:
-        bucket = destination_buckets.find_destination(region, name, str(UUID(int=0)), account or "")
+    if not isinstance(name, str) or not isinstance(account, str):
+        raise ValueError("Name a bucket and its account.")
+    if incarnation is None:
+        bucket = destination_buckets.find_destination(region, name, str(UUID(int=0)), account)
         return {"versioning": None if bucket is None else bucket.versioning}
     key, version_id = query.get("key"), query.get("version_id")
     if not isinstance(key, str) or not isinstance(version_id, str | None):
         raise ValueError("Name an incarnation, a key, and a version or null.")
     incarnation = str(UUID(str(incarnation)))
-    if isinstance(name, str):
-        bucket = destination_buckets.find_destination(region, name, incarnation, account or "")
-    else:
-        # An earlier release names only the incarnation.
-        bucket = selectors.find_incarnation(incarnation)
+    bucket = destination_buckets.find_destination(region, name, incarnation, account)
     if bucket is None or bucket.state not in SERVED_STATES:
         return {"served": None}
     if is_shared_with(region, bucket, incarnation):

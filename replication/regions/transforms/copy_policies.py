@@ -11,11 +11,7 @@ from replication.log.receiving.applier import SETTING_NAMES
 from replication.log.status import selectors
 from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig
-from replication.regions.transforms.core.policy_rewriting import (
-    Renaming,
-    rewrite_legacy_policy,
-    rewrite_policy,
-)
+from replication.regions.transforms.core.policy_rewriting import Renaming, rewrite_policy
 from rs3gw.common import hlc
 from rs3gw.storage import selectors as storage
 
@@ -73,15 +69,6 @@ def may_have_granted_access(rule: Rule) -> bool:
     if bucket is None or bucket.owner != rule.owner or rule.target_bucket == rule.bucket:
         return False
     return not {"policy", "acl"}.isdisjoint(bucket_writes.get_bucket_settings(bucket))
-
-
-def rename_bucket_in_policy(event: ReplicationEvent) -> ReplicationEvent:
-    """Put the copy's name into an arriving policy; an earlier release sends the source's."""
-    if event.kind not in _DELETE_KINDS or changed_setting_name(event) != "policy":
-        return event
-    field = SETTING_NAMES[event.kind][1]
-    text = rewrite_legacy_policy(str(event.payload[field]), event.bucket)
-    return replace(event, payload={**event.payload, field: text})
 
 
 def policy_warnings(rule: Rule) -> tuple[str, ...]:

@@ -27,7 +27,15 @@ from rs3gw.monitoring import task_list
 from rs3gw.remote import printing
 
 LOST = "Rs3gwRegionLost"
-HEALTHY = {"reaches_caller": True, "has_paused": False, "has_worker": True, "nodes": [2, 2]}
+HEALTHY = {
+    "reaches_caller": True,
+    "has_paused": False,
+    "has_worker": True,
+    "nodes": [2, 2],
+    "has_objects_at_risk": False,
+    "has_parked_changes": False,
+    "failure_cause": "",
+}
 
 
 @pytest.fixture
@@ -115,13 +123,6 @@ def test_response_of_region_decides_headline(probe, api, change, level, words):
     found = overview(api)
     assert found["level"] == level
     assert words in found["headline"]
-
-
-def test_region_on_earlier_release_is_pinged(probe, api):
-    probe({"/_cluster/ping": {"node_id": "eu-1"}})
-    assert overview(api)["regions"][0]["state"] == "answering"
-    probe({})
-    assert overview(api)["level"] == "critical"
 
 
 def test_paused_region_is_not_critical(probe, api, region):

@@ -254,7 +254,7 @@ def test_overview_shows_links_of_other_nodes_and_regions(console, region, settin
     assert 'href="https://node-2.example/admin/">Open node-2' in parts["verdict"]
     assert "<bdi>node-2</bdi>" in parts["links"]
     answer = {"links": [replace(late, destination="us-east-1").to_json()], "nodes": [2, 3]}
-    peers_answer(monkeypatch, LINKS.path, lambda _: answer)
+    peers_answer(monkeypatch, LINKS.path, lambda _: answer | {"read_through": []})
     topology.refresh_link_reports()
     picture = live(console)["map"]
     assert "2 of 3 nodes up" in picture

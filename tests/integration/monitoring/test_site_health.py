@@ -46,20 +46,22 @@ def test_topology_report_updates_read_through_source_regions(bucket, region, mon
     peers_answer(monkeypatch, LINKS.path, lambda _: report)
     topology.refresh_link_reports()
     assert allowed_buckets.source_regions("photos", "root") == ("eu-west-1",)
-    del report["read_through"]
+    report["read_through"] = []
     topology.refresh_link_reports()
     assert allowed_buckets.source_regions("photos", "root") == ()
 
 
-def test_read_through_ignores_deleted_object_and_recreated_bucket(bucket, region, monkeypatch):
+def test_read_through_ignores_deleted_object_and_other_owners_bucket(bucket, region, monkeypatch):
     def found_in(source):
         entry = Entry(bucket_id=0, key="a", actor=7 << 20, seq=5, hlc=1)
         event = entry_conversion.event_from_entry(entry, source, origin_region="eu-west-1")
-        answer = {"event": event.to_wire(), "is_being_copied": False}
+        record = {"owner": source.owner, "region": source.region}
+        answer = {"event": event.to_wire(), "bucket": record, "is_being_copied": False}
         monkeypatch.setattr(region_requests, "call_region", lambda *_: answer)
         return remote_reads.find_remote_version(["eu-west-1"], bucket, "a", None)[0] is not None
 
     assert found_in(bucket)
-    assert not found_in(Bucket(name="photos", incarnation="11111111-1111-4111-8111-111111111111"))
+    other = "11111111-1111-4111-8111-111111111111"
+    assert not found_in(Bucket(name="photos", incarnation=other, owner="bob", region="eu-west-1"))
     AppliedActor.objects.create(actor=7 << 20, frontier=5, is_remote=True)
     assert not found_in(bucket)

@@ -20,8 +20,8 @@ class Source:
     Attributes:
         account: Its owner.
         home_region: The region in which it was created.
-        same_as: The other incarnations of its name and owner there. None if the sender's release
-            does not say.
+        same_as: The other incarnations of its name and owner there. None if the request does
+            not say.
         is_mirrored: Whether a mirror sends it, whose changes must not go into unrelated buckets.
         mirrored_with: The origins whose mirrors with the sender have this bucket.
     """

@@ -135,15 +135,15 @@ class DeliveryStatus:
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "DeliveryStatus":
-        """Parse `to_json` of any release; raises `ValueError`, `TypeError` or `KeyError`."""
+        """Parse `to_json`; raises `ValueError`, `TypeError` or `KeyError`."""
         return cls(
             state=DeliveryPhase(value["state"]),
             attempts=int(value["attempts"]),
             reason=str(value["reason"]),
-            cause=str(value.get("cause", "")),
+            cause=str(value["cause"]),
             next_attempt_ms=_iso_to_ms(value["next_attempt_at"]),
-            since_ms=_iso_to_ms(value.get("failed_at")),
-            delivery=int(value.get("delivery") or 0),
+            since_ms=_iso_to_ms(value["failed_at"]),
+            delivery=int(value["delivery"] or 0),
         )
 
 

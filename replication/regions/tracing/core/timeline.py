@@ -94,7 +94,6 @@ def build_timeline(
 
 
 def _write_step(event: Json) -> Step:
-    # Nodes of earlier releases send no request id.
     request = f"by request {event['request_id']}; " if event.get("request_id") else ""
     return Step(
         at=datetime.fromisoformat(event["written_at"]),

@@ -108,31 +108,6 @@ def rewrite_policy(text: str, renaming: Renaming) -> RewrittenPolicy:
     return RewrittenPolicy(_dump(document, fitted) if fitted else None, tuple(fitter.notes))
 
 
-def rewrite_legacy_policy(text: str, target: str) -> str:
-    """Return a policy that an earlier release sent unchanged, with the name of the copy.
-
-    The rule may also change keys or tags, which nobody here knows. So a policy with a Deny that
-    depends on them is left as it is, and denies everything.
-    """
-    if _parse(text, target) is not None:
-        return text
-    for name in dict.fromkeys(re.findall(r"arn:aws[a-z-]*:s3::[^:/\"]*:([a-z0-9.-]+)", text)):
-        parsed = _parse(text, name)
-        if parsed is not None and not any(map(_denies_some_keys, parsed[1])):
-            return rewrite_policy(text, Renaming(source=name, target=target)).text or text
-    return text
-
-
-def _denies_some_keys(statement: Statement) -> bool:
-    conditions = json.dumps(statement.get("Condition", {})).lower()
-    keys = [
-        _pattern(one).partition("/")[2] for one in _as_list(statement[_resource_field(statement)])
-    ]
-    is_partial = any(key.strip("*") for key in keys)
-    is_conditional = _PREFIX_KEY in conditions or _TAG_KEY in conditions
-    return statement["Effect"] == "Deny" and (is_partial or is_conditional)
-
-
 def _parse(text: str, bucket: str) -> tuple[dict[str, Any], list[Statement]] | None:
     """Return a policy and its statements; None if it is not a policy of this bucket."""
     try:

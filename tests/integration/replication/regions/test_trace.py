@@ -153,17 +153,21 @@ class Peer:
 
 
 @pytest.mark.urls("rs3gw.peer_urls")
-def test_remote_region_needs_bucket_incarnation_id_to_trace_a_key(region, photos):
+def test_remote_region_traces_a_key_only_in_a_bucket_that_it_shares(region, photos):
     entry = region.put(photos, "a")
     hidden = bucket_writes.create_bucket(name="hidden")
     region.put(hidden, "a")
     west = Peer("pair:eu-west-1", PAIRING_KEY)
-    question = {"incarnation": str(photos.incarnation), "key": "a", "version_id": None}
+    place = {"bucket": "photos", "account": "root", "incarnation": str(photos.incarnation)}
+    question = {**place, "key": "a", "version_id": None}
     assert west.ask(question).json() == {"served": served_version_of(entry).to_json()}
     assert west.ask(question | {"key": "b"}).json() == {"served": None}
-    assert west.ask({"bucket": "hidden", "key": "a"}).json() == {"versioning": ""}
-    assert west.ask({"bucket": "none"}).json() == {"versioning": None}
-    for broken in ({}, [], {"incarnation": "hidden", "key": "a"}, {"incarnation": 1, "key": 2}):
+    guessed = question | {"bucket": "hidden", "incarnation": "0" * 32}
+    assert west.ask(guessed).json() == {"served": None}
+    assert west.ask({"bucket": "hidden", "account": "root"}).json() == {"versioning": ""}
+    assert west.ask({"bucket": "none", "account": "root"}).json() == {"versioning": None}
+    wrong = ({"account": None}, {"incarnation": "hidden"}, {"key": 2})
+    for broken in ({}, [], *(question | one for one in wrong)):
         assert west.ask(broken).status_code == 400
     assert Peer("pair:eu-west-1", "x" * 40).ask(question).status_code == 401
 

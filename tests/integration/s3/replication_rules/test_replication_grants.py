@@ -15,7 +15,6 @@ from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import delete_register, put_register
 from replication.models import (
     BucketReplicationConfig,
-    Register,
     ReplicationGrant,
     ReplicationRegion,
     StorageClass,
@@ -335,9 +334,7 @@ def save_like_an_earlier_release(name="app:copy", region="cloud", destination="c
     put_register(scope="rule", name=name, value=value | {"places_since_ms": now_ms})
 
 
-def test_grants_derived_from_old_rules_replicate_once_all_members_upgrade(alice, monkeypatch):
-    older = ["node-2"]
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: older)
+def test_grants_derived_from_old_rules_replicate_once_the_node_takes_writes(alice, monkeypatch):
     save_like_an_earlier_release()
     assert services.get(account="alice", region="cloud").buckets == ["company-backups"]
     ReplicationGrant.objects.all().delete()
@@ -345,14 +342,13 @@ def test_grants_derived_from_old_rules_replicate_once_all_members_upgrade(alice,
     assert (check.title, "app:copy" in check.found) == ("Grant of cloud to alice", True)
 
     earlier_rules.after_migration(apps)
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster, "write_refusal_reason", lambda: "It is starting.")
+        assert not grant_rows.publish_unsent() and not grant_rows.GRANTS.exists()
     alice.delete_bucket_replication(Bucket="app")
     assert put(alice, rule("cloud/company-backups")) is None
-    assert not grant_rows.publish_unsent() and not Register.objects.filter(
-        scope=grant_rows.GRANT_SCOPE
-    )
-    older.clear()
     assert grant_rows.publish_unsent()
-    assert registers.read(grant_rows.GRANT_SCOPE, "cloud/alice")["buckets"] == ["company-backups"]
+    assert grant_rows.GRANTS.read("cloud/alice")["buckets"] == ["company-backups"]
 
 
 def test_upgrade_never_undoes_a_revocation(alice):

@@ -7,7 +7,6 @@ import pytest
 
 from replication.regions.transforms.core.policy_rewriting import (
     Renaming,
-    rewrite_legacy_policy,
     rewrite_policy,
 )
 from rs3gw.s3.core.policies.model import PolicyQuery, Principal
@@ -121,6 +120,4 @@ def test_unparsable_policy_is_not_changed(text):
 
 def test_policy_needing_no_rewrite_keeps_its_bytes():
     text = document({"Resource": "*"})
-    assert (
-        rewrite_policy(text, renaming(("", ""))).text == text == rewrite_legacy_policy(text, "copy")
-    )
+    assert rewrite_policy(text, renaming(("", ""))).text == text

@@ -7,7 +7,6 @@ from django.contrib.auth import get_user_model
 from django.test import Client
 from django.urls import reverse
 
-from cluster import selectors as cluster
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
 from replication.models import Register, RegisterRevision, ReplicationRegion
@@ -150,16 +149,6 @@ def test_accepted_batch_clears_permission_refusal_but_not_lock_refusal(
     assert [one.cause for one in selectors.refused_changes()] == ["locked"]
     with django_assert_num_queries(0):
         refusals.clear(region=WEST, bucket="photos", account="bob")
-
-
-def test_refusal_sharing_and_separate_accounts_need_all_members_upgraded(api, region, monkeypatch):
-    monkeypatch.setattr(cluster, "nodes_without", lambda feature: ["node-2"])
-
-    refuse()
-    answer = api.patch(f"/api/regions/{WEST}/", {"has_same_accounts": False}, content_type=JSON)
-
-    assert (len(selectors.refused_changes()), refusal_writes()) == (1, 0)
-    assert "Upgrade node-2 first" in answer.content.decode()
 
 
 def test_admin_opens_bucket_to_refused_region_and_closes_it_again(console, bucket, region):

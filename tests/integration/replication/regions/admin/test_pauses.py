@@ -4,7 +4,6 @@ from datetime import timedelta
 
 import pytest
 
-from cluster import selectors as cluster
 from replication.core.filters import ReplicationFilter
 from replication.log import event_log
 from replication.log.status import link_samples, rule_backlog, selectors
@@ -52,10 +51,8 @@ def test_expiry_of_global_pause_keeps_earlier_region_pause(api, region, monkeypa
     assert all(row["is_enabled"] for row in api.post("/api/replication/resume").json())
 
 
-def test_invalid_or_unauthorized_pause_is_refused(console, region, monkeypatch):
+def test_invalid_or_unauthorized_pause_is_refused(console, region):
     assert "next 90 days" in console.post("/admin/pause/", FORM | {"until": "1 h ago"}).text
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
-    assert "older release on node-2" in console.post("/admin/pause/", FORM).text
     console.force_login(people.make_person(username="vera", role="viewer"))
     for path in ("/admin/pause/", "/admin/resume/", "/api/replication/pause"):
         assert console.post(path, {}).status_code == 403

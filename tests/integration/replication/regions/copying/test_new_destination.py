@@ -5,7 +5,6 @@ from dataclasses import replace
 
 import pytest
 
-from cluster import selectors as cluster_selectors
 from replication.core.events import ORIGINAL, PLACED
 from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
@@ -262,21 +261,6 @@ def status():
     return version_status.replication_status("photos", selectors.find_entry(bucket(), "b")).status
 
 
-def test_destination_change_reports_members_needing_upgrade(
-    regions, photos, lead_to, compare, monkeypatch
-):
-    with monkeypatch.context() as patch:
-        patch.setattr(cluster_selectors, "nodes_without", lambda _: ["old"])
-        job = lead_to("second")
-        assert (job.left, job.causes) == (2, {"in_former_destination": 2})
-        assert "Upgrade" in job.last_error
-        deliver(WEST)
-        assert status() == "PENDING"
-    assert compare().repaired == 2
-    assert there(regions, "first") == there(regions, "second") == photos
-    assert status() == "COMPLETED"
-
-
 def test_existing_objects_are_pending_until_their_job_is_done(photos, finish):
     rule(destination_bucket="second")
     deliver(WEST)
@@ -297,9 +281,12 @@ def test_remote_region_can_query_only_its_own_objects_in_destination_bucket(
     assert compare().differing == 0
     place = {"bucket": "theirs", "incarnation": "0" * 32, "account": "root"}
     span = {"after": "", "until": "", "through": 2**62, "has_same_keys": True, "sum": "0"}
+    span |= {"since": 0, "refills": False}
     with regions.at(WEST):
         answer = copy_answers.handle_comparison(EAST, {**place, **span, "count": 0, "items": []})
         assert "secret" not in json.dumps(answer)
+        # 807d75d1 needs these.
+        assert (answer["since"], answer["misplaced"]) == (0, [])
         assert key_trace.handle_region_query(EAST, {**place, "key": "0-secret-1"}) == {
             "served": None
         }
@@ -396,14 +383,13 @@ def test_replica_bucket_named_like_other_source_bucket_gets_no_allow_or_acl(regi
         assert bucket_writes.get_bucket_setting(bucket("first"), "acl") is None
 
 
-def test_policy_from_an_earlier_release_is_corrected(regions, photos, compare):
+def test_policy_that_was_copied_unchanged_before_1901a5e7_is_corrected(regions, photos, compare):
     denies = allow("photos/secret/*") | {"Effect": "Deny"}
-    for statement, at_once in ((allow("photos/*"), allow("first/*")), (denies, denies)):
-        bucket_writes.put_bucket_setting(bucket=bucket(), name="policy", value=policy(statement))
-        event = event_log.read_after(0, 0, 500)[-1].event
-        with regions.at(WEST):
-            place = {"bucket": "first", "bucket_incarnation": str(bucket("first").incarnation)}
-            apply_batch(batch_of(replace(event, **place)), Sender(node_id="old", region=EAST))
-        assert policy_there(regions) == [at_once]
+    bucket_writes.put_bucket_setting(bucket=bucket(), name="policy", value=policy(denies))
+    event = event_log.read_after(0, 0, 500)[-1].event
+    with regions.at(WEST):
+        place = {"bucket": "first", "bucket_incarnation": str(bucket("first").incarnation)}
+        apply_batch(batch_of(replace(event, **place)), Sender(node_id="old", region=EAST))
+    assert policy_there(regions) == [denies]
     compare()
     assert policy_there(regions) == [allow("first/secret/*") | {"Effect": "Deny"}]

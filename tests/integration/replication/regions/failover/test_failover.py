@@ -259,7 +259,7 @@ def test_both_sites_accept_writes_after_failover_is_released_or_unshared(holding
     assert holding.rules_on() == {EAST: [True], WEST: [True]}
 
 
-def test_invalid_failover_requests_are_rejected(sites, west, monkeypatch):
+def test_invalid_failover_requests_are_rejected(sites, west):
     with pytest.raises(CommandError, match=f"ask a node of {WEST}"):
         call_command("failover", "promote", WEST)
     with pytest.raises(CommandError, match="Add --yes"):
@@ -273,9 +273,6 @@ def test_invalid_failover_requests_are_rejected(sites, west, monkeypatch):
     rule_writes.save_rule(name="renames", bucket="photos", region=west, **options)
     with pytest.raises(ControlError, match="cannot be reversed"):
         sites.promote(WEST, force=True)
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
-    with pytest.raises(ControlError, match="Upgrade node-2"):
-        sites.promote(WEST)
 
 
 def copy_and_delete(sites, west, name, *, next_owner=""):

@@ -5,7 +5,6 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster import selectors as cluster_selectors
 from replication.log.errors import WriteRefused
 from replication.log.sending import operator_actions
 from replication.models import Lane
@@ -81,10 +80,10 @@ def test_announced_standby_gives_no_rights_over_its_own_copy(three, is_announced
     assert eu.get("books/b") == "b"
 
 
-def test_copy_that_arrived_during_an_upgrade_is_not_claimed_later(three):
+def test_copy_that_arrived_before_1901a5e7_is_not_claimed_later(three):
     us, eu, ap = three
     mirror(us, eu)
-    with patch.object(cluster_selectors, "nodes_without", lambda _: ["old-node"]):
+    with patch.object(third_region_copies, "record_arrival"):
         send_by_rule(ap, eu, "books")
     announce_as_standby(us, AP)
     assert_origin_has_no_rights(us, eu, "books")

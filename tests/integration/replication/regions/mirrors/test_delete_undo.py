@@ -10,7 +10,6 @@ import pytest
 from django.contrib.auth.models import User
 from django.test import Client
 
-from cluster import selectors as cluster
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.log import event_log
@@ -323,9 +322,6 @@ def test_earlier_mirror_holds_deletes_until_its_standby_chooses(regions, setting
         browser = Client()
         browser.force_login(User.objects.get(username=f"admin-{EU}"))
         assert "Switch to undo" in browser.get("/admin/mirrors/").text
-        with patch.object(cluster, "nodes_without", lambda _: ["old"]):
-            refused = eu.rest("PUT", f"mirrors/{US}/deletes", {"can_undo": True})
-        assert "Upgrade these nodes" in refused.text
         browser.post("/admin/held-deletes/choose/", {"region": US})
     delete(us, "d")
     assert us.delete("files") == 204

@@ -5,10 +5,10 @@ import re
 
 import pytest
 
-from cluster import selectors as cluster
 from replication.log.receiving import copy_on_join
 from replication.models import DeleteHold, ReplicationEventRecord
 from replication.regions.delete_guard import held_deletes
+from replication.regions.kept_back import marking
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -311,12 +311,12 @@ def test_regions_give_the_same_access_after_a_decision(regions, decision):
     assert listed(eu, ANYBODY, versions="") == listed(eu, ALICE, versions="")
 
 
-def test_deletes_held_before_an_upgrade_are_closed_after_it(regions, monkeypatch):
+def test_deletes_held_before_807d75d1_get_their_marks(regions, monkeypatch):
     us, eu = regions
     mirror(us, eu)
     fill(us, eu)
     with monkeypatch.context() as patch:
-        patch.setattr(cluster, "nodes_without", lambda name: ["old"] * (name == "kept-marks"))
+        patch.setattr(marking, "mark_versions", lambda _: None)
         delete_secrets(us, eu)
     with eu.entered():
         held_deletes.apply_decisions()

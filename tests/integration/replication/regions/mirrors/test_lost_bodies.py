@@ -220,12 +220,6 @@ def test_wrong_bytes_are_neither_served_nor_stored(mirrored, monkeypatch):
     assert files(us) == []
 
 
-def test_region_of_an_earlier_release_serves_nothing(mirrored, monkeypatch):
-    monkeypatch.setattr(region_bodies, "PATH", "/_cluster/unknown")
-    rot(mirrored[0])
-    assert mirrored[0].get("photos/key") == 500
-
-
 def test_mirror_serves_only_its_own_buckets_to_its_own_region(mirrored, new_region):
     us, eu = mirrored
     pair(us, ap := new_region(AP))

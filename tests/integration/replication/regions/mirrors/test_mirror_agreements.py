@@ -1,14 +1,9 @@
 """Offering, accepting, changing and ending a mirror."""
 
-from dataclasses import replace
-
 import pytest
 from django.contrib.auth import get_user_model
 
-from cluster import selectors as cluster
 from replication.regions.core.shares import MIRROR_SHARES
-from replication.regions.mirrors import state_exchange
-from rs3gw.common import identity
 from rs3gw.people import services as people
 from rs3gw.s3.accounts import access_keys, users
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -124,7 +119,7 @@ def test_mirror_ended_during_partition_ends_in_both_regions(regions, network):
     assert sharing["shares"] == sharing["their_shares"] == ["users"]
 
 
-def test_invalid_mirror_offer_is_refused_with_reason(regions, monkeypatch, settings):
+def test_invalid_mirror_offer_is_refused_with_reason(regions):
     us, eu = regions
 
     def refusal(**fields):
@@ -134,16 +129,6 @@ def test_invalid_mirror_offer_is_refused_with_reason(regions, monkeypatch, setti
 
     assert "not an rs3gw region that is paired" in refusal(region=AP)
     assert "not a pattern" in refusal(include=["A/b"])
-    with monkeypatch.context() as patch:
-        older = {EU: ["eu-2"], US: []}
-        patch.setattr(cluster, "nodes_without", lambda _: older[settings.RS3GW_REGION])
-        assert "Upgrade eu-2" in refusal()
-    with monkeypatch.context() as patch:
-        unknown = replace(state_exchange.MIRROR_STATE, path="/_cluster/of-a-later-release")
-        patch.setattr(state_exchange, "MIRROR_STATE", unknown)
-        with eu.entered():
-            node = identity.load().node_id
-        assert f"Upgrade {node} in {EU}" in refusal()
     eu.api("PATCH", f"regions/{US}", {"has_same_accounts": False})
     assert "has_same_accounts" in refusal()
     assert us.api("GET", "mirrors/")["count"] == eu.api("GET", "mirrors/")["count"] == 0

@@ -1,13 +1,15 @@
 """A mirror repairs itself after a restore, and after changes that the log has not delivered."""
 
 import io
+from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
 
 from replication.log.core.batch_encoding import ItemResult
 from replication.log.writes import bucket_writes
-from replication.regions.agreed import region_identity
+from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
+from replication.regions.agreed.mirror_notices import Kind
 from replication.regions.failover import bucket_inventory
 from replication.regions.gate.batches import Gate
 from replication.regions.mirrors import lasting_differences, state_exchange, tasks
@@ -102,15 +104,20 @@ def test_restored_main_region_deletes_nothing_at_the_standby(
     assert [us.get(path) for path in ("photos/old", "photos/new", "fresh/a")] == ["old", "new", "a"]
 
 
-def test_lost_changes_are_counted_until_all_nodes_are_upgraded(mirrored, network, monkeypatch):
+def test_lost_changes_that_807d75d1_only_counted_come_back(mirrored, network, monkeypatch):
     us, eu = mirrored
     backup = us.back_up()
     assert us.delete("photos/old") == 204
     work(us, eu)
     us = restore(network, us, backup)
     with monkeypatch.context() as patch:
-        patch.setattr(region_identity, "older_nodes", lambda: ["old-1"])
+        # As that release did while a member was older.
+        patch.setattr(region_identity, "remember", lambda *_: None)
         repair(us, eu, rounds=2)
+    for node, other, kind in ((us, EU, Kind.BEHIND_HERE), (eu, US, Kind.BEHIND_THERE)):
+        with node.entered():
+            terms = mirror_terms.active_mirror_with(other)
+            mirror_notices.save(terms, kind, replace(mirror_notices.read(terms, kind), count=1))
     assert (us.get("photos/old"), eu.get("photos/old")) == ("old", 404)
     assert all("lost the last change of 1 object" in findings(one) for one in (us, eu))
     with us.entered():

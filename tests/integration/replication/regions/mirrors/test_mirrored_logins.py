@@ -14,12 +14,10 @@ from django.db import connection
 from django.test import Client, RequestFactory
 from django.urls import reverse
 
-from cluster import selectors as cluster
 from replication.log import registers
-from replication.log.errors import ControlError
 from replication.log.writes.register_writes import CONTROL_SHARD, put_register
-from replication.models import Lane, ReplicationRegion
-from replication.regions.sharing import share_agreements, share_comparison
+from replication.models import Lane
+from replication.regions.sharing import share_comparison
 from rs3gw.common.crypto import secretbox
 from rs3gw.notifications import status, targets
 from rs3gw.people import members, services
@@ -280,12 +278,6 @@ def test_malformed_mirrored_logins_tokens_and_targets_are_rejected(mirrored):
         ):
             with pytest.raises(ValueError):
                 admit("new", value)
-
-
-def test_sharing_logins_is_refused_until_all_members_are_upgraded(regions, monkeypatch):
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
-    with regions[0].entered(), pytest.raises(ControlError, match="Upgrade node-2"):
-        share_agreements.share_with_region(ReplicationRegion.objects.get(), ["people"])
 
 
 def test_team_is_managed_at_the_standby_after_a_fail_over(mirrored):

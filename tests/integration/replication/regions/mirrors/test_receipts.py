@@ -100,7 +100,7 @@ def test_versions_of_a_former_writer_id_are_completed_once_they_are_counted(mirr
     assert (header(us), header(us, "b"), eu.get("books/b")) == ("COMPLETED", "COMPLETED", "new")
 
 
-def test_mirror_of_an_earlier_release_gets_its_receipts_by_itself(mirrored):
+def test_mirror_from_before_807d75d1_gets_its_receipts_by_itself(mirrored):
     us, eu = mirrored
     with us.entered():
         Register.objects.filter(scope="receipt").delete()
