@@ -62,6 +62,7 @@ class ChangeSerializer(Serializer):
 
     action = serializers.ChoiceField(choices=[(str(a), str(a)) for a in Action])
     section = serializers.CharField(source="kind.section")
+    noun = serializers.CharField(source="kind.noun", help_text="One object of that section.")
     name = serializers.CharField()
     values = serializers.DictField(
         source="differences",

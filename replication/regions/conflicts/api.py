@@ -77,6 +77,15 @@ class ConflictSerializer(ModelSerializer):
         return [resolving.describe_value(record, value) for value in record.values.all()]
 
 
+class DecidedConflictSerializer(ConflictSerializer):
+    """A conflict that was just decided."""
+
+    kept_write = serializers.CharField(read_only=True, help_text="Name of the chosen write.")
+
+    class Meta(ConflictSerializer.Meta):
+        fields = [*ConflictSerializer.Meta.fields, "kept_write"]
+
+
 class KeepSerializer(Serializer):
     """Which write of a conflict to keep."""
 
@@ -169,18 +178,21 @@ class ConflictViewSet(ReadOnlyViewSet):
             self.kwargs["identity"] = found[0].identity
         return super().get_object()
 
-    @operation(body=KeepSerializer, answer=ConflictSerializer)
+    @operation(body=KeepSerializer, answer=DecidedConflictSerializer)
     @action(detail=True, methods=["post"])
     def keep(self, request: Request, data: Data, identity: str) -> Any:
         """Make one of the writes the current object, which settles the conflict."""
         record = self.get_object()
+        value = resolving.choose_conflict_value(record, data["write"])
         resolving.resolve_with_value(
             record=record,
-            value=resolving.choose_conflict_value(record, data["write"]),
+            value=value,
             others_to=data["others_to"],
             author=request.user.get_username(),
         )
-        return self.get_object()
+        decided = self.get_object()
+        decided.kept_write = str(value)
+        return decided
 
     @operation(body=SettleManySerializer, answer=SettledSerializer)
     @action(detail=False, methods=["post"], url_path="settle")

@@ -55,7 +55,9 @@ class OtherRegionSerializer(Serializer):
     """The region that a fail-over or drill is with."""
 
     other_region = serializers.CharField(
-        default="", help_text="Required if fail-over is agreed with several regions."
+        default="",
+        allow_blank=True,
+        help_text="Required if fail-over is agreed with several regions.",
     )
 
     def validate_other_region(self, name: str) -> str:
@@ -73,6 +75,9 @@ class PlanQuerySerializer(OtherRegionSerializer):
     """Which buckets to show."""
 
     buckets = NamesField(child=serializers.CharField(), default=list, help_text="Default: all.")
+    uses_last_report = serializers.BooleanField(
+        default=False, help_text="Do not ask the other region for a new report."
+    )
 
 
 class DrillsQuerySerializer(Serializer):
@@ -117,7 +122,8 @@ class PlanView(APIView):
     @operation("failover_plan", query=PlanQuerySerializer, answer=PlanSerializer)
     def get(self, request: Request, data: Data) -> object:
         """Show the main region of each bucket, and what a fail-over to this region would lose."""
-        return takeover_plan.build_plan(data["other_region"], data["buckets"])
+        asks = not data["uses_last_report"]
+        return takeover_plan.build_plan(data["other_region"], data["buckets"], asks=asks)
 
 
 class PromoteView(APIView):

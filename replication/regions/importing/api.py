@@ -34,6 +34,12 @@ class ImportOptionsSerializer(Serializer):
     bytes_per_second = serializers.IntegerField(
         default=0, min_value=0, max_value=2**50, help_text="0 for no limit."
     )
+    is_exact = serializers.BooleanField(
+        read_only=True, help_text="Whether versions keep their ids, dates and locks."
+    )
+    is_finishing = serializers.BooleanField(
+        read_only=True, help_text="Whether the last differences are being copied."
+    )
 
 
 class ImportOrderSerializer(ImportOptionsSerializer):

@@ -170,6 +170,13 @@ class DeclineView(_MirrorsApi):
         return {"problem": mirror_steps.decline(region, author=self.author)}
 
 
+class EndView(_MirrorsApi):
+    @operation("mirrors_end_with_outcome", answer=MirrorOutcomeSerializer)
+    def post(self, request: Request, region: str) -> object:
+        """End a mirror as DELETE does, and say whether the other region has followed."""
+        return {"problem": mirror_steps.end(region, author=self.author)}
+
+
 class LeaveOutView(_MirrorsApi):
     @operation("mirrors_leave_out", body=LeaveOutSerializer, answer=MirrorSerializer)
     def post(self, request: Request, data: Data, region: str) -> object:
@@ -216,6 +223,7 @@ urlpatterns = [
     api_path("mirrors/<str:region>", MirrorView.as_view(), name="mirror"),
     api_path("mirrors/<str:region>/accept", AcceptView.as_view(), name="mirror-accept"),
     api_path("mirrors/<str:region>/decline", DeclineView.as_view(), name="mirror-decline"),
+    api_path("mirrors/<str:region>/end", EndView.as_view(), name="mirror-end"),
     api_path("mirrors/<str:region>/leave-out", LeaveOutView.as_view(), name="mirror-leave-out"),
     api_path("mirrors/<str:region>/differences", DifferencesView.as_view(), name="mirror-compare"),
     api_path("mirrors/<str:region>/send-again", SendAgainView.as_view(), name="mirror-send-again"),

@@ -4,6 +4,7 @@ from dataclasses import asdict
 from typing import Any
 
 from rest_framework import serializers
+from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
@@ -13,9 +14,11 @@ from replication.log.api.viewsets import NewestFirst, ReadOnlyViewSet
 from replication.log.body_holders import current_plan
 from replication.log.core.body_placement import Load
 from replication.models import DamagedBody, HealingJob, JobKind
+from replication.repair import index_repair
 from replication.repair.healing import body_health, healing_jobs
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, ModelSerializer, Serializer, operation
+from rs3gw.people.core.roles import ADMIN_ONLY
 
 MANUAL_KINDS = (JobKind.AUDIT.value, JobKind.SCRUB.value)
 
@@ -42,6 +45,9 @@ class JobSerializer(ModelSerializer):
             "dropped_bytes",
             "damaged_bodies",
             "rate_bytes_per_second",
+            "percent",
+            "seconds_left",
+            "worked_seconds",
             "last_error",
             "changed_by",
             "started_at",
@@ -71,6 +77,12 @@ class DamagedSerializer(ModelSerializer):
             "found_at",
             "repaired_at",
         ]
+
+
+class GivenUpSerializer(Serializer):
+    """The damaged index entries that were given up."""
+
+    removed_entries = serializers.IntegerField()
 
 
 class LoadSerializer(Serializer):
@@ -166,6 +178,17 @@ class DamagedViewSet(ReadOnlyViewSet):
     serializer_class = DamagedSerializer
     pagination_class = NewestFirst
     filterset_fields = ["sha256", "is_needed"]
+
+    @operation("cluster_healing_give_up_entries", answer=GivenUpSerializer)
+    @action(
+        detail=False, methods=["post"], url_path="give-up-entries", access=Access(change=ADMIN_ONLY)
+    )
+    def give_up_entries(self, request: Request) -> object:
+        """Remove the damaged index entries that no node has a good copy of; their objects are lost.
+
+        The objects can then be written again. Each entry stays in quarantine.
+        """
+        return {"removed_entries": index_repair.delete_unrepairable_rows()}
 
 
 class HealingView(APIView):

@@ -57,6 +57,8 @@ class AlertRuleStateSerializer(AlertRuleSerializer):
     unit = serializers.CharField(help_text="Unit of value and threshold.")
     state = serializers.CharField(help_text="fires, high, quiet or off.")
     value = serializers.FloatField(help_text="Highest value now.")
+    value_text = serializers.CharField(help_text="That value with its unit.")
+    condition = serializers.CharField(help_text="When it fires, such as `above 90 % for 5 min`.")
     about = serializers.CharField(help_text="Node, region or rule with that value.")
     fired = serializers.IntegerField(
         help_text="How often the rule fired, or would have fired, on this node in seven days."
@@ -64,10 +66,10 @@ class AlertRuleStateSerializer(AlertRuleSerializer):
     is_own = serializers.BooleanField(help_text="Whether it is a custom rule.")
 
     def to_representation(self, instance: RuleState) -> dict[str, Any]:
-        names = ("value", "about", "fired", "is_own", "muted_until")
+        names = ("value", "value_text", "about", "fired", "is_own", "muted_until")
         values = asdict(instance.rule) | {name: getattr(instance, name) for name in names}
         values |= {"unit": instance.rule.measure_spec.unit, "state": instance.state[0].lower()}
-        return super().to_representation(values)
+        return super().to_representation(values | {"condition": instance.rule.condition})
 
 
 class AlertSerializer(serializers.Serializer[Any]):
