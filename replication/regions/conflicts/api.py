@@ -53,6 +53,9 @@ class ConflictSerializer(ModelSerializer):
 
     bucket = serializers.CharField(source="bucket.name", read_only=True)
     writes = serializers.SerializerMethodField()
+    kept_write = serializers.CharField(
+        required=False, help_text="Only in the answer of `keep`: the write that was chosen."
+    )
 
     class Meta:
         model = ConflictRecord
@@ -69,21 +72,13 @@ class ConflictSerializer(ModelSerializer):
             "settled_at",
             "settled_by",
             "writes",
+            "kept_write",
         ]
 
     @extend_schema_field(ConflictValueSerializer(many=True))
     def get_writes(self, record: ConflictRecord) -> list[dict[str, Any]]:
         """Return its writes, the earliest first."""
         return [resolving.describe_value(record, value) for value in record.values.all()]
-
-
-class DecidedConflictSerializer(ConflictSerializer):
-    """A conflict that was just decided."""
-
-    kept_write = serializers.CharField(read_only=True, help_text="Name of the chosen write.")
-
-    class Meta(ConflictSerializer.Meta):
-        fields = [*ConflictSerializer.Meta.fields, "kept_write"]
 
 
 class KeepSerializer(Serializer):
@@ -178,7 +173,7 @@ class ConflictViewSet(ReadOnlyViewSet):
             self.kwargs["identity"] = found[0].identity
         return super().get_object()
 
-    @operation(body=KeepSerializer, answer=DecidedConflictSerializer)
+    @operation(body=KeepSerializer, answer=ConflictSerializer)
     @action(detail=True, methods=["post"])
     def keep(self, request: Request, data: Data, identity: str) -> Any:
         """Make one of the writes the current object, which settles the conflict."""
