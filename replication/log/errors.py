@@ -7,12 +7,18 @@ from rs3gw.common.errors import Rs3gwError
 
 
 class WriteRefused(Rs3gwError):
+    """`reason` says why, without what a client should do."""
+
     code = "SlowDown"
     retryable = True
     default_message = (
         "Too few nodes of this region can be reached for this bucket's write mode. "
         "Nothing was stored. Retry when they are back."
     )
+
+    def __init__(self, reason: str = "", advice: str = "") -> None:
+        super().__init__(f"{reason} Nothing was stored. {advice}" if advice else reason)
+        self.reason = reason or self.message
 
 
 class WritesHeld(WriteRefused):
@@ -24,7 +30,8 @@ class WritesHeld(WriteRefused):
         super().__init__(
             message
             or "This region refuses writes to this bucket, because its main region is "
-            f"{main_site}. Nothing was stored. Send the request there."
+            f"{main_site}.",
+            "" if message else "Send the request there.",
         )
         self.headers = {"x-rs3gw-main-site": main_site}
 

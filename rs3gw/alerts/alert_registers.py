@@ -8,19 +8,14 @@ from typing import Any, NotRequired, TypedDict
 from django.conf import settings
 
 from replication.log import registers
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.decisions import AlertState
 from rs3gw.alerts.models import AlertChannel, AlertRule, AlertStanding
+from rs3gw.common import json_codec
 from rs3gw.common.crypto import secretbox
 
-RULE_SCOPE = "alert_rule"
-CHANNEL_SCOPE = "alert_channel"
-ALERT_STATE_SCOPE = "alert"
-MAIL_SCOPE = "mail_server"
 PURPOSE = "alert-channel"
-_RULE_FIELDS = tuple(name for name in Rule.__dataclass_fields__ if name != "name")
-_ALERT_STATE_FIELDS = ("value", "since", "told_at", "ended_at")
 
 
 class MailValue(TypedDict):
@@ -31,6 +26,7 @@ class MailValue(TypedDict):
     port: int
     is_secure: bool
     becomes_secure: bool
+    # Only the server that an admin has saved has it.
     admin_url: NotRequired[str]
 
 
@@ -44,16 +40,19 @@ class AlertRuleValue(TypedDict):
     for_seconds: float
     repeat_seconds: float
     is_enabled: bool
-    muted_until: NotRequired[float]
-    channels: NotRequired[list[str]]
+    muted_until: float
+    channels: list[str]
 
 
-class ChannelValue(TypedDict):
+class ChannelFields(TypedDict):
     kind: str
     place: str
+    is_enabled: bool
+
+
+class ChannelValue(ChannelFields):
     sealed: str
     changed_by: str
-    is_enabled: bool
 
 
 class StateValue(TypedDict):
@@ -85,12 +84,11 @@ def unseal(sealed: str) -> str:
     return secretbox.unseal_with_any(keys, sealed, purpose=PURPOSE).decode()
 
 
-def apply_rule(name: str, value: registers.Value) -> None:
+def apply_rule(name: str, value: AlertRuleValue | None) -> None:
     if value is None:
         AlertRule.objects.filter(name=name).delete()
         return
-    # An earlier release writes fewer fields: the others are at their defaults.
-    fields = {field: value[field] for field in (*_RULE_FIELDS, "changed_by") if field in value}
+    fields = {field: one for field, one in value.items() if field in AlertRuleValue.__annotations__}
     AlertRule.objects.update_or_create(name=name, defaults=fields)
 
 
@@ -104,35 +102,35 @@ def apply_channel(name: str, value: ChannelValue | None) -> None:
     AlertChannel.objects.update_or_create(name=name, defaults={**fields, "sealed": sealed})
 
 
-def apply_alert_state(name: str, value: registers.Value) -> None:
+def apply_alert_state(name: str, value: StateValue | None) -> None:
     rule, node, about = name.split("/", 2)
     if value is None:
         AlertStanding.objects.filter(rule=rule, node=node, about=about).delete()
         return
-    fields = {field: value[field] for field in _ALERT_STATE_FIELDS}
+    fields = {field: one for field, one in value.items() if field in StateValue.__annotations__}
     AlertStanding.objects.update_or_create(rule=rule, node=node, about=about, defaults=fields)
 
 
 def put_rule(rule: Rule, author: str) -> None:
-    value = {name: getattr(rule, name) for name in _RULE_FIELDS}
-    value |= {"severity": str(rule.severity), "channels": list(rule.channels), "changed_by": author}
-    put_register(scope=RULE_SCOPE, name=rule.name, value=value, author=author)
+    fields = {**json_codec.encode(rule), "changed_by": author}
+    name = fields.pop("name")
+    write_register(RULES, name, json_codec.decode(AlertRuleValue, fields), author=author)
 
 
 def put_channel(
-    name: str, fields: Mapping[str, object], secrets: Mapping[str, object], author: str
+    name: str, fields: ChannelFields, secrets: Mapping[str, object], author: str
 ) -> None:
-    """Replicate `kind`, `place` and `is_enabled` of a channel; its secrets are encrypted."""
+    """Replicate a channel; its secrets are encrypted."""
     sealed = secretbox.seal_for_cluster(json.dumps(secrets).encode(), purpose=PURPOSE)
-    value = {**fields, "sealed": sealed, "changed_by": author}
-    put_register(scope=CHANNEL_SCOPE, name=name, value=value, author=author)
+    value: ChannelValue = {**fields, "sealed": sealed, "changed_by": author}
+    write_register(CHANNELS, name, value, author=author)
 
 
 def put_alert_state(state: AlertState) -> None:
-    value = {name: getattr(state, name) for name in _ALERT_STATE_FIELDS}
-    put_register(
-        scope=ALERT_STATE_SCOPE, name=f"{state.rule}/{state.node}/{state.about}", value=value
+    value = StateValue(
+        value=state.value, since=state.since, told_at=state.told_at, ended_at=state.ended_at
     )
+    write_register(STATES, f"{state.rule}/{state.node}/{state.about}", value)
 
 
 def webhook_secrets(channel: AlertChannel) -> Mapping[str, Any]:
@@ -141,8 +139,8 @@ def webhook_secrets(channel: AlertChannel) -> Mapping[str, Any]:
     return secrets
 
 
-MAIL_SERVERS = registers.Kind(MAIL_SCOPE, MailValue)
-RULES = registers.Kind(RULE_SCOPE, AlertRuleValue, apply=apply_rule)
-CHANNELS = registers.Kind(CHANNEL_SCOPE, ChannelValue, apply=apply_channel)
-STATES = registers.Kind(ALERT_STATE_SCOPE, StateValue, apply=apply_alert_state)
+MAIL_SERVERS = registers.Kind("mail_server", MailValue)
+RULES = registers.Kind("alert_rule", AlertRuleValue, apply=apply_rule)
+CHANNELS = registers.Kind("alert_channel", ChannelValue, apply=apply_channel)
+STATES = registers.Kind("alert", StateValue, apply=apply_alert_state)
 PARTNERS = registers.Kind("alert_partner", Partner)

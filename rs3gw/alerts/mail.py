@@ -19,12 +19,12 @@ from django.core.mail import EmailMessage, get_connection
 
 from cluster import conf
 from cluster import selectors as cluster
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import write_register
 from replication.regions import address_checks
-from rs3gw.alerts.alert_registers import MAIL_SCOPE, MAIL_SERVERS, PURPOSE, unseal
+from rs3gw.alerts.alert_registers import MAIL_SERVERS, PURPOSE, MailValue, unseal
 from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered
 from rs3gw.alerts.mail_backend import SomeRecipientsRefused
-from rs3gw.common import identity, node_confirmation
+from rs3gw.common import identity, json_codec, node_confirmation
 from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.mail_server import MailServer
@@ -91,25 +91,25 @@ def require_right_to_change() -> None:
 
 
 def store(server: MailServer, url: str, *, author: str) -> None:
-    value = {**_to_register_value(server), "admin_url": url}
-    put_register(scope=MAIL_SCOPE, name=REGION_REGISTER, value=value, author=author)
+    value: MailValue = {**_to_register_value(server), "admin_url": url}
+    write_register(MAIL_SERVERS, REGION_REGISTER, value, author=author)
 
 
 def remove(*, author: str) -> None:
     require_right_to_change()
-    delete_register(scope=MAIL_SCOPE, name=REGION_REGISTER, author=author)
+    write_register(MAIL_SERVERS, REGION_REGISTER, None, author=author)
 
 
 def share_local_smtp_server() -> None:
     """Let nodes without RS3GW_SMTP_URL use this node's."""
-    if cluster.quorum_size() < 2 or cluster.nodes_without("mail") or cluster.write_refusal_reason():
+    if cluster.quorum_size() < 2 or cluster.write_refusal_reason():
         return
     name, configured = identity.load().node_id, settings.RS3GW_MAIL
     offered = MAIL_SERVERS.read(name)
     if configured.host and (offered is None or _from_register_value(offered) != configured):
-        put_register(scope=MAIL_SCOPE, name=name, value=_to_register_value(configured))
+        write_register(MAIL_SERVERS, name, _to_register_value(configured))
     elif offered and not configured.host:
-        delete_register(scope=MAIL_SCOPE, name=name)
+        write_register(MAIL_SERVERS, name, None)
 
 
 def current_server() -> MailServer:
@@ -207,10 +207,10 @@ def _allowed_addresses(server: MailServer) -> list[str]:
         raise ChannelError(error.message) from None
 
 
-def _to_register_value(server: MailServer) -> dict[str, Any]:
+def _to_register_value(server: MailServer) -> MailValue:
     value = asdict(server)
     value["sealed"] = secretbox.seal_for_cluster(value.pop("password").encode(), purpose=PURPOSE)
-    return value
+    return json_codec.decode(MailValue, value)
 
 
 def _from_register_value(value: Mapping[str, Any]) -> MailServer:

@@ -8,18 +8,18 @@ import logging
 import re
 from collections.abc import Iterator
 from dataclasses import asdict, replace
-from typing import NotRequired, TypedDict, cast
+from typing import Any, NotRequired, TypedDict, cast
 
 from django.conf import settings
 
 from cluster.rpc import Endpoint, json_of
 from replication.log import registers
 from replication.log.writes.register_writes import write_register
-from replication.regions.agreed import mirror_terms, own_people, region_identity
+from replication.regions.agreed import mirror_terms, own_people
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.read_through import region_requests
 from rs3gw.alerts import alert_registers, channel_checks, channel_list, mail, selectors
-from rs3gw.alerts.alert_registers import CHANNEL_SCOPE, MAIL_SCOPE, PARTNERS, Partner
+from rs3gw.alerts.alert_registers import CHANNELS, MAIL_SERVERS, PARTNERS, ChannelFields, Partner
 from rs3gw.alerts.channel_list import LentChannel
 from rs3gw.alerts.core import channel_choice
 from rs3gw.alerts.core.alert_rules import NAME_ERROR, NAME_PATTERN
@@ -74,7 +74,7 @@ def exchange_all() -> None:
 
 
 def exchange(mirror: Mirror) -> None:
-    """Exchange offers. A region that is down, or runs an earlier release, changes nothing here."""
+    """Exchange offers. A region that is down changes nothing here."""
     try:
         _store(mirror, region_requests.call_region(mirror.region, ALERT_CHANNELS, _offer(mirror)))
     except Rs3gwError as error:
@@ -114,16 +114,16 @@ def _build_offer(mirror_id: str, since_ms: int | None) -> Offer:
 
 
 def _lent_channels(since_ms: int) -> Iterator[LentChannel]:
-    def is_lent(scope: str, name: str) -> bool:
-        return hlc.physical_ms(registers.last_write_hlc(scope, name)) >= since_ms
+    def is_lent(kind: registers.Kind[Any], name: str) -> bool:
+        return hlc.physical_ms(kind.last_write_hlc(name)) >= since_ms
 
     routed = [rule for rule in selectors.stored_rules() if rule.channels]
     for channel in channel_list.own_channels():
-        if not channel.is_enabled or not is_lent(CHANNEL_SCOPE, channel.name):
+        if not channel.is_enabled or not is_lent(CHANNELS, channel.name):
             continue
         secrets = channel.secrets
         uses_server = channel.kind == ChannelKind.MAIL and not secrets and not channel.problem
-        if uses_server and is_lent(MAIL_SCOPE, mail.REGION_REGISTER):
+        if uses_server and is_lent(MAIL_SERVERS, mail.REGION_REGISTER):
             secrets = {"server": cast("ServerFields", asdict(mail.current_server()))}
         yield {
             "name": channel.name,
@@ -135,8 +135,7 @@ def _lent_channels(since_ms: int) -> Iterator[LentChannel]:
 
 
 def _store(mirror: Mirror, offer: Offer) -> None:
-    # Members of an earlier release would park the register.
-    if offer["mirror_id"] != mirror.mirror_id or region_identity.older_nodes():
+    if offer["mirror_id"] != mirror.mirror_id:
         return
     settle_ended_mirrors()
     channels = _valid_channels(offer, mirror.region)
@@ -206,5 +205,5 @@ def _adopt(region: str, partner: Partner) -> None:
         channel = channel_choice.without_duplicates(channel_list.borrow(lent, region, partner), own)
         if channel.is_called and not channel.problem and len(own) < channel_checks.CHANNELS_MAX:
             name = channel_choice.free_name(lent["name"], [one.name for one in own])
-            fields = {"kind": channel.kind, "place": channel.place, "is_enabled": True}
+            fields = ChannelFields(kind=channel.kind, place=channel.place, is_enabled=True)
             alert_registers.put_channel(name, fields, channel.secrets, f"region {region}")

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from replication.log.writes.register_writes import delete_register
+from replication.log.writes.register_writes import write_register
 from rs3gw.alerts import (
     alert_delivery,
     alert_registers,
@@ -14,6 +14,7 @@ from rs3gw.alerts import (
     mirror_channels,
     selectors,
 )
+from rs3gw.alerts.alert_registers import ChannelFields
 from rs3gw.alerts.channel_checks import CHANNELS_MAX, check_recipients, check_webhook
 from rs3gw.alerts.core.alert_rules import NAME_ERROR, NAME_PATTERN, Rule, validate_rule
 from rs3gw.alerts.errors import AlertError
@@ -47,7 +48,7 @@ def delete_rule(name: str, *, author: str) -> None:
     selectors.get_rule(name)
     if AlertRule.objects.filter(name=name).exists():
         current_login.require_own_person("delete alert rules")
-        delete_register(scope=alert_registers.RULE_SCOPE, name=name, author=author)
+        write_register(alert_registers.RULES, name, None, author=author)
 
 
 def mute(name: str, *, seconds: float, author: str) -> Rule:
@@ -83,7 +84,7 @@ def save_webhook(
     stored = alert_registers.webhook_secrets(channel) if channel is not None else {}
     generated = "" if secret or stored else secrets.token_urlsafe(32)
     url, secret = url or stored.get("url", ""), secret or generated or stored["secret"]
-    fields = {"kind": "webhook", "place": check_webhook(url, secret), "is_enabled": is_enabled}
+    fields = ChannelFields(kind="webhook", place=check_webhook(url, secret), is_enabled=is_enabled)
     alert_registers.put_channel(name, fields, {"url": url, "secret": secret}, author)
     mirror_channels.exchange_all()
     return generated
@@ -95,7 +96,7 @@ def save_mail(
     """Create or change a list of mail addresses. Without `recipients` the stored ones stay."""
     channel = channel_to_change(name, ChannelKind.MAIL)
     place = check_recipients(recipients or (channel.place.split(", ") if channel else []))
-    fields = {"kind": "mail", "place": place, "is_enabled": is_enabled}
+    fields = ChannelFields(kind="mail", place=place, is_enabled=is_enabled)
     # An adopted channel keeps the server that it came with while this region has none.
     keeps_server = channel is not None and not mail.is_configured()
     stored = channel_list.find(name).secrets if keeps_server else {}
@@ -124,7 +125,7 @@ def set_channel_enabled(name: str, *, is_enabled: bool, author: str) -> None:
         mirror_channels.set_enabled(channel, is_enabled=is_enabled, author=author)
     else:
         current_login.require_own_person("change alert channels")
-        fields = {"kind": channel.kind, "place": channel.place, "is_enabled": is_enabled}
+        fields = ChannelFields(kind=channel.kind, place=channel.place, is_enabled=is_enabled)
         stored = alert_registers.webhook_secrets(selectors.get_channel(name))
         alert_registers.put_channel(name, fields, stored, author)
     mirror_channels.exchange_all()
@@ -146,7 +147,7 @@ def delete_channel(name: str, *, author: str) -> None:
     for rule in notifying:
         others = tuple(other for other in rule.channels if other != name)
         save_rule(replace(rule, channels=others), author=author)
-    delete_register(scope=alert_registers.CHANNEL_SCOPE, name=channel.name, author=author)
+    write_register(alert_registers.CHANNELS, channel.name, None, author=author)
     mirror_channels.exchange_all()
 
 

@@ -102,7 +102,7 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
 def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
     """Return the derived key of a backup.
 
-    Releases before 0.2 used the byte order mark of a key file as a part of the key.
+    Stored before 1901a5e7: the byte order mark of a key file is a part of the key.
     """
     chunks, again = tee(chunks)
     with_mark = replace(key, secret=BOM + key.secret)

@@ -103,7 +103,7 @@ def stage(sha256: str, chunks: Iterable[bytes]) -> blobs.StagedBody:
 
 
 def install(body: blobs.StagedBody) -> None:
-    """Like `StagedBody.install`, without a row: the tables may be those of an older release."""
+    """Like `StagedBody.install`, without a row: the backup's tables are not migrated yet."""
     if body.temporary is not None and body.folder is not None:
         try:
             blobs.move_into_place(body.folder, body.temporary, body.sha256_hex)

@@ -13,7 +13,7 @@ from replication.models import JobKind
 from replication.repair.healing import body_checks
 from rs3gw.backup import body_inventory, chunk_reader, scheduling, services
 from rs3gw.backup.backup_encryption import BackupKey
-from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
 from rs3gw.backup.core.backup_names import Series
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup_status import node_backups
@@ -179,7 +179,9 @@ def _check(chunks: Iterator[bytes], written: services.BackupStream) -> None:
     try:
         found = services.verify(chunk_reader.as_file(chunks), written.key)
     except BackupError as error:
-        reason = error.message.replace("Use another one.", "Check the destination's disk.")
+        reason = error.message
+        if isinstance(error, DamagedBackup):
+            reason = f"The backup is damaged: {error.damage}. Check the destination's disk."
         raise BackupError(f"It was written, but could not be read back. {reason}") from None
     if found != written.summary:
         raise BackupError("The destination returns another backup than the one that was written.")

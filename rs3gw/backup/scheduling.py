@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from cluster import selectors as cluster
-from replication.log.writes.register_writes import delete_register, write_register
+from replication.log.registers import Kind
+from replication.log.writes.register_writes import write_register
 from rs3gw.backup.backup_encryption import KEY_BYTES_MIN
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import Destination, FolderDestination
@@ -98,8 +98,6 @@ def _require_allowed(name: str) -> None:
     current_login.require_own_person("change backups")
     backup_plans.check_name(name)
     _require_confirmed()
-    if older := cluster.nodes_without("promises"):
-        raise BackupError(f"Upgrade {', '.join(older)} first: every node makes its own backups.")
     if len(SCHEDULES.read_all().keys() - {name}) >= SCHEDULES_MAX:
         raise BackupError(f"A region has at most {SCHEDULES_MAX} schedules. Remove one first.")
 
@@ -134,10 +132,11 @@ def remove(name: str, *, author: str) -> None:
     schedule = _chosen(name)[name]
     write_register(SCHEDULES, name, None, author=author)
     with audit_trail.collect_changes():
-        for kind in (ORDERS, REPORTS):
+        kinds: tuple[Kind[Any], ...] = ORDERS, REPORTS
+        for kind in kinds:
             for key in kind.read_all():
                 if key.startswith(key_of(schedule, "")):
-                    delete_register(scope=kind.scope, name=key)
+                    write_register(kind, key, None)
 
 
 def order(*, is_stop: bool, name: str = "", node: str = "") -> None:

@@ -12,8 +12,10 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import IO, Any
 
@@ -26,6 +28,7 @@ from rs3gw.common.private_file import write_durably
 HOST = "127.0.0.1"
 START_SECONDS_MAX = 300.0
 STOP_SECONDS_MAX = 15.0
+PROBE_SECONDS = 5.0
 POLL_SECONDS = 0.1
 LOG_CHARS_SHOWN = 2000
 _PACKAGES = Path(__file__).resolve().parents[2]
@@ -176,8 +179,10 @@ def _child_process(
 def _wait_until_listening(server: "subprocess.Popen[bytes]", port: int, folder: Path) -> None:
     deadline = clock.monotonic() + START_SECONDS_MAX
     while server.poll() is None and clock.monotonic() < deadline:
-        with suppress(OSError):
-            if f"serving on {HOST}:{port}" in (folder / "log").read_text(errors="replace"):
+        probe = HTTPConnection(HOST, port, timeout=PROBE_SECONDS)
+        with suppress(OSError, HTTPException), closing(probe):
+            probe.request("GET", "/healthz/live")
+            if probe.getresponse().status == HTTPStatus.OK:
                 return
         clock.sleep(POLL_SECONDS)
     raise BackupError(

@@ -29,6 +29,7 @@ from rs3gw.backup.core.backup_format import (
     BackupDamaged,
     BackupError,
     Consumer,
+    DamagedBackup,
     Totals,
     Writer,
     read,
@@ -126,7 +127,7 @@ def create(file: IO[bytes], key: BackupKey, **contents: bool) -> Summary:
 
 
 def has_index(manifest: Mapping[str, Any]) -> bool:
-    """In backups of earlier releases, the index comes only with the bodies."""
+    """Stored before 807d75d1: no `has_index`, and the index comes only with the bodies."""
     return bool(manifest.get("has_index", manifest["has_bodies"]))
 
 
@@ -253,7 +254,7 @@ def _read_backup(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary
     try:
         totals = read(backup_encryption.unseal(head, _chunks(file), key), consumer)
     except BackupDamaged as error:
-        raise BackupError(f"The backup is damaged: {error}. Use another one.") from None
+        raise DamagedBackup(str(error)) from None
     manifest = {k: value for k, value in consumer.manifest.items() if k not in ("secrets", "grant")}
     return Summary(manifest, totals)
 
@@ -286,7 +287,7 @@ class _Restorer(Consumer):
             self.loader.insert_rows(table, columns, rows)
 
     def on_body(self, sha256: str, chunks: Iterable[bytes]) -> None:
-        # Backups of earlier releases have the files of deleted objects too.
+        # Stored before 807d75d1: a backup may have the files of deleted objects too.
         if not unused_bodies.is_referenced(sha256) or disk_restore.has_intact_file(sha256):
             deque(chunks, maxlen=0)
             return
@@ -356,7 +357,7 @@ def _propose_new_identity(node_id: str) -> None:
 
 
 def _upgrade(node_id: str) -> None:
-    """Migrate the rows of an earlier release, as the first start after an upgrade does."""
+    """Migrate the backup's rows, as the first start after an upgrade does."""
     actor = ClockShard.objects.values_list("actor", flat=True).get(shard=0)
     identity.write(Identity(node_id=node_id, actor=actor))
     call_command("migrate", verbosity=0, interactive=False)

@@ -103,7 +103,7 @@ def backed_up_models(*, has_index: bool, models_of: Apps = apps) -> dict[str, Mo
 
 
 def has_pending_migrations() -> bool:
-    """Return whether tables are missing, or belong to an older release."""
+    """Return whether tables are missing, or lack migrations."""
     executor = MigrationExecutor(connection)
     return bool(executor.migration_plan(executor.loader.graph.leaf_nodes()))
 
@@ -116,7 +116,7 @@ def last_migrations() -> list[list[str]]:
 
 
 def are_migrations_known(migrations: object) -> bool:
-    """Return whether a backup's last migrations are those of this release or an earlier one."""
+    """Return whether a backup's last migrations are known to this release."""
     known = [list(name) for name in MigrationExecutor(connection).loader.graph.nodes]
     return isinstance(migrations, list) and bool(migrations) and all(m in known for m in migrations)
 

@@ -13,8 +13,9 @@ from django.contrib.auth.decorators import permission_required
 from django.http import HttpRequest, HttpResponse
 
 from replication.core.bandwidth_schedule_text import format_window
+from replication.log import registers
 from replication.log.writes import member_backlog
-from replication.models import BandwidthLimit, Register
+from replication.models import BandwidthLimit
 from rs3gw.common import clock
 from rs3gw.common.environment.env import Reading, recorded_reads
 from rs3gw.common.errors import Rs3gwError
@@ -74,13 +75,11 @@ def _describe_limit(row: BandwidthLimit) -> dict[str, object]:
 
 def _buckets_with_settings() -> list[dict[str, object]]:
     """Return the buckets that override the backpressure or the conflict strategy."""
-    rows = Register.objects.filter(
-        scope__startswith="bucket:", name="backpressure", is_deleted=False
-    )
-    backpressure = {row.scope.partition(":")[2]: (row.value or {}).get("text", "") for row in rows}
+    writes = registers.BUCKET_SETTINGS.current(name="backpressure")
+    backpressure = {one.part: value["text"] for one in writes if (value := one.value)}
     served = Bucket.objects.filter(state__in=selectors.SERVED_STATES)
     candidates = served if backpressure else served.exclude(resolution="")
-    buckets = [
+    buckets: list[dict[str, object]] = [
         {
             "name": name,
             "backpressure": backpressure.get(str(incarnation), ""),

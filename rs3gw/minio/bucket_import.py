@@ -90,7 +90,7 @@ def _import_setting(
         ).convert(setting, data)
         if not document:
             item.result = Result.SKIPPED
-        elif bucket and registers.last_write_hlc(bucket_writes.setting_scope(bucket), setting):
+        elif bucket and registers.settings_of(bucket).last_write_hlc(setting):
             item.result = Result.EXISTS
         elif bucket and not report.is_dry_run:
             handlers.get_handler(setting).write(bucket, document, author=spec.author)

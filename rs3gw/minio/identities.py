@@ -5,7 +5,7 @@ on a skipped item is skipped too: that item may have a Deny, or its name may mea
 """
 
 import hmac
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -65,11 +65,11 @@ class IdentityImport:
             raise Skipped(f"It has more than {checks.ATTACHED_MAX} policies or groups.")
         return wanted
 
-    def _must_create(self, item: Item, scope: str, **wanted: object) -> bool:
+    def _must_create(self, item: Item, kind: registers.Kind[Any], **wanted: object) -> bool:
         """Compare an item with its register; raise `Skipped` if that has other values."""
-        stored = registers.read(scope, item.name)
+        stored = kind.read(item.name)
         if stored is None:
-            if registers.last_write_hlc(scope, item.name):
+            if kind.last_write_hlc(item.name):
                 raise Skipped("It was deleted here.")
             return not self.report.is_dry_run
         stored = {**stored, "account_id": users.account_id_of(stored)}
@@ -83,13 +83,13 @@ class IdentityImport:
 
     def _import_policy(self, item: Item, document: str) -> None:
         users.raise_if_problem(checks.policy_name_problem(item.name))
-        if self._must_create(item, groups_and_policies.POLICY_SCOPE, document=document):
+        if self._must_create(item, groups_and_policies.POLICIES, document=document):
             groups_and_policies.put_policy(item.name, document, author=self.spec.author)
 
     def _import_group(self, item: Item, group: Principal, attached: list[str]) -> None:
         users.raise_if_problem(checks.group_name_problem(item.name))
         values: dict[str, Any] = {"attached_policies": attached, "is_enabled": group.is_enabled}
-        if self._must_create(item, groups_and_policies.GROUP_SCOPE, **values):
+        if self._must_create(item, groups_and_policies.GROUPS, **values):
             groups_and_policies.put_group(item.name, **values, author=self.spec.author)
 
     def _import_user(
@@ -110,12 +110,12 @@ class IdentityImport:
             "groups": groups,
             "is_enabled": user.is_enabled and not disabled,
         }
-        stored = registers.read(users.USER_SCOPE, name) or {}
+        stored: Mapping[str, Any] = users.USERS.read(name) or {}
         label = f"{name} (MinIO)"
         # An import may have stopped between the two steps below.
         is_begun = (users.account_id_of(stored), stored.get("display_name")) == (account, label)
         if not is_begun and self._must_create(
-            item, users.USER_SCOPE, account_id=account, policies={}, **values
+            item, users.USERS, account_id=account, policies={}, **values
         ):
             users.create_user(user_id=name, account_id=account, display_name=label, author=author)
             is_begun = True
@@ -143,7 +143,7 @@ class IdentityImport:
                 )
         ends_at_ms = key.ends_at and clock.to_ms(key.ends_at)
         values: dict[str, Any] = {"policy": policy, "is_enabled": key.is_enabled}
-        if self._must_create(item, users.KEY_SCOPE, **values, ends_at_ms=ends_at_ms):
+        if self._must_create(item, access_keys.KEYS, **values, ends_at_ms=ends_at_ms):
             access_keys.create_access_key(
                 name=key.name or "From MinIO",
                 owner=owner,

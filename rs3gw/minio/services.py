@@ -4,7 +4,6 @@ from contextlib import suppress
 
 from django.conf import settings
 
-from cluster import selectors as cluster
 from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.models import ReplicationRegion
@@ -32,8 +31,6 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         BadExport, ControlError: The import is not possible; nothing was changed.
         Rs3gwError: The region refuses writes now; a second run continues.
     """
-    if older := cluster.nodes_without("minio"):
-        raise ControlError(f"Upgrade {', '.join(older)} first: its release cannot import MinIO.")
     buckets = exports.read_buckets(spec.bucket_export)
     iam = exports.read_iam(spec.iam_export) if spec.iam_export else exports.Iam()
     if spec.access_key in iam.keys:

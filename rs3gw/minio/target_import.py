@@ -4,8 +4,6 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urlsplit
 
-from cluster import selectors as cluster
-from replication.log import registers
 from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.core.server_config import KINDS, ServerConfig
 from rs3gw.minio.import_report import Item, Report, Result, Skipped
@@ -40,7 +38,7 @@ def import_targets(
 def _new_target_fields(
     spec: ImportRequest, item: Item, source: MinioTarget, fields: dict[str, Any] | None
 ) -> dict[str, Any]:
-    if registers.last_write_hlc(targets.SCOPE, item.name):
+    if targets.TARGETS.last_write_hlc(item.name):
         raise Skipped("It was deleted here.")
     if source.kind not in KINDS:
         raise Skipped(
@@ -99,8 +97,6 @@ def _host_of(target: NotificationTarget) -> str:
 
 def _validate_target(name: str, before: Mapping[str, Any], changes: Mapping[str, Any]) -> None:
     """Raise the errors of saving a target, so that the dry run shows them."""
-    if older := cluster.nodes_without(targets.FORMATS_FEATURE):
-        raise Skipped(f"Upgrade {', '.join(older)} first: it cannot send MinIO's format.")
     fields = target_settings.validate_settings(
         name, {field: changes.get(field, before[field]) for field in before}
     )

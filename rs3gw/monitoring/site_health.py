@@ -73,7 +73,7 @@ def _unwritable_reasons(bucket: Bucket) -> list[str]:
     try:
         bucket_consistency.preflight(bucket)
     except WriteRefused as error:
-        return [error.message.partition(" Nothing was stored")[0]]
+        return [error.reason]
     return []
 
 

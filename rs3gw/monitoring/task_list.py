@@ -5,15 +5,13 @@ from datetime import datetime
 from typing import Any, get_type_hints
 
 from cluster import selectors as cluster
-from cluster.errors import PeerError, PeerRefused
+from cluster.errors import PeerError
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import EMPTY, Endpoint, call, json_of
 from rs3gw.common import identity, json_codec
 from rs3gw.common.background_tasks import task_states
 from rs3gw.common.background_tasks.task_states import TaskStatus
 from rs3gw.common.errors import Rs3gwError
-
-NOT_FOUND = 404
 
 
 class NoSuchNode(Rs3gwError):
@@ -66,8 +64,6 @@ def tasks_of_node(node_id: str = "") -> list[TaskStatus]:
     try:
         return call(node, TASKS, None)
     except PeerError as error:
-        if isinstance(error, PeerRefused) and error.status == NOT_FOUND:
-            raise TasksUnavailable(f"Upgrade {node_id} to see its tasks.") from None
         raise TasksUnavailable(
             f"{node_id} did not report its tasks. Check that it is running. {error.message}"
         ) from None

@@ -174,7 +174,7 @@ def queue_event(
 def attached_notifications(event: ReplicationEvent) -> Mapping[str, Sequence[Any]]:
     """Return the notifications that an event carries for this region, by target."""
     note = event.payload.get(NOTIFY)
-    # A member of an earlier release passes on what another region has attached.
+    # Stored by 24eb8f0: it passed on what another region had attached.
     return note["targets"] if note and note["region"] == settings.RS3GW_REGION else {}
 
 

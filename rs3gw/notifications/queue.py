@@ -14,6 +14,7 @@ from django.db.models import F, Max, QuerySet
 from replication.log.core.applied_sequences import AppliedRanges
 from rs3gw.common import clock, database, hlc
 from rs3gw.notifications.models import Notification, NotificationTarget, Stream
+from rs3gw.notifications.target_register import TARGETS
 from rs3gw.storage import commit, short_transactions
 
 logger = logging.getLogger(__name__)
@@ -32,9 +33,7 @@ _NEXT_NUMBER = database.Returning(
 )
 _INSERT = (
     "INSERT INTO notifications_notification (target, hlc, stream, number, rule_id, facts) "
-    "SELECT %s, %s, %s, %s, %s, %s WHERE NOT EXISTS (SELECT 1 FROM replication_register "
-    "WHERE scope = 'notification_target' AND name = %s AND is_deleted) "
-    "ON CONFLICT DO NOTHING"
+    "VALUES (%s, %s, %s, %s, %s, %s) ON CONFLICT DO NOTHING"
 )
 
 
@@ -69,8 +68,14 @@ def add(target: str, items: Iterable[Item]) -> None:
 
     A target that is unknown here has not been replicated here yet.
     """
+    if _is_deleted(target):
+        return
     for item in items:
-        database.execute(_INSERT, (target, *item, target))
+        database.execute(_INSERT, (target, *item))
+
+
+def _is_deleted(target: str) -> bool:
+    return bool(TARGETS.last_delete_hlc(target)) and TARGETS.read(target) is None
 
 
 def pending_rows(target: str) -> QuerySet[Notification]:

@@ -11,10 +11,9 @@ from functools import partial
 from django.db.models import F, Max, Min
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import bucket_state, entry_conversion, event_log
+from replication.log import bucket_state, entry_conversion, event_log, registers
 from replication.log.status import member_progress
-from replication.log.writes import bucket_writes
-from replication.models import RegisterRevision, ReplicationEventRecord
+from replication.models import ReplicationEventRecord
 from replication.regions.agreed import mirror_terms
 from replication.regions.standby.notifying_region import should_notify_locally
 from rs3gw.common import clock, hlc, identity, stopping
@@ -42,11 +41,8 @@ class _RuleHistory:
     def __init__(self, bucket: Bucket) -> None:
         self.bucket = bucket
         generations = [bucket, *bucket_state.undeleted_generations(bucket)]
-        revisions = RegisterRevision.objects.filter(
-            register__scope__in=list(map(bucket_writes.setting_scope, generations)),
-            register__name="notification",
-        )
-        self._newest_first = list(revisions.order_by("-hlc", "-actor").values_list("hlc", "value"))
+        writes = registers.settings_of(*generations).history("notification")
+        self._newest_first = [(one.hlc, one.value) for one in reversed(writes)]
 
     def at(self, moment_hlc: int) -> Sequence[Rule]:
         value = next((value for saved, value in self._newest_first if saved < moment_hlc), None)

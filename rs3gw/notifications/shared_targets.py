@@ -8,31 +8,32 @@ from django.conf import settings
 
 from replication.core.failure_causes import Cause
 from replication.log import registers
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import pairing_keys
-from replication.regions.core.shares import TARGET_SCOPE, Share
+from replication.regions.core.shares import Share
 from replication.regions.gate.core.refusal import Refusal
 from rs3gw.common.crypto import secretbox
 from rs3gw.notifications.core import target_settings
 from rs3gw.notifications.core.target_settings import DEFAULTS, TARGETS_MAX, BadTarget
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
+from rs3gw.notifications.target_register import TARGETS
 
 
 def owning_region(name: str) -> str:
     """Return the home of a target that is being saved; "" if it stays in this region."""
-    former = registers.read(TARGET_SCOPE, name)
+    former = TARGETS.read(name)
     if former is not None and former.get("home"):
-        return str(former["home"])
+        return former["home"]
     is_own = pairing_keys.keeps_own_settings(is_new=former is None)
     return "" if is_own or not pairing_keys.partners(Share.TARGETS) else settings.RS3GW_REGION
 
 
 def assign_owning_region(author: str) -> None:
     """Give a home to the targets that existed before sharing began."""
-    for name, value in registers.read_all([TARGET_SCOPE]).items():
+    for name, value in TARGETS.read_all().items():
         if not value.get("home") and (home := owning_region(name)):
-            marked = {**value, "home": home}
-            put_register(scope=TARGET_SCOPE, name=name, value=marked, author=author)
+            value["home"] = home
+            write_register(TARGETS, name, value, author=author)
 
 
 def validate_remote_target(name: str, value: registers.Value) -> registers.Value | Refusal:

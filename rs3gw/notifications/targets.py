@@ -2,15 +2,15 @@
 
 import secrets
 from collections.abc import Mapping
-from typing import Any, NotRequired, TypedDict
+from dataclasses import replace
+from typing import Any
 
 from cluster import selectors as cluster
 from replication.core.register_sharing import Comparison, Secrets, Sharing
 from replication.log import registers
 from replication.log.writes import register_writes, write_modes
-from replication.models import Register, RegisterRevision
-from replication.regions.core.shares import TARGET_SCOPE, Share
-from rs3gw.common import clock, identity
+from replication.regions.core.shares import Share
+from rs3gw.common import clock, identity, json_codec
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import (
@@ -19,6 +19,7 @@ from rs3gw.notifications import (
     recovery,
     shared_targets,
     status,
+    target_register,
     webhook_and_broker_clients,
 )
 from rs3gw.notifications.core import target_settings
@@ -26,28 +27,12 @@ from rs3gw.notifications.core.event_messages import test_message
 from rs3gw.notifications.core.minio_messages import minio_test_message
 from rs3gw.notifications.core.target_settings import TARGETS_MAX, BadTarget
 from rs3gw.notifications.models import SECRET_PURPOSE, NotificationTarget
+from rs3gw.notifications.target_register import TargetValue
 from rs3gw.storage import short_transactions
-from rs3gw.storage.core.siblings import Stamp
 
 DELETED_AT_ONCE_MAX = 2000
-SCOPE = TARGET_SCOPE
-FORMATS_FEATURE = "notification_formats"
 _TOKEN = "token_secret"  # noqa: S105  (the name of a field)
 WEBHOOK_SECRET_CHARS_MIN = 16
-
-
-class TargetValue(TypedDict):
-    endpoint: str
-    target_secret: str
-    accounts: list[str]
-    topic: NotRequired[str]
-    exchange: NotRequired[str]
-    message_format: NotRequired[str]
-    token_secret: NotRequired[str]
-    home: NotRequired[str]
-    is_enabled: NotRequired[bool]
-    retention_days: NotRequired[int]
-    queue_limit: NotRequired[int]
 
 
 class NoSuchTarget(Rs3gwError):
@@ -68,8 +53,6 @@ def allowed_targets(account: str) -> dict[str, NotificationTarget]:
 
 def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     """Create a target, or change the given fields; return its secret if one was generated."""
-    if older := cluster.nodes_without("notifications"):
-        raise BadTarget(f"Upgrade {', '.join(older)} first: all nodes take part in notifications.")
     known = {one.name: one for one in NotificationTarget.objects.all()}
     former = known.get(name)
     if former is None and len(known) >= TARGETS_MAX:
@@ -85,22 +68,17 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
         "root",
         target_settings.EVERY_ACCOUNT,
     }:
-        user = registers.read("s3_user", account)
-        if user is None or user["account_id"] not in ("", account):
+        user = registers.ACCOUNTS.read(account)
+        if user is None or user.get("account_id", "") not in ("", account):
             raise BadTarget(f"There is no account {account}.", "accounts")
     secret, generated = _resolve_secret(changes, former, fields)
     fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
     if token := _resolve_token(changes, former, kind):
         fields[_TOKEN] = secretbox.seal_for_cluster(token.encode(), purpose=SECRET_PURPOSE)
-    if (token or fields["message_format"] != target_settings.S3) and (
-        older := cluster.nodes_without(FORMATS_FEATURE)
-    ):
-        raise BadTarget(
-            f"Upgrade {', '.join(older)} first: it would send S3's format, and no token."
-        )
     if home := shared_targets.owning_region(name):
         fields["home"] = home
-    event = register_writes.put_register(scope=SCOPE, name=name, value=fields, author=author)
+    value = json_codec.decode(TargetValue, fields)
+    event = register_writes.write_register(TARGETS, name, value, author=author)
     write_modes.wait_for_members(event)
     return generated
 
@@ -142,7 +120,7 @@ def delete(name: str, *, author: str) -> None:
             "Remove their rules, or remove their accounts from the target."
         )
     discarded = queue.ranges_through_pending(name)
-    register_writes.delete_register(scope=SCOPE, name=name, author=author)
+    register_writes.write_register(TARGETS, name, None, author=author)
     # A member that misses the delete must not pass its events to a later target of this name.
     queue.merge_done_ranges(name, [discarded])
 
@@ -152,8 +130,8 @@ def revoke_account(account: str, *, author: str) -> None:
     for name, value in TARGETS.read_all().items():
         accounts = value["accounts"]
         if account in accounts:
-            rest = {**value, "accounts": [other for other in accounts if other != account]}
-            register_writes.put_register(scope=SCOPE, name=name, value=rest, author=author)
+            value["accounts"] = [other for other in accounts if other != account]
+            register_writes.write_register(TARGETS, name, value, author=author)
 
 
 def revoke_deleted_accounts() -> None:
@@ -161,19 +139,18 @@ def revoke_deleted_accounts() -> None:
     lists = NotificationTarget.objects.values_list("accounts", flat=True)
     accounts = {account for accounts in lists for account in accounts}
     if accounts and not cluster.write_refusal_reason():
-        deleted = Register.objects.filter(scope="s3_user", name__in=accounts, is_deleted=True)
-        for account, author in list(deleted.values_list("name", "author")):
-            revoke_account(account, author=author)
+        for deletion in registers.ACCOUNTS.current(name__in=accounts, is_deleted=True):
+            revoke_account(deletion.name, author=deletion.author)
 
 
 def delete_abandoned_queues() -> None:
     """Delete the events that were still waiting for removed targets."""
-    removed = Register.objects.filter(scope=SCOPE, is_deleted=True)
-    for name, removed_hlc in list(removed.values_list("name", "hlc")):
-        short_transactions.delete_in_batches(queue.pending_rows(name).filter(hlc__lte=removed_hlc))
+    for removal in TARGETS.current(is_deleted=True):
+        waiting = queue.pending_rows(removal.name).filter(hlc__lte=removal.hlc)
+        short_transactions.delete_in_batches(waiting)
 
 
-def apply_register(name: str, value: registers.Value) -> None:
+def apply_register(name: str, value: TargetValue | None) -> None:
     """Update the row of a target from its register."""
     if value is None:
         NotificationTarget.objects.filter(name=name).delete()
@@ -181,27 +158,27 @@ def apply_register(name: str, value: registers.Value) -> None:
         newest = queue.pending_rows(name).order_by("-hlc").values("pk")[:DELETED_AT_ONCE_MAX]
         queue.pending_rows(name).filter(pk__in=newest).delete()
         return
-    if not NotificationTarget.objects.filter(name=name).exists():
+    is_new = not NotificationTarget.objects.filter(name=name).exists()
+    if is_new and (removed_hlc := TARGETS.last_delete_hlc(name)):
         # A new target must not get the events of a removed one with its name.
-        earlier = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=name)
-        if removed := earlier.filter(is_deleted=True).order_by("-hlc").first():
-            queue.pending_rows(name).filter(hlc__lte=removed.hlc).delete()
+        queue.pending_rows(name).filter(hlc__lte=removed_hlc).delete()
     fields = {
         field: value.get(field, default) for field, default in target_settings.DEFAULTS.items()
     }
     fields |= queue.HEALTHY
     fields["sealed_secret"] = _reencrypt_for_node(value["target_secret"])
-    fields["sealed_token"] = _reencrypt_for_node(value[_TOKEN]) if _TOKEN in value else ""
+    fields["sealed_token"] = (
+        _reencrypt_for_node(token) if (token := value.get("token_secret")) else ""
+    )
     accounts = NotificationTarget.objects.filter(name=name).values_list("accounts", flat=True)
     allowed: Any = fields["accounts"]
-    if set(allowed).difference(accounts.first() or ()):
-        saved = Register.objects.get(scope=SCOPE, name=name)
-        recovery.schedule_scan(Stamp(saved.actor, saved.seq, saved.hlc), target=name)
+    if set(allowed).difference(accounts.first() or ()) and (saved := TARGETS.last_write(name)):
+        recovery.schedule_scan(saved.stamp, target=name)
     NotificationTarget.objects.update_or_create(name=name, defaults=fields)
 
 
-def _reencrypt_for_node(sealed: object) -> str:
-    secret = secretbox.unseal_from_cluster(str(sealed), purpose=SECRET_PURPOSE)
+def _reencrypt_for_node(sealed: str) -> str:
+    secret = secretbox.unseal_from_cluster(sealed, purpose=SECRET_PURPOSE)
     return secretbox.seal(secret, purpose=SECRET_PURPOSE)
 
 
@@ -228,9 +205,8 @@ def skip_oldest_event(target: NotificationTarget) -> None:
     queue_sync.sync_with_members(target.name)
 
 
-TARGETS = registers.Kind(
-    SCOPE,
-    TargetValue,
+TARGETS = replace(
+    target_register.TARGETS,
     apply=apply_register,
     sharing=Sharing(
         share=Share.TARGETS,

@@ -90,7 +90,7 @@ def _upload_headers(request: S3Request) -> Mapping[str, str]:
     if upload is None:
         return {}
     headers = multipart_parts.stored_conditions(upload.headers)
-    # An earlier release did not keep this header, and every part repeats it.
+    # Stored before 1901a5e7: an upload lacks this header, which every part repeats.
     if upload.headers.get("encryption", {}).get("alg") == encryption.CUSTOMER_KIND:
         headers[f"{encryption.CUSTOMER}algorithm"] = encryption.AES256
     return headers

@@ -164,7 +164,7 @@ def _next_page(peer: NodeInfo) -> UsagePage:
     try:
         return call(peer, USAGE, UsageQuery(source=str(source), after=row_id))
     except transport.PeerError:
-        # It is down, or runs an older release. Its rows wait there.
+        # It is down. Its rows wait there.
         return {"source": source, "rows": []}
 
 

@@ -90,7 +90,8 @@ def preflight(mode: ReplicationMode | None = None) -> None:
     if now.is_copying:
         raise WriteRefused(
             "This node is joining and is still copying data from the others. "
-            f"{now.own.waits_because} Nothing was stored. Retry on another node."
+            f"{now.own.waits_because}",
+            "Retry on another node.",
         )
     mode = mode or default_write_mode()
     if mode == ReplicationMode.ASYNCHRONOUS:
@@ -101,7 +102,8 @@ def preflight(mode: ReplicationMode | None = None) -> None:
     if len(routable) < needed_acks(mode) or not is_enough:
         raise WriteRefused(
             f"This write needs {needed_acks(mode)} nodes of the region, but only {len(routable)} "
-            "can be reached. Nothing was stored. Retry when the others are back."
+            "can be reached.",
+            "Retry when the others are back.",
         )
 
 

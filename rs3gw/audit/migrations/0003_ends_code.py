@@ -15,7 +15,7 @@ def prove(apps: Any, schema_editor: Any) -> None:
 
 
 class Migration(migrations.Migration):
-    """A column with a default, which nodes of the release before do not mind."""
+    """A column with a default, which running processes without it do not mind."""
 
     dependencies = [("audit", "0002_sealed_key")]
 

@@ -34,6 +34,14 @@ class BackupError(Rs3gwError):
     code = "BackupRefused"
 
 
+class DamagedBackup(BackupError):
+    """What a person is told of a `BackupDamaged`; `damage` says how it is damaged."""
+
+    def __init__(self, damage: str) -> None:
+        super().__init__(f"The backup is damaged: {damage}. Use another one.")
+        self.damage = damage
+
+
 class BackupDamaged(Exception):
     """A backup is damaged; the text says how."""
 

@@ -70,7 +70,7 @@ def message_id_of(facts: EventFacts, target: str, region: str) -> str:
 
 def event_message(facts: EventFacts, rule_id: str, *, target: str, region: str) -> Message:
     if ":Delete" not in facts.name:
-        # Parsers require both. They are unknown if a node of an earlier release queued the event.
+        # Parsers require both. Stored before 1901a5e7: some queued events lack them.
         facts = facts._replace(size_bytes=facts.size_bytes or 0, etag=facts.etag or "")
     about = {
         "key": quote_plus(facts.key, safe="/"),

@@ -5,8 +5,7 @@ from collections.abc import Iterable
 from django.utils.html import format_html_join
 from django.utils.safestring import SafeString
 
-from replication.log.writes.bucket_writes import setting_scope
-from replication.models import Register
+from replication.log import registers
 from rs3gw.common.web.admin import badge
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core.policies.review import Review, review
@@ -27,12 +26,13 @@ def review_bucket_policy(bucket: Bucket) -> Review:
 
 def badges_by_bucket(buckets: Iterable[Bucket]) -> dict[str, SafeString]:
     """Return badges by the names of buckets; only those with warnings have their settings read."""
-    by_scope = {setting_scope(bucket): bucket for bucket in buckets}
-    rows = Register.objects.filter(scope__in=by_scope, name="policy", is_deleted=False)
+    by_part = {str(bucket.incarnation): bucket for bucket in buckets}
+    writes = registers.settings_of(*by_part.values()).current(name="policy")
+    policies = ((by_part[one.part], one.value) for one in writes)
     return {
-        by_scope[scope].name: warning_badge([review_bucket_policy(by_scope[scope])])
-        for scope, value in rows.values_list("scope", "value")
-        if value and review(value["text"], bucket=by_scope[scope].name).warnings
+        bucket.name: warning_badge([review_bucket_policy(bucket)])
+        for bucket, value in policies
+        if value and review(value["text"], bucket=bucket.name).warnings
     }
 
 

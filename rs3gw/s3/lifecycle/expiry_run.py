@@ -392,9 +392,6 @@ def _own_tags(entry: Entry) -> Mapping[str, str]:
 
 
 def _expiry_cause(entry: Entry, deletion: Deletion, rules: RuleSet) -> str:
-    # Members of an earlier release would choose another winner in a conflict.
-    if cluster_selectors.nodes_without(cluster_conf.WRITE_CAUSES):
-        return ""
     used = (rule for rule in rules.for_key(entry.key) if rule.rule_id == deletion.rule_id)
     if not any(rule.effective_filter().tags for rule in used):
         return write_causes.EXPIRY

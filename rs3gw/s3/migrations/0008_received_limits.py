@@ -1,9 +1,10 @@
-"""Apply the policies of users and keys that an older release received, but only stored."""
+"""Apply the policies of users and keys that nodes received before it, but only stored."""
 
+from django.apps.registry import Apps
 from django.db import migrations
 
 
-def apply_limits(apps, schema_editor):
+def apply_limits(apps: Apps, schema_editor: object) -> None:
     registers = apps.get_model("replication", "Register").objects.filter(is_deleted=False)
     for name, value in registers.filter(scope="s3_user").values_list("name", "value"):
         if "limited_account" in value:

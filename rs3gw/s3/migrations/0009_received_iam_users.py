@@ -1,9 +1,10 @@
-"""Give their accounts to the users of IAM that an older release received, but refused."""
+"""Give their accounts to the users of IAM that nodes without IAM received, but refused."""
 
+from django.apps.registry import Apps
 from django.db import migrations
 
 
-def apply_accounts(apps, schema_editor):
+def apply_accounts(apps: Apps, schema_editor: object) -> None:
     registers = apps.get_model("replication", "Register").objects.filter(is_deleted=False)
     users = apps.get_model("s3", "S3User").objects
     for name, value in registers.filter(scope="s3_user").values_list("name", "value"):

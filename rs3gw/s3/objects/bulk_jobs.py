@@ -55,8 +55,7 @@ def start(
         options = {**options, member_jobs.ACTOR: asdict(actor)}
     order = JobSpec(kind=job_kind, bucket=bucket.name, key=prefix, options=options)
     job = controls.start(order, "asked for", author=author)
-    # This node runs the job: it has the objects that the user saw, and another node may run an
-    # older release.
+    # This node runs the job: it has the objects that the user saw.
     job.node = identity.load().node_id
     publish_progress(job, is_done=False)
     return job

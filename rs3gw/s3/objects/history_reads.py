@@ -28,7 +28,7 @@ _BUCKET_OPERATIONS = {
 
 def resolve_snapshot(name: str) -> tuple[Bucket, datetime] | None:
     """Return the bucket and the time that a name encodes; None for an ordinary name."""
-    # An earlier release may have created a bucket with such a name.
+    # Stored before 319fd02: a bucket may have such a name.
     if selectors.find_bucket(name) is not None:
         return None
     try:

@@ -45,7 +45,6 @@ class Handler(JsonSettingHandler):
         if not current_login.has_permission(self.permission):
             raise S3Error("AccessDenied", "Only an admin can change the domain of a website.")
         if values:
-            publishing.require_upgraded_nodes()
             publishing.check_domain(bucket, values["domain"])
         # Of two buckets with one domain, the one that was saved first has it.
         if values != self.values(bucket):

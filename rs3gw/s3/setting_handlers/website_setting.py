@@ -3,13 +3,11 @@
 from contextlib import suppress
 
 from django import forms
-from django.http import HttpResponse
 
 from replication.core.setting_table import SETTINGS
 from replication.log.errors import WriteIndeterminate
 from rs3gw.s3 import bucket_settings, member_access
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.request import S3Request
 from rs3gw.s3.setting_handlers import policy_setting
 from rs3gw.s3.setting_handlers.form_base import (
     SettingForm,
@@ -88,10 +86,6 @@ class Handler(S3SettingHandler):
 
     def parse(self, body: bytes) -> bytes:
         return website_xml(parse_website(body))
-
-    def put(self, request: S3Request) -> HttpResponse:
-        publishing.require_upgraded_nodes()
-        return super().put(request)
 
     def save_form(self, form: SettingForm, author: str) -> None:
         if not isinstance(form, WebsiteForm) or (policy := form.new_policy()) == form.policy:

@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from http import HTTPStatus
 from typing import Any
 
 from cluster import selectors as cluster
@@ -27,15 +26,12 @@ STORAGE_CLASS = Endpoint("POST", "/_cluster/storage-class", request=JSON_OBJECT,
 
 @dataclass(frozen=True, slots=True)
 class NodeReports:
-    """The reports of all nodes, this one included; `old` nodes do not know storage classes."""
+    """The reports of all nodes, this one included."""
 
     by_node: Mapping[str, Mapping[str, Any]]
     unreachable: list[str]
-    old: list[str]
 
     def why_incomplete(self) -> str:
-        if self.old:
-            return f"{', '.join(self.old)} must be upgraded first"
         if self.unreachable or not bodies.covers_all_members(set(self.by_node)):
             return f"{', '.join(self.unreachable) or 'a seed node'} does not answer"
         return ""
@@ -46,11 +42,9 @@ def query_nodes(uid: str, *, seconds: float = TIMEOUT_SECONDS, **more: object) -
     question = {"uid": uid, **more}
     peers = cluster.registered_peers()
     replies = call_many(peers, STORAGE_CLASS, question, timeout_seconds=seconds)
-    old = sorted(replies.refused_with(HTTPStatus.NOT_FOUND))
     return NodeReports(
         by_node={**replies.answers, identity.load().node_id: _local_report(question)},
-        unreachable=[n.node_id for n in peers if n.node_id not in {*replies.answers, *old}],
-        old=old,
+        unreachable=[n.node_id for n in peers if n.node_id not in replies.answers],
     )
 
 

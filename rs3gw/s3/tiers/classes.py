@@ -5,14 +5,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NotRequired, TypedDict
 
-from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.member_endpoints import QUICK_SECONDS
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import RegionKind, ReplicationRegion, StorageClass
 from replication.regions.rules import reserved_destinations
-from rs3gw.common import cache, clock, identity, node_confirmation
+from rs3gw.common import cache, clock, identity, json_codec, node_confirmation
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import current_login
 from rs3gw.s3.tiers import class_reports, moved_versions, unknown_copies
@@ -22,10 +21,8 @@ from rs3gw.s3.tiers.errors import EndpointFailed, NoSuchStorageClass
 if TYPE_CHECKING:
     from rs3gw.s3.tiers.store import EndpointStore
 
-SCOPE = "storage_class"
 LOCATION_FIELDS = ("name", "endpoint", "bucket", "prefix")
 FIELDS = (*LOCATION_FIELDS, "brings_back", "endpoint_class")
-FEATURE = "endpoint-class"
 REMOVAL_TIMEOUT_SECONDS = 10.0
 # The other region can remove an endpoint that it shares.
 ENDPOINTS = ReplicationRegion.objects.filter(kind=RegionKind.S3, home="")
@@ -40,16 +37,15 @@ class ClassValue(TypedDict):
     endpoint_class: NotRequired[str]
 
 
-def apply_register(name: str, value: registers.Value) -> None:
+def apply_register(name: str, value: ClassValue | None) -> None:
     uid = name.rpartition("/")[2]
     if value is None:
         StorageClass.objects.filter(uid=uid).delete()
         unknown_copies.forget(uid)
         moved_versions.delete_orphaned_tier_marks(uid)
     else:
-        # Older members write registers without this field.
-        value = {"endpoint_class": "", **value}
-        fields = {field: value[field] for field in FIELDS}
+        # Stored before 1901a5e7: no `endpoint_class`.
+        fields = {field: value.get(field, "") for field in FIELDS}
         of_new_row = {**fields, "actor": identity.load().actor}
         StorageClass.objects.update_or_create(uid=uid, defaults=fields, create_defaults=of_new_row)
     cache.invalidate()
@@ -115,11 +111,6 @@ def _reload(tier: StorageClass) -> StorageClass:
 def _test_endpoint(tier: StorageClass) -> None:
     if why := endpoint_classes.why_unreadable(tier.endpoint_class):
         raise ControlError(why)
-    if tier.endpoint_class and (older := cluster.nodes_without(FEATURE)):
-        raise ControlError(
-            f"Upgrade {', '.join(older)} first, or objects would not be stored as "
-            f"{tier.endpoint_class}."
-        )
     try:
         open_store(tier).prepare()
     except EndpointFailed as error:
@@ -130,8 +121,8 @@ def _test_endpoint(tier: StorageClass) -> None:
 
 
 def _save(tier: StorageClass, author: str) -> StorageClass:
-    value = {name: getattr(tier, name) for name in FIELDS}
-    put_register(scope=SCOPE, name=f"{tier}/{tier.uid}", value=value, author=author)
+    value = json_codec.decode(ClassValue, {name: getattr(tier, name) for name in FIELDS})
+    write_register(CLASSES, f"{tier}/{tier.uid}", value, author=author)
     return StorageClass.objects.get(uid=tier.uid)
 
 
@@ -166,7 +157,7 @@ def remove(tier: StorageClass, *, author: str) -> None:
         answers = class_reports.query_nodes(tier.uid, is_leaving=True)
         is_empty = all(one.get("is_empty") for one in answers.by_node.values())
         if is_empty and not answers.why_incomplete():
-            delete_register(scope=SCOPE, name=f"{tier}/{tier.uid}", author=author)
+            write_register(CLASSES, f"{tier}/{tier.uid}", None, author=author)
             return
         clock.sleep(0.2)
     raise ControlError(f"{tier} accepts no more objects, but a node may still use it. Try again.")
@@ -197,4 +188,4 @@ def cost(tier: StorageClass) -> Cost:
     )
 
 
-CLASSES = registers.Kind(SCOPE, ClassValue, apply=apply_register)
+CLASSES = registers.Kind("storage_class", ClassValue, apply=apply_register)

@@ -9,7 +9,6 @@ from functools import cached_property
 from botocore.exceptions import ClientError
 from django.db import DatabaseError
 
-from cluster import selectors as cluster
 from cluster.errors import PeerError
 from replication.log.errors import ControlError, EventRefused
 from replication.log.transfers.body_transfers import Paced
@@ -34,8 +33,6 @@ from rs3gw.storage.core.checksums import multipart_etag
 PART_BYTES = 16 * 2**20
 READ_BYTES = 512 * 1024
 DEFAULT_CLASS = "STANDARD"
-# Nodes without this feature leave versions behind.
-DELETES_VERSIONS = "promises"
 
 
 class EndpointStore:
@@ -87,10 +84,6 @@ class EndpointStore:
         if object_versions.has_default_retention(self._client, name):
             raise ControlError(
                 f"{name} locks every new object, so deletes would free nothing. Use another bucket."
-            )
-        if older := cluster.nodes_without(DELETES_VERSIONS):
-            raise ControlError(
-                f"Upgrade {', '.join(older)} first, or deletes would leave versions in {name}."
             )
 
     def _delete_test_copy(self, copy: Copy) -> None:

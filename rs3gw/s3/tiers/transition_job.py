@@ -88,9 +88,7 @@ class _JobRun:
         paused = ENDPOINTS.filter(is_enabled=False).values("name")
         for tier in StorageClass.objects.exclude(endpoint__in=paused):
             answers = class_reports.query_nodes(tier.uid, seconds=5.0)
-            if answers.old:
-                self._report(tier, f"Nothing is moved: {answers.why_incomplete()}.")
-            elif not any(one.get("is_original") for one in answers.by_node.values()):
+            if not any(one.get("is_original") for one in answers.by_node.values()):
                 self._report(tier, RESTORED_MESSAGE)
             elif member_progress.is_active_member():
                 self.tiers[tier.uid] = tier

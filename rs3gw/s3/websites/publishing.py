@@ -11,14 +11,6 @@ from rs3gw.s3.websites import site_hosts
 from rs3gw.s3.websites.core.host_names import name_of
 from rs3gw.storage.models import Bucket
 
-FEATURE = "promises"
-
-
-def require_upgraded_nodes() -> None:
-    """Refuse while a node would answer with its admin at a site's host."""
-    if selectors.nodes_without(FEATURE):
-        raise S3Error("NotImplemented", "Upgrade all nodes of this region to publish websites.")
-
 
 def check_domain(bucket: Bucket, domain: str) -> None:
     """Refuse a domain that a node or another bucket uses."""

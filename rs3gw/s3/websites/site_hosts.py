@@ -14,8 +14,8 @@ from django.core.signals import setting_changed
 from django.db import DatabaseError
 from django.dispatch import receiver
 
-from replication.log import bucket_state
-from rs3gw.common import database, process_state
+from replication.log import bucket_state, registers
+from rs3gw.common import process_state
 from rs3gw.common.cache import cached
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.websites.core.host_names import NodeNames, name_of
@@ -23,12 +23,6 @@ from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 SETTING = "website_domain"
-# The inner query reads only the index.
-_ASSIGNMENTS = (
-    "SELECT scope, value FROM replication_register "
-    "WHERE id IN (SELECT id FROM replication_register WHERE name = %s) AND NOT is_deleted "
-    "ORDER BY hlc, actor, seq"
-)
 _last_read: dict[str, Mapping[str, list[str]]] = process_state.resettable({})
 
 
@@ -93,10 +87,9 @@ def _forget_hosts(**_: object) -> None:
 def _assignments(setting: str) -> Mapping[str, list[str]]:
     """Return the incarnations of the buckets that got each domain, the earliest first."""
     found: dict[str, list[str]] = {}
-    for scope, value in database.fetch_all(_ASSIGNMENTS, [setting]):
-        kind, _, incarnation = scope.partition(":")
-        if kind == "bucket":
-            found.setdefault(_parse_domain(json.loads(value).get("text")), []).append(incarnation)
+    for one in registers.BUCKET_SETTINGS.current(name=setting):
+        if value := one.value:
+            found.setdefault(_parse_domain(value.get("text", "")), []).append(one.part)
     _last_read[setting] = found
     return found
 

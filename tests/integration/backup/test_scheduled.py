@@ -14,7 +14,6 @@ from django.contrib.auth import get_user_model
 from django.core.management import CommandError, call_command
 from django.urls import reverse
 
-from cluster import selectors as cluster
 from cluster.services import joining
 from replication.log.writes import bucket_writes, object_writes
 from replication.log.writes.register_writes import write_register
@@ -302,7 +301,7 @@ def test_backup_goes_to_s3_and_is_restored_from_there(folder, server, settings, 
     assert not client.list_multipart_uploads(Bucket=bucket).get("Uploads")
 
 
-def test_unusable_schedule_is_refused_with_advice(folder, settings, monkeypatch):
+def test_unusable_schedule_is_refused_with_advice(folder, settings):
     for destination, fields, advice in (
         ("backups", {}, "full path"),
         (folder / "not" / "mounted", {}, "install -d"),
@@ -313,9 +312,6 @@ def test_unusable_schedule_is_refused_with_advice(folder, settings, monkeypatch)
     ):
         with pytest.raises(Rs3gwError, match=advice):
             schedule(destination, **fields)
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["old"])
-    with pytest.raises(BackupError, match="Upgrade old"):
-        schedule(folder)
     assert not SCHEDULES.read_all()
 
 

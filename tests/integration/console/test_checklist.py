@@ -138,11 +138,6 @@ def test_operator_sees_the_checklist_and_cannot_dismiss(client, node):
     assert client.post("/admin/checklist/dismiss/", {"item": "tls"}).status_code == 403
 
 
-def test_dismissing_waits_for_the_upgrade_of_all_nodes(console, members):
-    set_member(3, metadata={})
-    assert "Upgrade node-3" in console.post("/api/checklist/tls/dismiss").json()["message"]
-
-
 def test_checklist_takes_few_queries(bucket, region):
     copies = remote_copies.summary()
     with CaptureQueriesContext(connection) as captured:

@@ -96,13 +96,13 @@ def test_replaced_rule_applies_to_writes_made_while_it_was_active(s3, hook):
 
 
 def test_writes_made_before_their_target_arrived_are_sent(s3, hook):
-    value = registers.read(targets.SCOPE, "hook")
+    value = targets.TARGETS.read("hook")
     targets.delete("hook", author="")
     created = stamp_of_member()
     receive_rules_from_member(stamp_of_member(), "s3:ObjectCreated:*")
     recovery.run_scans()
     put(s3, "a")
-    registers.write(targets.SCOPE, "hook", value, stamp=created, author="")
+    registers.write(targets.TARGETS.scope, "hook", value, stamp=created, author="")
     assert delivered_keys(hook) == ["a"]
 
 

@@ -5,8 +5,6 @@ import json
 import pytest
 from aws_lambda_powertools.utilities.parser.models import S3Model
 
-from cluster import selectors as cluster
-from replication.log import registers
 from replication.log.writes import object_writes
 from rs3gw.config import services as config
 from rs3gw.notifications import targets
@@ -113,7 +111,7 @@ def test_webhook_token_is_sent_never_revealed_and_removable(hook, admin_client):
     def header_after(**fields):
         answer = admin_client.put(API, fields, "application/json")
         assert answer.status_code == 200
-        assert "sesame" not in f"{answer.json()} {registers.read(targets.SCOPE, 'hook')}"
+        assert "sesame" not in f"{answer.json()} {targets.TARGETS.read('hook')}"
         targets.send_test(targets.get("hook"))
         header = hook.messages[-1][0]["Authorization"]
         assert answer.json()["has_token"] == bool(header)
@@ -135,17 +133,12 @@ def test_configuration_file_sets_format_and_token(hook):
     assert config.plan({"notification_targets": {"web": fields}}).changes == ()
 
 
-def test_invalid_format_or_token_is_refused(hook, monkeypatch):
-    monkeypatch.setattr(
-        cluster, "nodes_without", lambda name: ["old"] * (name == targets.FORMATS_FEATURE)
-    )
+def test_invalid_format_or_token_is_refused(hook):
     for problem, fields in [
         ("one of the formats", {"message_format": "kafka"}),
         ("Only Redis", {"message_format": "minio_access"}),
         ("printable", {"token": "a\r\nHost: b"}),
         ("Only webhooks", {"endpoint": "redis://127.0.0.1:9", "topic": "s3", "token": "a"}),
-        ("Upgrade old", {"message_format": "minio"}),
-        ("Upgrade old", {"token": "a"}),
     ]:
         with pytest.raises(BadTarget, match=problem):
             targets.save("hook", fields, author="")

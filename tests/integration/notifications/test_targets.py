@@ -97,7 +97,7 @@ def test_long_queue_of_a_removed_target_is_deleted(hook, admin_client, monkeypat
     assert admin_client.put(f"{API}second/", fields, JSON).status_code < 300
     queue.add("second", [queue.Item(number, "s", number, "", "{}") for number in (1, 2, 3)])
     # As when another node has removed it.
-    register_writes.delete_register(scope=targets.SCOPE, name="second", author="")
+    register_writes.write_register(targets.TARGETS, "second", None)
     assert queue.pending_rows("second").count() == 2
     if is_added_again:
         admin_client.put(f"{API}second/", fields, JSON)

@@ -6,7 +6,7 @@ import pytest
 
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes
-from replication.log.writes.register_writes import delete_register
+from replication.log.writes.register_writes import write_register
 from rs3gw.common import identity
 from rs3gw.notifications import targets
 from rs3gw.notifications.tasks import remove_deleted_accounts
@@ -54,7 +54,7 @@ def test_account_deleted_by_paired_region_loses_notification_targets(alice):
     targets.save("hook", {"endpoint": "http://127.0.0.1:9/", "accounts": ["alice"]}, author="")
     remove_deleted_accounts()
     assert targets.allowed_targets("alice")
-    delete_register(scope=users.USER_SCOPE, name="alice")
+    write_register(users.USERS, "alice", None)
     remove_deleted_accounts()
     users.create_user(user_id="alice")
     assert not targets.allowed_targets("alice")

@@ -5,10 +5,10 @@ from uuid import uuid4
 import pytest
 from botocore.exceptions import ClientError
 
-from replication.log import bucket_state, write_holds
+from replication.log import bucket_state, registers, write_holds
 from replication.log.errors import WritesHeld
 from replication.log.writes import object_writes
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import mirror_terms
 from rs3gw.common import clock, hlc
 from rs3gw.storage import clock_shards, selectors
@@ -29,7 +29,7 @@ def s3(db):
 
 
 def hold(bucket="held"):
-    put_register(scope=write_holds.SCOPE, name=bucket, value={"region": "eu-west-1"})
+    write_register(write_holds.HOLDS, bucket, {"region": "eu-west-1"})
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_write_is_refused_until_write_hold_is_removed(s3, operation, more):
     with pytest.raises(ClientError, match=r"ServiceUnavailable.*main region is eu-west-1"):
         getattr(s3, operation)(Bucket="held", Key="a", **more)
     assert s3.get_object(Bucket="held", Key="a")["Body"].read() == b"text"
-    delete_register(scope=write_holds.SCOPE, name="held")
+    write_register(write_holds.HOLDS, "held", None)
     getattr(s3, operation)(Bucket="held", Key="a", **more)
 
 
@@ -115,7 +115,7 @@ def test_s3_client_cannot_change_or_delete_mirrored_bucket_in_standby_region(s3,
 @pytest.mark.parametrize(
     "change",
     [
-        lambda: delete_register(scope=mirror_terms.SCOPE, name=MAIN),
+        lambda: write_register(registers.kind_of(mirror_terms.SCOPE), MAIN, None),
         lambda: activate_mirror(MAIN, origin=MAIN, exclude=("copy", "new")),
         lambda: activate_mirror(MAIN, origin=MAIN, writes="both"),
         lambda: fail_over(MAIN, main="us-east-1"),

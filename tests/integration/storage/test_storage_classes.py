@@ -10,14 +10,13 @@ from aws_lambda_powertools.utilities.parser.models import S3RecordModel
 from botocore.exceptions import ClientError
 from django.contrib.auth import get_user_model
 
-from cluster import selectors as cluster
 from cluster.services import joining
 from replication.jobs import turns
 from replication.log import bodies
 from replication.log.errors import ControlError
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import delete_register, write_register
 from replication.models import HealingItem, ReplicationRegion, StorageClass
 from replication.regions.connections.region_writes import S3Options, delete_region, save_s3_region
 from replication.regions.core.shares import REGION_SCOPE
@@ -563,15 +562,9 @@ def test_intelligent_tiering_with_an_archive_tier_is_refused(tier, far_client, m
         classes.change(tier, endpoint_class="INTELLIGENT_TIERING", author="")
 
 
-def test_remote_storage_class_requires_upgraded_nodes_but_old_format_updates_apply(
-    tier, monkeypatch
-):
-    monkeypatch.setattr(cluster, "nodes_without", lambda feature: ["node-2"])
-    with pytest.raises(ControlError, match="Upgrade node-2 first"):
-        classes.change(tier, endpoint_class=REDUCED, author="")
-
+def test_class_that_was_stored_without_endpoint_class_applies(tier):
     value = {"name": "COLD", "endpoint": "far", "bucket": "cold", "prefix": "", "brings_back": True}
-    put_register(scope=classes.SCOPE, name=f"COLD/{tier.uid}", value=value, author="")
+    write_register(classes.CLASSES, f"COLD/{tier.uid}", value)
 
     assert classes.get("COLD").brings_back
 

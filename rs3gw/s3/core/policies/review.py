@@ -1,8 +1,8 @@
 """Finds the parts of a well-formed policy that cannot have an effect.
 
 A mistake that can only grant less is a warning: vendors publish such policies. Of the others, those
-that Amazon refuses are refused when a policy is saved. A stored policy is never refused: an earlier
-release accepted it.
+that Amazon refuses are refused when a policy is saved. A stored policy is never refused: it was
+accepted when it was saved.
 """
 
 import json

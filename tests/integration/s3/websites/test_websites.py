@@ -6,7 +6,6 @@ import pytest
 from botocore.exceptions import ClientError
 from django.test import Client
 
-from cluster import selectors as cluster
 from replication.log.writes import bucket_writes
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
@@ -200,12 +199,6 @@ def test_only_admins_give_domains(admin_user):
         assert client.post("/api/config/apply/", file, JSON).status_code == 403
     operator.post("/admin/buckets/setting/?name=website_domain&bucket=docs", {"domain": OWN})
     assert stored() == before
-
-
-def test_publishing_waits_for_older_nodes(s3, monkeypatch):
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["old"])
-    with pytest.raises(ClientError, match="Upgrade all nodes"):
-        configure(s3, **INDEX)
 
 
 def test_form_publishes_and_unpublishes_and_keeps_other_statements(s3, admin_client):

@@ -8,7 +8,7 @@ from django.contrib.auth.models import User
 from django.db import connection
 
 from replication.models import Register
-from replication.regions.agreed import own_people, region_identity
+from replication.regions.agreed import own_people
 from replication.regions.agreed.mirror_terms import active_mirror_with
 from replication.regions.read_through.region_requests import call_region
 from replication.regions.sync_status import region_watch
@@ -247,15 +247,6 @@ def test_channels_outlive_rebuild_of_their_region(sites, network, smtp, tmp_path
     assert list(channels(eu)) == ["mail", "webhook"]
     us.api("POST", f"alert-channels/mail@{EU}/test/")
     assert len(smtp.mails) == 2
-
-
-def test_standby_with_node_of_earlier_release_stores_nothing_yet(sites, hook, monkeypatch):
-    us, eu = sites
-    monkeypatch.setattr(region_identity, "older_nodes", lambda: ["node-2"])
-
-    add(us, f"{hook.url}/second")
-
-    assert (list(channels(us)), list(channels(eu))) == (["webhook", "webhook-2"], [BORROWED])
 
 
 def test_channel_that_fails_its_test_is_not_saved(regions, hook):
