@@ -21,7 +21,12 @@ from replication.log.status import member_progress, selectors
 from replication.models import CopyKind, Delivery, DeliveryState, DestinationKind, RefusedBucket
 from replication.regions.gate import permission_queries
 from replication.regions.refusals import refused_buckets
-from replication.regions.refusals.core import NO_LONGER_REFUSED, ResendBackoff, describe_refusal
+from replication.regions.refusals.core import (
+    AFTER_REFUSAL,
+    NO_LONGER_REFUSED,
+    ResendBackoff,
+    describe_refusal,
+)
 from rs3gw.common import clock, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.selectors import find_bucket
@@ -137,7 +142,13 @@ def _resend_bucket(rules: list[Rule], parked: QuerySet[Delivery]) -> None:
     number = _resends.take((region, bucket), clock.monotonic())
     if was_refused or number == 1:
         for rule in rules:
-            order = JobSpec(kind=CopyKind.BACKFILL, region=region, bucket=bucket, rule=rule.name)
+            order = JobSpec(
+                kind=CopyKind.BACKFILL,
+                region=region,
+                bucket=bucket,
+                rule=rule.name,
+                options={AFTER_REFUSAL: True},
+            )
             controls.start(order, f"{region} {NO_LONGER_REFUSED}", restart=True)
         refused_buckets.clear_refusal(region, bucket)
     if was_refused or number:

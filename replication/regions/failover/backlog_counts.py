@@ -44,8 +44,7 @@ class BacklogCounts:
             (self.in_log.get(name, RuleBacklog()) for name in rule_names),
             self.set_aside.get(bucket, RuleBacklog()),
         )
-        blocker = f"{self.region} refuses changes of {bucket}: retry or skip them under Events."
-        return BucketReport(
+        report = BucketReport(
             bucket=bucket,
             other_bucket=bucket,
             # A lane may have gone back between the two counts.
@@ -54,8 +53,11 @@ class BacklogCounts:
             waiting_seconds=waiting.seconds,
             changes_per_minute=self.rates.get(bucket, 0),
             arriving=self.arriving[bucket],
-            blocker=blocker if (bucket, DeliveryState.PARKED) in self.states else "",
         )
+        if (bucket, DeliveryState.PARKED) not in self.states:
+            return report
+        fact = f"{self.region} refuses changes of {bucket}"
+        return report.blocked(fact, "retry or skip them under Events.")
 
 
 def wait_for_open_writes() -> None:

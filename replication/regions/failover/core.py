@@ -112,7 +112,8 @@ class BucketReport:
         arriving: Changes of the other region that some running nodes here still lack.
         is_copying: Whether a job still copies older objects, which `waiting` does not count.
         unfit: Why the bucket cannot fail over at all.
-        blocker: Why the region cannot deliver, or cannot count, all that it has.
+        blocker: Why the region cannot deliver, or cannot count, all that it has, and what to do.
+        blocker_fact: The same without what to do. Reports up to 807d75d1 have none.
         compared: State of the last comparison; `compared_for` is the `at_ms` that it was made for.
         left: Differing keys that it did not repair; `left_advice` names one, and what to do.
         missing: What the new main region would lack, and a fail-over cannot bring.
@@ -134,6 +135,7 @@ class BucketReport:
     is_copying: bool = False
     unfit: Text = ""
     blocker: Text = ""
+    blocker_fact: Text = ""
     notes: tuple[Text, ...] = ()
     compared: Text = ""
     compared_for: Count = 0
@@ -169,6 +171,11 @@ class BucketReport:
             return f"Changes of {self.subject} still wait to be copied."
         return "" if self.is_held else f"Not all nodes refuse writes to {self.subject}."
 
+    def blocked(self, fact: str, advice: str = "") -> "BucketReport":
+        """Return the report with a blocker; `fact` is a sentence without its full stop."""
+        blocker = f"{fact}: {advice}" if advice else f"{fact}."
+        return replace(self, blocker=blocker, blocker_fact=fact)
+
     def is_compared(self, decision: Decision) -> bool:
         """Return whether a comparison for this decision has left no key different."""
         is_done = self.compared == "done" and self.compared_for == decision.at_ms
@@ -177,6 +184,7 @@ class BucketReport:
 
 def sum_reports(base: BucketReport, parts: Sequence[BucketReport]) -> BucketReport:
     """Return a report with the counts of several nodes, or of several buckets."""
+    blocked = max(parts, key=lambda part: part.blocker, default=base)
     return replace(
         base,
         is_held=all(part.is_held for part in parts),
@@ -186,7 +194,8 @@ def sum_reports(base: BucketReport, parts: Sequence[BucketReport]) -> BucketRepo
         waiting_seconds=max((part.waiting_seconds for part in parts), default=0.0),
         changes_per_minute=sum(part.changes_per_minute for part in parts),
         arriving=sum(part.arriving for part in parts),
-        blocker=max((part.blocker for part in parts), default=""),
+        blocker=blocked.blocker,
+        blocker_fact=blocked.blocker_fact,
     )
 
 

@@ -92,18 +92,17 @@ def _count_node_reports(region: str) -> list[BucketReport]:
     for bucket, other_bucket in pairs.items():
         bucket_rules = [rule for rule in rules if rule.bucket == bucket]
         report = counts.report(bucket, (rule.name for rule in bucket_rules))
-        blocker = report.blocker
         if any(rule.is_paused or not counts.is_running for rule in bucket_rules):
-            blocker = f"Replication of {bucket} to {region} is paused or stopped: resume it."
+            fact = f"Replication of {bucket} to {region} is paused or stopped"
+            report = report.blocked(fact, "resume it.")
         elif bucket in inventory.refused:
-            blocker = f"{bucket} is not copied: {inventory.refused[bucket]}"
+            report = report.blocked(f"{bucket} is not copied", inventory.refused[bucket])
         reports.append(
             replace(
                 report,
                 other_bucket=other_bucket,
                 is_sending=bool(bucket_rules),
                 is_held=bucket in held_buckets,
-                blocker=blocker,
             )
         )
     return reports
@@ -164,11 +163,10 @@ def _sum_node_reports(
         for node_id, answer in answers.items():
             part = answer.get(local.bucket)
             if part is None or part.is_sending != local.is_sending:
-                blocker = (
-                    f"{node_id} does not report its changes, so they are not counted: "
-                    "wait for it, or start or remove it."
+                part = BucketReport(bucket="", other_bucket="").blocked(
+                    f"{node_id} does not report its changes, so they are not counted",
+                    "wait for it, or start or remove it.",
                 )
-                part = BucketReport(bucket="", other_bucket="", blocker=blocker)
             parts.append(part)
         total = sum_reports(local, parts)
         if is_mirror_name(local.bucket):
@@ -197,7 +195,9 @@ def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:
 
 def _deleted_bucket_report(report: BucketReport) -> BucketReport:
     unfit = f"The bucket {report.bucket} was deleted in {settings.RS3GW_REGION}."
-    return replace(report, is_deleted=True, is_sending=False, unfit=unfit, blocker="")
+    return replace(
+        report, is_deleted=True, is_sending=False, unfit=unfit, blocker="", blocker_fact=""
+    )
 
 
 def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
@@ -235,8 +235,8 @@ def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
     )
     decided = main_sites.find_decision(region, bucket.name)
     if not rules and decided and decided.current_main == local:
-        blocker = f"No enabled rule copies {bucket.name} from {local} to {region}: add one."
-        return replace(report, blocker=blocker)
+        fact = f"No enabled rule copies {bucket.name} from {local} to {region}"
+        return report.blocked(fact, "add one.")
     return report
 
 

@@ -35,7 +35,6 @@ def node_reports(
     name = mirror_terms.decision_name(mirror)
     is_sending = mirror_terms.sends_all_buckets(mirror)
     total = sum_reports(BucketReport(bucket=name, other_bucket=name), details)
-    unfit = _third_region_blocker(inventory)
     # With writes in both regions, they are refused only during the hand-over.
     needs_hold = mirror.writes != WRITES_BOTH or bool(decision and decision.is_under_way)
     is_held = bool(decision and decision.holds(settings.RS3GW_REGION))
@@ -46,11 +45,15 @@ def node_reports(
         is_copying=_is_initial_copy_pending(inventory, decision)
         or bool(mirror_notices.catch_up_problem(mirror.region)),
         missing=missing_copies.describe_uncopied(inventory),
-        unfit=unfit,
-        blocker=unfit
-        or (is_sending and _blocking_reason(mirror, inventory, counts))
-        or total.blocker,
     )
+    if third := _third_region_with_writes(inventory):
+        local = settings.RS3GW_REGION
+        total = total.blocked(
+            f"{third} has taken over from {local}", f"fail back to {local} first."
+        )
+        total = replace(total, unfit=total.blocker)
+    elif is_sending:
+        total = _with_sending_blocker(total, mirror, inventory, counts)
     return [total, *details[:NAMES_MAX]]
 
 
@@ -82,23 +85,26 @@ def _is_initial_copy_pending(inventory: Inventory, decision: Decision | None) ->
     )
 
 
-def _blocking_reason(mirror: Mirror, inventory: Inventory, counts: BacklogCounts) -> str:
+def _with_sending_blocker(
+    total: BucketReport, mirror: Mirror, inventory: Inventory, counts: BacklogCounts
+) -> BucketReport:
     if not counts.is_running:
-        return f"Replication to {mirror.region} is paused or stopped: resume it."
+        return total.blocked(f"Replication to {mirror.region} is paused or stopped", "resume it.")
     if inventory.paused:
-        return f"Replication of {inventory.paused[0]} to {mirror.region} is paused: resume it."
+        fact = f"Replication of {inventory.paused[0]} to {mirror.region} is paused"
+        return total.blocked(fact, "resume it.")
     if importing := [name for name in selectors.importing_buckets() if name in inventory.mirrored]:
-        return f"{min(importing)} is still being imported into {settings.RS3GW_REGION}."
-    return ""
+        local = settings.RS3GW_REGION
+        return total.blocked(f"{min(importing)} is still being imported into {local}")
+    return total
 
 
-def _third_region_blocker(inventory: Inventory) -> str:
-    """Return why this region cannot hand a mirror over: a third region has or gets its writes."""
+def _third_region_with_writes(inventory: Inventory) -> str:
+    """Return the third region that has or gets a mirror's writes, which rules out a hand-over."""
     for other in inventory.overlapping:
         decision = main_sites.mirror_decision(other)
         if other.region in (mirror_terms.main_region(other), decision and decision.next_main):
-            local = settings.RS3GW_REGION
-            return f"{other.region} has taken over from {local}: fail back to {local} first."
+            return other.region
     return ""
 
 

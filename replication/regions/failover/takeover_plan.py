@@ -247,11 +247,9 @@ def _uncounted_losses(
 
 
 def _without_advice(report: BucketReport, region: str) -> BucketReport:
-    """Cut what to do from a blocker: nobody can do it in a region that does not answer."""
-    if not report.blocker:
-        return report
-    fact = report.blocker.partition(": ")[0].removesuffix(".")
-    return replace(report, blocker=f"{region} last reported: {fact}.")
+    """Leave out what to do about a blocker: nobody can do it in a region that does not answer."""
+    said = f"{report.blocker_fact}." if report.blocker_fact else report.blocker
+    return replace(report, blocker=f"{region} last reported: {said}") if said else report
 
 
 def _add_unreadable(row: FailoverBucket, names: set[str]) -> FailoverBucket:

@@ -167,15 +167,16 @@ class Gate:
         for dot, (event, refusal) in self._refused.items():
             group = event.bucket, self._accounts.get(dot, ""), refusal.cause
             counts[group] += 1
-            examples[group] = event.key, refusal.message
+            examples[group] = event.key, refusal
         for (bucket, account, cause), count in counts.items():
-            key, message = examples[bucket, account, cause]
+            key, refusal = examples[bucket, account, cause]
             refusals.record(
                 region=self._region,
                 bucket=bucket,
                 account=account,
                 cause=str(cause),
-                message=message,
+                message=refusal.message,
+                detail=refusal.detail,
                 key=key,
                 count=count,
             )
@@ -317,7 +318,7 @@ class Gate:
             self._region, source, self._first.get(source.name)
         )
         if isinstance(decision, Refused):
-            return Refusal("parked", Cause.NOT_ALLOWED, decision.reason)
+            return Refusal("parked", Cause.NOT_ALLOWED, decision.reason, decision.detail)
         self._first.setdefault(source.name, source)
         if decision.is_copy:
             third_region_copies.record_arrival(self._region, source, is_new=decision.bucket is None)

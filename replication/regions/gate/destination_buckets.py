@@ -15,7 +15,7 @@ from replication.regions.gate import s3_rules
 from replication.regions.gate.core import bucket_admission
 from replication.regions.gate.core.bucket_admission import AdmissionMode, Holder, Refused, Source
 from replication.regions.openings import services as openings
-from replication.regions.refusals.core import name_taken_message
+from replication.regions.refusals.core import Detail, name_taken_message
 from replication.regions.standby import held_changes
 from rs3gw.common import clock, database
 from rs3gw.storage import selectors
@@ -90,7 +90,7 @@ def admit_source(region: str, source: Source, first: Source | None = None) -> Ad
         source, holder, sender=region, has_same_accounts=has_same_accounts, is_known=is_known
     )
     if source.is_mirrored and bucket is not None and _is_name_taken(region, bucket, way):
-        return Refused(name_taken_message(source.name))
+        return Refused(name_taken_message(source.name), Detail.NAME_TAKEN)
     if isinstance(way, Refused):
         return way
     if holder is None and not is_known and _may_lose_name_conflict(source):

@@ -11,7 +11,7 @@ from replication.log import entry_conversion
 from replication.regions.agreed import lost_changes
 from replication.regions.gate.core import locks
 from replication.regions.gate.core.refusal import Refusal
-from replication.regions.refusals.core import KEPT_BY_HISTORY
+from replication.regions.refusals.core import KEPT_BY_HISTORY, Detail
 from rs3gw.common import clock, database
 from rs3gw.storage import key_heads, past_versions, rows, version_attributes, versions
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, Attribute, supersedes
@@ -168,7 +168,7 @@ def _protection_refusal(old: Entry, change: Entry, protection: str) -> Refusal:
         return Refusal("parked", Cause.LOCKED, f"{message}. {_NEEDS_VERSIONING}")
     if protection == _HISTORY:
         # Keeping what the source deletes is the purpose of history, so the sender need not act.
-        return Refusal("superseded", Cause.LOCKED, KEPT_BY_HISTORY)
+        return Refusal("superseded", Cause.LOCKED, KEPT_BY_HISTORY, Detail.KEPT_BY_HISTORY)
     # The end of any other lock may still be on its way, from another node of the sender.
     code = "parked" if locks.is_compliance_locked(old.headers.lock, _now_iso()) else "retry"
     return Refusal(code, Cause.LOCKED, message)

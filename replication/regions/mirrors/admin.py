@@ -14,7 +14,6 @@ from django.urls import reverse
 
 from cluster.errors import PeerError
 from replication.models import PairingInvite
-from replication.regions.agreed import mirror_notices
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
 from replication.regions.kept_deletes import undo_choice, wave_registers
@@ -126,7 +125,6 @@ def _status_context(status: MirrorStatus) -> dict[str, Any]:
     reasons = list(status.buckets.reasons.items())
     return {
         "status": status,
-        "is_catching_up": "" != status.problem == mirror_notices.catch_up_problem(status.region),
         "reasons": reasons[:NAMES_SHOWN],
         "more_reasons": max(0, len(reasons) - NAMES_SHOWN),
     }

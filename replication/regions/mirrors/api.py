@@ -36,6 +36,7 @@ MirrorSerializer = serializer_of(
     origin="The region that offered the mirror.",
     main_region="The origin, until a fail-over.",
     writes=_WRITES,
+    is_catching_up="Whether the problem is only that a region is being sent what it lacks.",
     offer="Terms that wait for the standby's admin, or were declined.",
     next_step="What an admin must do next; empty for nothing.",
     problem="Why this answer is incomplete, or the other region has not followed yet.",

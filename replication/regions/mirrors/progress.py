@@ -147,6 +147,7 @@ class MirrorStatus:
     buckets: MirrorBuckets
     next_step: str
     problem: str
+    is_catching_up: bool
 
 
 def statuses() -> list[MirrorStatus]:
@@ -166,6 +167,7 @@ def _status(region: str, state: State, *, for_offer: bool = False) -> MirrorStat
     mirror, offer = _current_or_offered_mirror(region, state, for_offer=for_offer), state.offer
     assert mirror is not None
     buckets, problem = _classify_buckets(mirror, for_offer=for_offer)
+    catching_up = mirror_notices.catch_up_problem(region)
     pending = MirrorState.OFFERED if state.open_offer else MirrorState.DECLINED
     return MirrorStatus(
         region=region,
@@ -179,7 +181,8 @@ def _status(region: str, state: State, *, for_offer: bool = False) -> MirrorStat
         offer=_describe_offer(offer) if offer else None,
         buckets=buckets,
         next_step=_next_step(region, state),
-        problem=problem,
+        problem=problem or catching_up,
+        is_catching_up=bool(catching_up) and not problem,
     )
 
 
@@ -245,8 +248,8 @@ def _classify_buckets(mirror: Mirror, *, for_offer: bool) -> tuple[MirrorBuckets
     if not for_offer:
         doubtful = copied & unreadable_bodies.bucket_names() if theirs["has_mirror"] else copied
         copied, waiting = copied - doubtful, waiting | doubtful
-    if catching_up := mirror_notices.catch_up_problem(mirror.region):
-        copied, waiting, problem = set(), waiting | copied, problem or catching_up
+    if mirror_notices.catch_up_problem(mirror.region):
+        copied, waiting = set(), waiting | copied
     buckets = MirrorBuckets(
         covered=_bucket_group(copied | waiting | stuck),
         copied=_bucket_group(copied),

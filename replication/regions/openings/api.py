@@ -28,6 +28,7 @@ RefusalSerializer = serializer_of(
     message="The reason that the sender was given.",
     fix="What to do about it.",
     can_be_opened="Whether opening the bucket to the account would end it.",
+    is_name_taken="Whether a mirror sends the bucket, and another bucket here has its name.",
     key="From one of the changes, as an example.",
     count="At least so many changes; one that was sent twice counts twice.",
 )

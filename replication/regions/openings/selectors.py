@@ -10,7 +10,7 @@ from replication.regions.agreed import mirror_terms
 from replication.regions.openings.services import has_bucket_owner_changed
 from replication.regions.refusals import services as refusals
 from replication.regions.refusals.core import (
-    name_taken_message,
+    Detail,
     name_taken_texts,
     needs_operator,
     refusal_advice,
@@ -46,14 +46,11 @@ class RefusedChanges:
     message: str
     fix: str
     can_be_opened: bool
+    is_name_taken: bool
     key: str
     count: int
     first_at: datetime
     last_at: datetime
-
-    @property
-    def is_name_taken(self) -> bool:
-        return self.message == name_taken_message(self.bucket)
 
 
 def openings(*, region: str = "", bucket: str = "") -> list[Opening]:
@@ -77,7 +74,10 @@ def refused_changes(*, region: str = "", bucket: str = "") -> list[RefusedChange
     }
     same = ReplicationRegion.objects.filter(has_same_accounts=True).values_list("name", flat=True)
     writers |= {(name, owner, bucket, owner) for name in same for bucket, owner in owners.items()}
-    found = (_refused_changes(row, owners.get(row.bucket), writers) for row in rows)
+    found = (
+        _refused_changes(row, detail, owners.get(row.bucket), writers)
+        for row, detail in refusals.with_details(rows)
+    )
     current = (one for one in found if not one.is_name_taken or _is_name_still_taken(one))
     return sorted(current, key=lambda one: not one.is_problem)
 
@@ -101,13 +101,13 @@ def _is_name_still_taken(refused: RefusedChanges) -> bool:
 
 
 def _refused_changes(
-    row: Refusal, owner: str | None, writers: Collection[tuple[str, ...]]
+    row: Refusal, detail: str, owner: str | None, writers: Collection[tuple[str, ...]]
 ) -> RefusedChanges:
     may_write = (row.region, row.account, row.bucket, owner) in writers
     is_closed = row.cause == RefusalCause.NOT_ALLOWED and owner is not None and not may_write
     title = refusal_title(row.cause, region=row.region, bucket=row.bucket, account=row.account)
     fix = refusal_advice(row.cause, region=row.region, owner=owner, may_write=may_write)
-    if row.message == name_taken_message(row.bucket):
+    if detail == Detail.NAME_TAKEN:
         # A mirror never copies into an unrelated bucket, so opening it would not help.
         title, fix = name_taken_texts(region=row.region, bucket=row.bucket)
         is_closed = False
@@ -116,11 +116,12 @@ def _refused_changes(
         bucket=row.bucket,
         account=row.account,
         cause=row.cause,
-        is_problem=needs_operator(row.cause, row.message),
+        is_problem=needs_operator(row.cause, detail),
         title=title,
         message=row.message,
         fix=fix,
         can_be_opened=is_closed and bool(row.account),
+        is_name_taken=detail == Detail.NAME_TAKEN,
         key=row.key,
         count=row.count,
         first_at=row.first_at,

@@ -7,16 +7,19 @@ has `SLOTS` registers, which its refusals reuse.
 import zlib
 from collections.abc import Mapping
 from datetime import datetime, timedelta
+from enum import StrEnum
 
 from replication.core import failure_causes
 from replication.core.failure_causes import Cause
+from rs3gw.common.releases import Level, fallback_for
 
 SLOTS = 100
 # This is no failure: the sender's setting has no effect here, and no action is needed.
 SETTINGS_STAY = "settings_stay"
-# The gate's message for a delete that the sender need not repeat: history is there to outlast it.
+# The gate's message for `Detail.KEPT_BY_HISTORY`. 807d75d1 knows that detail only by this text.
 KEPT_BY_HISTORY = "the bucket's history protects it"
-# The suffix of the reason of a copy job that catches up after a refusal.
+# The option of a copy job that catches up after a refusal, and the end of its reason.
+AFTER_REFUSAL = "after_refusal"
 NO_LONGER_REFUSED = "no longer refuses the bucket"
 # A refusal that has not happened again for this long is not shown.
 LIFETIME = timedelta(days=7)
@@ -29,18 +32,35 @@ CLEARINGS_MAX = 3
 TEXT_CHARS_MAX = 1024
 
 
+class Detail(StrEnum):
+    """What a refusal's cause does not tell."""
+
+    NONE = ""
+    # An unrelated bucket has the name of a mirror's bucket.
+    NAME_TAKEN = "name_taken"
+    # The sender need not repeat this delete: history is there to outlast it.
+    KEPT_BY_HISTORY = "kept_by_history"
+
+
+@fallback_for(Level.V0_2_0_807D75D1)
+def detail_by_message(message: str, bucket: str) -> Detail:
+    """Return the detail of a refusal that was recorded without one. It is shown for a week."""
+    known = {name_taken_message(bucket): Detail.NAME_TAKEN, KEPT_BY_HISTORY: Detail.KEPT_BY_HISTORY}
+    return known.get(message, Detail.NONE)
+
+
 def sanitize_text(text: str, chars_max: int = TEXT_CHARS_MAX) -> str:
     """Sanitise a text from another region so that every database can store it."""
     return text[:chars_max].replace("\x00", "?").encode(errors="replace").decode()
 
 
-def needs_operator(cause: str, message: str) -> bool:
+def needs_operator(cause: str, detail: str) -> bool:
     """Return whether a refusal leaves changes parked at the sender, so that somebody must act."""
-    return cause != SETTINGS_STAY and message != KEPT_BY_HISTORY
+    return cause != SETTINGS_STAY and detail != Detail.KEPT_BY_HISTORY
 
 
 def name_taken_message(bucket: str) -> str:
-    """Return the gate's message for a mirror's bucket whose name an unrelated bucket has."""
+    """Return the gate's message for `Detail.NAME_TAKEN`, which 807d75d1 knows only by this text."""
     return f"the name {bucket} is taken by another bucket"
 
 

@@ -1,7 +1,8 @@
 """Records which changes of paired regions this region has refused, for all of its nodes."""
 
 import logging
-from typing import Final, TypedDict
+from collections.abc import Iterator, Sequence
+from typing import Final, NotRequired, TypedDict
 
 from django.db import DatabaseError
 from django.db.models import QuerySet
@@ -33,6 +34,8 @@ class RefusalValue(TypedDict):
     account: str
     cause: str
     message: str
+    # Stored up to 807d75d1: none.
+    detail: NotRequired[str]
     key: str
     count: int
     first_ms: int
@@ -44,14 +47,34 @@ def active_refusals() -> QuerySet[Refusal]:
     return Refusal.objects.filter(last_at__gte=clock.utcnow() - core.LIFETIME)
 
 
+def with_details(rows: Sequence[Refusal]) -> Iterator[tuple[Refusal, str]]:
+    """Yield each refusal with its `core.Detail`, which only its register has."""
+    values = REFUSALS.read_all()
+    for row in rows:
+        value = values.get(f"{row.region}/{row.slot}")
+        if value and "detail" in value:
+            yield row, value["detail"]
+        else:
+            yield row, core.detail_by_message(row.message, row.bucket)
+
+
 def record(  # noqa: PLR0913  (the fields of a refusal)
-    *, region: str, bucket: str, account: str, cause: str, message: str, key: str, count: int
+    *,
+    region: str,
+    bucket: str,
+    account: str,
+    cause: str,
+    message: str,
+    key: str,
+    count: int,
+    detail: str = "",
 ) -> None:
     """Record that `count` changes for a bucket were refused; never raises or waits for nodes.
 
     Args:
         account: The owner of the source bucket in `region`.
         cause: A value of `RefusalCause`.
+        detail: A value of `core.Detail`.
         key: The key of one of the changes, "" if it has none.
     """
     now_ms = clock.now_ms()
@@ -60,6 +83,7 @@ def record(  # noqa: PLR0913  (the fields of a refusal)
         account=core.sanitize_text(account, 64),
         cause=str(cause),
         message=core.sanitize_text(message),
+        detail=str(detail),
         key=core.sanitize_text(key),
         count=max(count, 1),
         first_ms=now_ms,

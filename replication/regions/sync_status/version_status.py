@@ -35,7 +35,7 @@ from replication.models import (
 from replication.regions.agreed import receipts, region_identity
 from replication.regions.copying import coverage, receipt_tally
 from replication.regions.core.receipt_values import Receipt, Statement, is_listed
-from replication.regions.refusals.core import NO_LONGER_REFUSED
+from replication.regions.refusals.core import AFTER_REFUSAL, NO_LONGER_REFUSED
 from replication.regions.sync_status.core.status_from_lanes import (
     ArrivalStatus,
     Progress,
@@ -47,6 +47,7 @@ from replication.regions.sync_status.core.status_from_lanes import (
 from rs3gw.common import clock, database, hlc, identity, process_state, shared_state
 from rs3gw.common.cache import Expiring, cached
 from rs3gw.common.live_columns import LiveColumns
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
@@ -187,11 +188,18 @@ def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalSt
     for row in RefusedBucket.objects.all():
         spans[row.region, row.bucket] = [(row.since.timestamp(), math.inf, ArrivalStatus.FAILED)]
     # Refused changes may have left the log, so only the end of the job says that they arrived.
-    jobs = CopyJob.objects.filter(state__in=OPEN_STATES, reason__endswith=NO_LONGER_REFUSED)
+    is_after_refusal = Q(options__has_key=AFTER_REFUSAL) | _is_after_refusal_by_reason()
+    jobs = CopyJob.objects.filter(is_after_refusal, state__in=OPEN_STATES)
     for region, bucket, started_at in jobs.values_list("region", "bucket", "started_at"):
         span = (0.0, started_at.timestamp(), ArrivalStatus.PENDING)
         spans.setdefault((region, bucket), []).append(span)
     return spans
+
+
+@fallback_for(Level.V0_2_0_807D75D1)
+def _is_after_refusal_by_reason() -> Q:
+    """It starts such a job without the option."""
+    return Q(reason__endswith=NO_LONGER_REFUSED)
 
 
 def _rule_sends_version(rule: Rule, entry: Entry) -> bool:

@@ -93,6 +93,7 @@ class Refused:
     """No change of the source is accepted; `reason` is for people on both sides."""
 
     reason: str
+    detail: str = ""
 
 
 def admit_bucket(

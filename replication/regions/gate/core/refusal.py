@@ -11,8 +11,10 @@ class Refusal:
         code: The result for the sender: `parked` or `retry` if it keeps the change.
         cause: A `Cause` or `SETTINGS_STAY`; "" if it need not be reported.
         message: For people on both sides.
+        detail: A `refusals.core.Detail`.
     """
 
     code: str
     cause: str = ""
     message: str = ""
+    detail: str = ""

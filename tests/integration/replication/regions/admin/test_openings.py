@@ -9,6 +9,7 @@ from django.urls import reverse
 
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
+from replication.log.writes.register_writes import write_register
 from replication.models import Register, RegisterRevision, ReplicationRegion
 from replication.regions.connections import region_writes
 from replication.regions.openings import selectors
@@ -242,3 +243,14 @@ def test_config_file_sets_bucket_openings_and_missing_section_removes_none(bucke
     assert selectors.openings() == []
     with pytest.raises(BadConfiguration, match="REGION/BUCKET"):
         config.plan({"openings": {"photos": {"accounts": ["bob"]}}})
+
+
+def test_refusal_that_807d75d1_recorded_gets_its_detail_from_its_message(region):
+    refuse(cause="locked")
+    [(name, value)] = refusals.REFUSALS.read_all().items()
+    value["message"] = "the bucket's history protects it"
+    write_register(refusals.REFUSALS, name, value)
+    assert [one.is_problem for one in selectors.refused_changes()] == [True]
+    del value["detail"]
+    write_register(refusals.REFUSALS, name, value)
+    assert [one.is_problem for one in selectors.refused_changes()] == [False]

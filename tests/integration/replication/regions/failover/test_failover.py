@@ -18,6 +18,7 @@ from replication.models import (
     Lane,
     ReplicationEventRecord,
     ReplicationRegion,
+    SiteReport,
 )
 from replication.regions.failover import (
     drill_buckets,
@@ -461,3 +462,16 @@ def test_emergency_page_names_the_loss_once_and_asks_nothing_of_the_dead_region(
     assert page.count("may be missing") == 1
     assert "is paused" in page
     assert "resume it" not in page
+
+
+def test_blocker_in_a_report_of_807d75d1_is_shown_whole(sites, admin_client):
+    rule_writes.pause_rule(BucketReplicationConfig.objects.get(), author="admin")
+    with sites.at(WEST):
+        report_exchange.exchange_reports(EAST)
+        last = SiteReport.objects.get()
+        for one in last.buckets:
+            del one["blocker_fact"]
+        last.save()
+        sites.regions.is_down = True
+        page = admin_client.get(f"/admin/failover/{EAST}/promote/").text
+    assert f"{EAST} last reported: Replication of photos to {WEST} is paused or stopped: " in page
