@@ -1,8 +1,8 @@
 """Registers: settings that every node may write.
 
-A register maps a scope and a name to a value. The write with the greatest (hlc, actor, seq) wins,
-and all writes are kept as revisions. Each scope is declared by a `Kind`, which applies the winning
-value on this node, in the transaction of the write.
+A register maps a scope and a name to a value. Unless its kind merges them, the write with the
+greatest (hlc, actor, seq) wins. All writes are kept as revisions. Each scope is declared by a
+`Kind`, which applies the winning value on this node, in the transaction of the write.
 """
 
 import json
@@ -10,10 +10,12 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import datetime
+from functools import reduce
 from typing import Any, Generic, TypedDict, TypeVar, cast, is_typeddict
 
 from django.db.models import F, Max, Q, QuerySet
 
+from replication.core.register_merging import Merge, Written, content_of, later
 from replication.core.register_sharing import Sharing
 from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS, Scope
 from replication.log import notification_hooks
@@ -94,7 +96,9 @@ class Kind(Generic[T]):
         has_parts: Its scopes are `scope:part`. It reads all parts, or those chosen by `within`.
         apply: Called with the name and the winning value, None if it was deleted.
         keeps: Returns whether the current value must stay although a later one arrives, such as a
-            revoked key. Its result may depend on the two values only.
+            revoked token. Its result may depend on the two values only.
+        merge: Instead of `keeps`: makes one write of two, so that neither undoes the other. Most
+            kinds that grant or deny use `register_merging.ByField`.
         permanent: Decisions depend on the earlier values of the registers with this text in their
             names. The cleanup deletes none of them, and snapshots carry them to other nodes.
         sharing: None if its values stay in this region.
@@ -107,6 +111,7 @@ class Kind(Generic[T]):
     has_parts: bool = False
     apply: Callable[[str, T | None], object] | None = None
     keeps: Callable[[T | None, T | None], bool] | None = None
+    merge: Merge | None = None
     permanent: str | None = None
     sharing: Sharing | None = None
     encode: Callable[[T], Mapping[str, object]] = json_codec.encode
@@ -285,8 +290,9 @@ def permanent_revisions() -> QuerySet[RegisterRevision]:
 def revisions_for_snapshots() -> QuerySet[RegisterRevision]:
     """Return the permanent revisions, and the earlier ones that say who had access to a bucket."""
     of_access = Q(register__scope__startswith="bucket:", register__name__in=ACCESS_SETTINGS)
-    of_accounts = Q(register__scope=ACCOUNT_SCOPE, is_deleted=True)
-    earlier = RegisterRevision.objects.filter(of_access | of_accounts, hlc__lt=F("register__hlc"))
+    merged = [scope for scope, kind in _kinds.items() if kind.merge]
+    deletes = Q(register__scope__in=[ACCOUNT_SCOPE, *merged], is_deleted=True)
+    earlier = RegisterRevision.objects.filter(of_access | deletes, hlc__lt=F("register__hlc"))
     return permanent_revisions() | earlier
 
 
@@ -361,37 +367,73 @@ def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> 
     register = None
     if database.fetch_one(_EXISTS, (scope, name)):
         register = Register.objects.filter(scope=scope, name=name).first()
-    former = None if register is None or register.is_deleted else register.value
-    kind = _kinds[scope.partition(":")[0]]
-    typed = kind.decode_optional(value)
+    kind, arriving = kind_of(scope), Written(value, stamp)
     if register is None:
-        register, wins = Register(scope=scope, name=name), True
-    elif kind.keeps and kind.keeps(kind.decode_optional(former), typed):
-        wins = False
-    elif kind.keeps and kind.keeps(typed, kind.decode_optional(former)):
-        wins = True
+        register, current, result = Register(scope=scope, name=name), None, arriving
     else:
-        wins = stamp.order_key() > Stamp(register.actor, register.seq, register.hlc).order_key()
-    fields = {
-        "value": None if value is None else dict(value),
-        "is_deleted": value is None,
-        "actor": stamp.actor,
-        "seq": stamp.seq,
-        "hlc": stamp.hlc,
-        "author": author,
-    }
+        former = None if register.is_deleted else register.value
+        current = Written(former, Stamp(register.actor, register.seq, register.hlc))
+        result = _winner(kind, name, current, arriving)
+    typed, wins = kind.decode_optional(result.value), result != current
     if wins:
-        for field, content in fields.items():
+        for field, content in _columns(result).items():
             setattr(register, field, content)
+        if result.stamp == stamp:
+            register.author = author
         register.updated_at = clock.utcnow()
         register.save()
-        audit_trail.record_change(scope.replace("_", " "), name, former, value)
+        before, after = current and current.value, result.value
+        if kind.merge:
+            before, after = content_of(before), content_of(after)
+        audit_trail.record_change(scope.replace("_", " "), name, before, after)
         if kind.apply:
             kind.apply(name if ":" not in scope else f"{scope}/{name}", typed)
     RegisterRevision.objects.create(
-        register=register, is_winner=wins, created_at=clock.utcnow(), **fields
+        register=register,
+        is_winner=wins,
+        created_at=clock.utcnow(),
+        author=author,
+        **_columns(arriving),
     )
     if name == notification_hooks.SETTING and scope.startswith("bucket:") and value:
         # Rules that were replaced since count too, for the time in which they held.
         notification_hooks.rules_saved(scope.removeprefix("bucket:"), stamp)
     return wins
+
+
+def _columns(write: Written) -> dict[str, object]:
+    return {
+        "value": None if write.value is None else dict(write.value),
+        "is_deleted": write.value is None,
+        "actor": write.stamp.actor,
+        "seq": write.stamp.seq,
+        "hlc": write.stamp.hlc,
+    }
+
+
+def _winner(kind: Kind[Any], name: str, current: Written, arriving: Written) -> Written:
+    if kind.merge:
+        return _merged(kind, kind.merge, name, current, arriving)
+    ours, theirs = kind.decode_optional(current.value), kind.decode_optional(arriving.value)
+    if kind.keeps and kind.keeps(ours, theirs):
+        return current
+    if kind.keeps and kind.keeps(theirs, ours):
+        return arriving
+    return later(current, arriving)
+
+
+def _merged(
+    kind: Kind[Any], merge: Merge, name: str, current: Written, arriving: Written
+) -> Written:
+    """Merge a write, and keep what a delete has ended out of a register that was set again."""
+    newest = kind.history(name, is_deleted=True, order_by=("-hlc",), limit=1)
+    delete = Written(None, newest[0].stamp) if newest else None
+    if arriving.value is not None:
+        return merge(current, merge(delete, arriving) if delete else arriving)
+    result = merge(current, arriving)
+    if result.value is None or (delete and later(delete, arriving) is delete):
+        return result
+    # The delete comes after the value that follows it, which may be merged with older ones.
+    writes = [Written(one.json, one.stamp) for one in kind.history(name, is_deleted=False)]
+    again = reduce(merge, (merge(arriving, one) for one in writes), arriving)
+    return result if again.value is None else again

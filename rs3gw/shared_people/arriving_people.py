@@ -14,13 +14,13 @@ from django.contrib.auth.models import User
 
 from replication.core.failure_causes import Cause
 from replication.log import registers
-from replication.models import AppliedActor, Register
+from replication.models import AppliedActor
 from replication.regions.agreed import pairing_keys
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.shared_settings import NAME_TAKEN
 from rs3gw.people import services
 from rs3gw.shared_people import people_registers
-from rs3gw.shared_people.people_registers import PERMISSION_FIELDS, ROLES, SCOPE, Rank, Value
+from rs3gw.shared_people.people_registers import PEOPLE, PERMISSION_FIELDS, ROLES, Rank, Value
 
 _PROFILE_CHARS_MAX = {"password": 128, "email": 254, "first_name": 150, "last_name": 150}
 _SECRET_OF_FACTOR = {Authenticator.Type.TOTP: "secret", Authenticator.Type.RECOVERY_CODES: "seed"}
@@ -30,7 +30,7 @@ _ORIGIN = re.compile("[0-9a-f]{32,64}")
 def validate_remote_person(name: str, value: Any) -> registers.Value | Refusal:
     """Return the value to store for another region's person; raises `ValueError`."""
     _validate(name, value)
-    stored: Value = registers.read(SCOPE, name) or {}
+    stored: Value = PEOPLE.read(name) or {}
     user = User.objects.filter(username=name).first()
     is_returning = _is_returning(name, value, stored)
     if is_returning:
@@ -59,10 +59,10 @@ def validate_remote_person(name: str, value: Any) -> registers.Value | Refusal:
 
 def _is_returning(name: str, value: Value, stored: Value) -> bool:
     """Return whether a new mirror brings back a person who was removed here after the last one."""
-    if not value["login"] or stored.get("origin") != value["origin"]:
+    last = PEOPLE.last_write(name)
+    if last is None or not value["login"] or stored.get("origin") != value["origin"]:
         return False
-    row = Register.objects.get(scope=SCOPE, name=name)
-    is_from_here = not AppliedActor.objects.filter(actor=row.actor, is_remote=True).exists()
+    is_from_here = not AppliedActor.objects.filter(actor=last.actor, is_remote=True).exists()
     return is_from_here and pairing_keys.is_removed_between_mirrors(stored)
 
 

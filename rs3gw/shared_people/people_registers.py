@@ -22,7 +22,7 @@ from cluster import selectors as cluster
 from replication.core.events import ReplicationEvent
 from replication.core.register_sharing import Comparison, Secrets, Sharing
 from replication.log import registers
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import pairing_keys
 from replication.regions.core.shares import PERSON_SCOPE, Share
 from rs3gw.common import clock
@@ -34,7 +34,7 @@ from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
 from rs3gw.shared_people import token_registers
 
-SCOPE = PURPOSE = PERSON_SCOPE
+PURPOSE = PERSON_SCOPE
 PERMISSION_FIELDS = ("is_active", "is_staff", "is_superuser")
 PROFILE_FIELDS = ("password", "email", "first_name", "last_name")
 RECOVERY_CODES = "recovery_codes"
@@ -83,10 +83,9 @@ def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     for person in Person.objects.exclude(shared_name="").select_related("user"):
         if person.user is None or person.user.username != person.shared_name:
             yield partial(_publish_removal, person)
-    shared: dict[str, Value] = registers.read_all([SCOPE])
+    shared: dict[str, Value] = dict(PEOPLE.read_all())
     has_partners = bool(pairing_keys.partners(Share.PEOPLE))
-    # Older releases would refuse the registers, which an operator would see as failures.
-    may_begin = (has_partners or cluster.quorum_size() > 1) and not cluster.nodes_without("people")
+    may_begin = has_partners or cluster.quorum_size() > 1
     related = ("groups", "authenticator_set", "socialaccount_set")
     for user in User.objects.select_related("person").prefetch_related(*related):
         person, value = services.person_for_user(user), shared.pop(user.username, {})
@@ -100,7 +99,7 @@ def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
         is_unmarked = person.shared_name and sharing and not value.get("is_shared")
         if is_changed or is_new or is_unmarked or person.replaces:
             yield partial(_publish_person, user, value)
-        elif person.shared_name and _arrived_before_upgrade(user, value):
+        elif person.shared_name and _lacks_member_id(user, value):
             yield partial(_apply_register, user.username, value)
     for name, value in shared.items():
         if value["login"]:
@@ -108,8 +107,8 @@ def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     yield from token_registers.pending_changes()
 
 
-def _arrived_before_upgrade(user: User, value: Value) -> bool:
-    """Return whether an older release has stored a member as a person without a role."""
+def _lacks_member_id(user: User, value: Value) -> bool:
+    """Stored before 807d75d1: a member as a person without a role."""
     has_no_role = not user.is_staff and not members.is_member(user)
     return has_no_role and bool(value.get("login") and decrypt_login(value).get("member_id"))
 
@@ -153,36 +152,34 @@ def _publish_person(user: User, former: Value) -> ReplicationEvent:
         # Other regions replace a person only by a successor.
         removed_origins = [*removed_origins, former["origin"]]
     person.save()
-    value = {
+    value: PersonValue = {
         "rank": list(rank),
         "origin": person.origin,
         "replaces": replaces,
         "removed_origins": removed_origins,
-        **_sharing_fields(person),
         "login": secretbox.seal_for_cluster(json.dumps(login).encode(), purpose=PURPOSE),
     }
-    return put_register(scope=SCOPE, name=user.username, value=value)
+    return write_register(PEOPLE, user.username, _marked(value, person))
 
 
-def _sharing_fields(person: Person) -> Value:
-    return {"is_shared": True} if person.is_shared_with_regions else {}
+def _marked(value: PersonValue, person: Person) -> PersonValue:
+    return {**value, "is_shared": True} if person.is_shared_with_regions else value
 
 
 def _publish_removal(person: Person) -> ReplicationEvent:
-    former: Value = registers.read(SCOPE, person.shared_name) or {}
-    value = {
+    former: Value = PEOPLE.read(person.shared_name) or {}
+    value: PersonValue = {
         "rank": list(Rank(*former.get("rank", ()))._replace(is_removed=True)),
         "origin": person.origin,
         "replaces": False,
         "removed_origins": [*former.get("removed_origins", []), person.origin],
         "removed_ms": clock.now_ms(),
         "login": "",
-        **_sharing_fields(person),
     }
     # A person who was renamed is a new one to the other nodes.
     Person.objects.filter(pk=person.pk).update(shared_name="", origin="", is_copy=False)
     Person.objects.filter(user=None, shared_name="").delete()
-    return put_register(scope=SCOPE, name=person.shared_name, value=value)
+    return write_register(PEOPLE, person.shared_name, _marked(value, person))
 
 
 def _apply_register(name: str, value: Any) -> None:
@@ -263,7 +260,7 @@ def _login_data(user: Any) -> dict[str, Any]:
         **{field: getattr(user, field) for field in PROFILE_FIELDS},
         "rights": rights,
         "factors": factors,
-        # Not among the rights, where older releases refuse what they do not know.
+        # Not among the rights, where 807d75d1 refuses what it does not know.
         **({"member_id": members.member_id_of(user)} if members.is_member(user) else {}),
     }
 
@@ -293,7 +290,7 @@ def _digest(value: object) -> str:
 
 
 PEOPLE = registers.Kind(
-    SCOPE,
+    PERSON_SCOPE,
     PersonValue,
     apply=_apply_register,
     keeps=lambda current, other: bool(

@@ -20,7 +20,7 @@ from replication.log import registers
 from replication.log.writes import write_modes
 from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import pairing_keys
-from replication.regions.core.shares import FEATURE, TOKEN_SCOPE, Share
+from replication.regions.core.shares import TOKEN_SCOPE, Share
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.people.core.roles import Role
@@ -42,11 +42,9 @@ class TokenValue(TypedDict):
 
 
 def should_replicate_tokens() -> bool:
-    """Return whether other nodes or regions need tokens and used codes, and can store them."""
+    """Return whether other nodes or regions need tokens and used codes."""
     has_members = settings.RS3GW_CLUSTER_ENABLED and cluster.quorum_size() > 1
-    if not has_members and not pairing_keys.partners(Share.PEOPLE):
-        return False
-    return not cluster.nodes_without(FEATURE)
+    return bool(has_members or pairing_keys.partners(Share.PEOPLE))
 
 
 def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
@@ -67,7 +65,7 @@ def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
 
 
 def _publish(digest: str, value: TokenValue) -> ReplicationEvent | None:
-    if registers.last_write_hlc(TOKEN_SCOPE, digest) and TOKENS.read(digest) is None:
+    if TOKENS.last_write_hlc(digest) and TOKENS.read(digest) is None:
         ApiToken.objects.filter(digest=digest).delete()
         return None
     return write_register(TOKENS, digest, value)

@@ -1,23 +1,30 @@
 """Writes registers on this node and sends them to all others of the region."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
 from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
+from replication.core.register_merging import ByField, Written
 from replication.log import event_log, registers
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.visibility import change_notes
 from replication.log.writes import write_modes
 from rs3gw.common import clock, hlc, identity
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_ids
 from rs3gw.storage import commit, rows
 from rs3gw.storage.core.siblings import Stamp
 
 CONTROL_SHARD = 0
 T = TypeVar("T")
+_ValueOrMaker = registers.Value | Callable[[Stamp], registers.Value]
+
+
+class DeletedMeanwhile(Rs3gwError):
+    code = "Conflict"
 
 
 def write_register(
@@ -33,6 +40,29 @@ def write_registers(
     """Set a few registers of a kind in one transaction; `values` has them by name."""
     encoded = {name: None if one is None else kind.encode(one) for name, one in values.items()}
     return put_registers(scope=kind.single_scope, values=encoded, author=author)
+
+
+def change_register(
+    kind: registers.Kind[T], name: str, before: T, after: T, *, author: str = ""
+) -> None:
+    """Write only the fields that differ, so that concurrent changes of others stay.
+
+    Raises:
+        DeletedMeanwhile: The register no longer exists.
+    """
+    by_field, old, new = kind.merge, kind.encode(before), kind.encode(after)
+    assert isinstance(by_field, ByField)
+
+    def value_at(stamp: Stamp) -> registers.Value:
+        last = kind.last_write(name)
+        if last is None:
+            return new
+        if last.is_deleted:
+            raise DeletedMeanwhile(f"{name} was deleted meanwhile.")
+        return by_field.changed(Written(last.json, last.stamp), old, new, stamp.hlc)
+
+    if old != new:
+        _put(kind.single_scope, {name: value_at}, author)
 
 
 def write_local_register(
@@ -58,11 +88,16 @@ def put_registers(
     *, scope: str, values: Mapping[str, registers.Value], author: str = ""
 ) -> list[ReplicationEvent]:
     """Set a few registers of a scope in one transaction; `values` has them by name."""
+    return _put(scope, values, author)
+
+
+def _put(scope: str, values: Mapping[str, _ValueOrMaker], author: str) -> list[ReplicationEvent]:
     write_modes.require_writable()
 
-    def write(name: str, value: registers.Value) -> ReplicationEvent:
-        kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
+    def write(name: str, given: _ValueOrMaker) -> ReplicationEvent:
         stamp, position = rows.allocate_stamp(CONTROL_SHARD, clock.now_ms())
+        value = given(stamp) if callable(given) else given
+        kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
         registers.write(scope, name, value, stamp=stamp, author=author)
         payload = {"scope": scope, "name": name, "value": value, "author": author}
         event = replace(local_event(kind, stamp, payload), key=f"{scope}/{name}")

@@ -1,38 +1,23 @@
 """Create, rotate, revoke and find access keys; every node of the region accepts them."""
 
+from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import NotRequired, TypedDict
 
 from django.db.models import Q, QuerySet
 
 from replication.core.register_sharing import Comparison, Secrets, Sharing
-from replication.log import registers
-from replication.log.writes import register_writes
-from replication.models import RegisterRevision
+from replication.log.writes.register_writes import change_register, write_register
 from replication.regions.core.shares import Share
 from rs3gw.common import cache, clock, ids
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.accounts import users
-from rs3gw.s3.accounts.core import checks
+from rs3gw.s3.accounts import account_registers, users
+from rs3gw.s3.accounts.account_registers import KeyValue, as_revoked, earlier_count
+from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.models import AccessKey
 
 PURPOSE = "access-key"
 OVERLAP_SECONDS_MAX = 366 * 86_400
-
-
-class KeyValue(TypedDict):
-    name: str
-    owner: str
-    secret: str
-    is_enabled: bool
-    account: NotRequired[str]
-    limited_owner: NotRequired[str]
-    policy: NotRequired[str]
-    ends_at_ms: NotRequired[int]
-    revoked: NotRequired[int]
-    created_at_ms: NotRequired[int]
-    is_from_iam: NotRequired[bool]
 
 
 class AccessKeyError(Rs3gwError):
@@ -72,33 +57,26 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         raise AccessKeyError(problem)
     if AccessKey.objects.filter(access_key_id=key_id).exists():
         raise AccessKeyError(f"The access key {key_id} already exists.")
-    value = {
+    if policy:
+        checks.check_user_policy(policy, stored=stored_policy)
+    value: KeyValue = {
         "name": name,
-        **_owner_fields(owner, policy, stored_policy),
+        "owner": owner,
         "account": user.account_id or owner,
         "secret": secretbox.seal_for_cluster(secret.encode(), purpose=PURPOSE),
         "is_enabled": is_enabled,
-        **({"ends_at_ms": clock.to_ms(ends_at)} if ends_at else {}),
-        **({"is_from_iam": True} if is_from_iam else {}),
-        "revoked": 0,
-        "created_at_ms": _creation_ms(key_id),
+        # Sessions of a deleted key with this ID stay ended only if the sum of these two grows.
+        "revoked": earlier_count(KEYS, key_id, "revoked"),
+        "created_at_ms": max(clock.now_ms(), earlier_count(KEYS, key_id, "created_at_ms") + 1),
     }
-    register_writes.put_register(scope=users.KEY_SCOPE, name=key_id, value=value, author=author)
+    if policy:
+        value["policy"] = policy
+    if ends_at:
+        value["ends_at_ms"] = clock.to_ms(ends_at)
+    if is_from_iam:
+        value["is_from_iam"] = True
+    write_register(KEYS, key_id, value, author=author)
     return AccessKey.objects.get(access_key_id=key_id), secret
-
-
-def _creation_ms(key_id: str) -> int:
-    """Return now, or later if a clock that was ahead has dated a former key with this id.
-
-    That key's sessions stay ended only if the sum of these two fields grows.
-    """
-    former = RegisterRevision.objects.filter(register__scope=users.KEY_SCOPE, register__name=key_id)
-    counts = [
-        users.int_field(value, "created_at_ms") + users.int_field(value, "revoked")
-        for value in former.values_list("value", flat=True)
-        if value
-    ]
-    return max(clock.now_ms(), max(counts, default=0) + 1)
 
 
 def rotate_access_key(
@@ -132,23 +110,16 @@ def rotate_access_key(
 def set_access_key_expiry(key: AccessKey, ends_at: datetime | None, *, author: str = "") -> None:
     """Set when every node stops accepting a key; None for never."""
     ends_at_ms = 0 if ends_at is None else clock.to_ms(ends_at)
-    _write_register(key, {**_read_register(key), "ends_at_ms": ends_at_ms}, author)
+    value = _read_register(key)
+    _change(key, value, {**value, "ends_at_ms": ends_at_ms}, author)
 
 
 def set_access_key_policy(key: AccessKey, policy: str, *, author: str = "") -> None:
     """Limit a key to a part of what its user may do; "" removes the limit."""
-    value = {"account": key.owner, **_read_register(key)}
-    _write_register(
-        key, {**value, "policy": "", **_owner_fields(key.owner, policy, key.policy)}, author
-    )
-
-
-def _owner_fields(owner: str, policy: str, stored: str) -> dict[str, str]:
-    if not policy:
-        return {"owner": owner}
-    checks.check_user_policy(policy, stored=stored)
-    users.require_nodes_upgraded("access keys with a policy")
-    return {"owner": users.LIMITED, "limited_owner": owner, "policy": policy}
+    if policy:
+        checks.check_user_policy(policy, stored=key.policy)
+    value = _read_register(key)
+    _change(key, value, {**value, "policy": policy}, author)
 
 
 def usable_keys() -> QuerySet[AccessKey]:
@@ -162,29 +133,48 @@ def decrypt_secret(key: AccessKey) -> str:
 
 
 def disable_access_key(key: AccessKey, *, author: str = "") -> None:
-    """Revoke a key on every node; a concurrent change does not undo it."""
-    _write_register(key, users.as_revoked(_read_register(key)), author)
+    """Revoke a key on every node; neither a concurrent change nor its account undoes that."""
+    value = _read_register(key)
+    _change(key, value, as_revoked(value), author)
 
 
 def enable_access_key(key: AccessKey, *, author: str = "") -> None:
     """Accept a revoked key again, on every node that has applied the revocation."""
-    _write_register(key, {**_read_register(key), "is_enabled": True}, author)
+    value = _read_register(key)
+    _change(key, value, {**value, "is_enabled": True}, author)
+
+
+def disable_for_account(key: AccessKey, *, author: str) -> None:
+    """Revoke a key so that its account can enable it again, unless an admin has disabled it."""
+    if not is_disabled_by_admin(key):
+        value = _read_register(key)
+        revoked = as_revoked(value, step=1)
+        _change(key, value, {**revoked, "revoked_by_account": revoked["revoked"]}, author)
+
+
+def is_disabled_by_admin(key: AccessKey) -> bool:
+    value = _read_register(key)
+    count = value.get("revoked", 0)
+    if value["is_enabled"] or value.get("revoked_by_account") == count:
+        return False
+    # Up to 807d75d1, only its author tells that a revocation came through IAM.
+    first = KEYS.history(key.access_key_id, value__revoked=count, limit=1)
+    return not (first and iam_records.is_iam_author(first[0].author))
 
 
 def delete_access_key(key: AccessKey, *, author: str = "") -> None:
-    register_writes.delete_register(scope=users.KEY_SCOPE, name=key.access_key_id, author=author)
+    write_register(KEYS, key.access_key_id, None, author=author)
 
 
-def _write_register(key: AccessKey, value: dict[str, object], author: str) -> None:
-    name = key.access_key_id
-    register_writes.put_register(scope=users.KEY_SCOPE, name=name, value=value, author=author)
+def _change(key: AccessKey, before: KeyValue, after: KeyValue, author: str) -> None:
+    change_register(KEYS, key.access_key_id, before, after, author=author)
 
 
-def _read_register(key: AccessKey) -> dict[str, object]:
+def _read_register(key: AccessKey) -> KeyValue:
     value = KEYS.read(key.access_key_id)
     if value is None:
         raise AccessKeyError(f"The access key {key.access_key_id} was deleted meanwhile.")
-    return dict(value)
+    return value
 
 
 def apply_access_key(name: str, value: KeyValue | None) -> None:
@@ -207,8 +197,8 @@ def apply_access_key(name: str, value: KeyValue | None) -> None:
     key.ends_at = clock.from_ms(ends_at_ms) if ends_at_ms else None
     key.revision = users.next_revision(key.revision)
     key.save()
-    # In older releases an owner was an account without a row of its own. Keys of users have an
-    # `account` and must wait for the row of their user.
+    # An account such as root may have no register. Keys of users have an `account`, and must wait
+    # for the row of their user.
     if value.get("account", key.owner) == key.owner:
         users.ensure_account(key.owner)
 
@@ -217,11 +207,9 @@ def find_key(access_key_id: str) -> AccessKey | None:
     return AccessKey.objects.filter(access_key_id=access_key_id).first()
 
 
-KEYS = registers.Kind(
-    users.KEY_SCOPE,
-    KeyValue,
+KEYS = replace(
+    account_registers.KEYS,
     apply=apply_access_key,
-    keeps=users.has_newer_revocation,
     sharing=Sharing(
         share=Share.USERS,
         compared_as=Comparison("access_keys", "Access keys"),

@@ -5,11 +5,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
-from typing import Any
 
-from replication.log import registers
 from rs3gw.common import database
 from rs3gw.common.cache import cached
+from rs3gw.s3.accounts.account_registers import GROUPS, USERS
 from rs3gw.s3.accounts.core import iam_records
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.core.policies.account_numbers import derive_number
@@ -103,7 +102,7 @@ def display_name(canonical_id: str) -> str:
 
 @cached
 def account_number(account: str) -> str:
-    """Return an account's number; never the ID of another, which older releases could create."""
+    """Return an account's number; never the ID of another, as before 807d75d1 it could be."""
     number = derive_number(account)
     while number != account and (other := find_user(number)) and other.is_account():
         number = derive_number(f"{account}/{number}")
@@ -122,7 +121,8 @@ def principal_of(account: str, user_id: str = "") -> Principal:
 
 @cached
 def _iam_name(user_id: str) -> str:
-    details: Any = (registers.read(registers.ACCOUNT_SCOPE, user_id) or {}).get("iam", {})
+    value = USERS.read(user_id)
+    details = value.get("iam", {}) if value else iam_records.Details()
     return f"{details.get('path', '/')[1:]}{details.get('name', '')}"
 
 
@@ -174,9 +174,7 @@ def build_rights(
     key_policy: str = "",
 ) -> Rights:
     """Return the rights of a user with its policies, and with that of one of its keys."""
-    from_iam = iam_records.inline_names(
-        registers.read(registers.ACCOUNT_SCOPE, user_id) if inline else None
-    )
+    from_iam = iam_records.inline_names(USERS.read(user_id) if inline else None)
     own = (
         replace(
             parse_cached_policy(text),
@@ -207,7 +205,7 @@ def policies_of(names: Iterable[str], groups: Iterable[str] = ()) -> tuple[Polic
 
 @cached
 def _inline_policies_of_group(group: str) -> tuple[Policy, ...]:
-    value: Any = iam_records.owner_of(group) and registers.read("s3_group", group)
+    value = GROUPS.read(group) if iam_records.owner_of(group) else None
     texts = value.get("policies", {}) if value and value["is_enabled"] else {}
     return tuple(
         replace(

@@ -7,8 +7,7 @@ the access. One that was put after the deletion is meant for the new account.
 import json
 from collections.abc import Iterator
 
-from replication.log.writes.bucket_writes import setting_scope
-from replication.models import Register
+from replication.log.registers import BUCKET_SETTINGS
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import acl
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
@@ -22,19 +21,17 @@ def settings_granting_access(account: str, *, deleted_hlc: int) -> list[str]:
 
 def _iter_granting_settings(account: str, deleted_hlc: int) -> Iterator[str]:
     buckets = Bucket.objects.exclude(state=BucketState.DELETED).exclude(owner=account)
-    names = {setting_scope(bucket): bucket.name for bucket in buckets}
-    settings = Register.objects.filter(
-        name__in=("policy", "acl"), hlc__lt=deleted_hlc, is_deleted=False
-    )
-    for scope, setting, value in settings.values_list("scope", "name", "value").iterator():
-        if scope not in names or value is None:
+    names = {str(bucket.incarnation): bucket.name for bucket in buckets}
+    for setting in BUCKET_SETTINGS.current(name__in=("policy", "acl"), hlc__lt=deleted_hlc):
+        bucket, value = names.get(setting.part), setting.value
+        if bucket is None or value is None:
             continue
-        if setting == "policy" and _policy_allows(value["text"], names[scope], account):
-            yield f"the policy of {names[scope]}"
-        elif setting == "acl":
+        if setting.name == "policy" and _policy_allows(value["text"], bucket, account):
+            yield f"the policy of {bucket}"
+        elif setting.name == "acl":
             grants = acl.from_json(json.loads(value["text"])).grants
             if any(grant.grantee == account for grant in grants):
-                yield f"the access list of {names[scope]}"
+                yield f"the access list of {bucket}"
 
 
 def _policy_allows(text: str, bucket: str, account: str) -> bool:

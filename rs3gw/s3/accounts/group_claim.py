@@ -9,7 +9,7 @@ from functools import lru_cache
 
 from django.db.models import Q
 
-from replication.models import Register
+from replication.log.registers import BUCKET_SETTINGS
 from rs3gw.common.cache import cached
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cached_users
@@ -21,7 +21,7 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 Claims = Mapping[str, Sequence[str]]
 Limits = Iterable[tuple[Sequence[str], str]]
-# Among the claims, because older nodes refuse a session with an unknown field.
+# Among the claims, because 807d75d1 refuses a session with an unknown field.
 _DIGEST = "rs3gw:group-conditions"
 
 
@@ -61,10 +61,8 @@ def _group_conditions_hasher(_: str) -> Callable[[tuple[str, ...]], str]:
 def _stored_policies() -> list[Policy]:
     """Return the named policies and bucket policies that may have a condition on groups."""
     names = S3Policy.objects.filter(_mentions_groups("document")).values_list("name", flat=True)
-    scopes = Register.objects.filter(
-        _mentions_groups("value__text"), scope__startswith="bucket:", name="policy"
-    ).values_list("scope", flat=True)
-    incarnations = [scope.removeprefix("bucket:") for scope in scopes]
+    policies = BUCKET_SETTINGS.current(_mentions_groups("value__text"), name="policy")
+    incarnations = [one.part for one in policies]
     bucket_names = Bucket.objects.filter(incarnation__in=incarnations).values("name")
     buckets = Bucket.objects.filter(state__in=SERVED_STATES, name__in=bucket_names)
     found = (

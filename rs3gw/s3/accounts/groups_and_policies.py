@@ -4,40 +4,27 @@ Each is one register. A user's own register names its groups and attached polici
 """
 
 from collections.abc import Iterable
-from typing import NotRequired, TypedDict
+from dataclasses import replace
+from typing import Any
 
 from replication.core.register_sharing import Comparison, Sharing
 from replication.log import registers
-from replication.log.writes import register_writes
+from replication.log.writes.register_writes import change_register, write_register
 from replication.regions.core.shares import Share
 from rs3gw.common import cache
-from rs3gw.s3.accounts import users
+from rs3gw.s3.accounts import account_registers, users
+from rs3gw.s3.accounts.account_registers import GroupValue, PolicyValue, as_revoked
 from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.models import S3Group, S3Policy, S3User
 
-POLICY_SCOPE = "s3_policy"
-GROUP_SCOPE = "s3_group"
-
-
-class PolicyValue(TypedDict):
-    document: str
-    iam: NotRequired[iam_records.Details]
-    versions: NotRequired[dict[str, iam_records.PolicyVersion]]
-
-
-class GroupValue(TypedDict):
-    is_enabled: bool
-    attached_policies: NotRequired[list[str]]
-    revoked: NotRequired[int]
-    iam: NotRequired[iam_records.Details]
-    policies: NotRequired[dict[str, str]]
+POLICY_SCOPE, GROUP_SCOPE = account_registers.POLICIES.scope, account_registers.GROUPS.scope
 
 
 def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
     """Create or replace a named policy.
 
     Raises:
-        UserError: The name cannot be used, or a node runs an older release.
+        UserError: The name cannot be used.
         S3Error: MalformedPolicy.
     """
     if account := iam_records.owner_of(name):
@@ -45,9 +32,10 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
     users.raise_if_problem(checks.policy_name_problem(name))
     stored = S3Policy.objects.filter(name=name).values_list("document", flat=True).first()
     checks.check_user_policy(document, stored=stored or "")
-    users.require_nodes_upgraded("named policies")
-    value: PolicyValue = {"document": document}
-    register_writes.write_register(POLICIES, name, value, author=author)
+    if former := POLICIES.read(name):
+        change_register(POLICIES, name, former, {**former, "document": document}, author=author)
+    else:
+        write_register(POLICIES, name, PolicyValue(document=document), author=author)
     return S3Policy.objects.get(name=name)
 
 
@@ -57,7 +45,7 @@ def delete_policy(name: str, *, author: str = "") -> None:
         if holders := policy_attachments(name):
             first = users.abbreviate_names(holders)
             raise users.UserConflict(f"Detach the policy {name} from {first} first.")
-        register_writes.delete_register(scope=POLICY_SCOPE, name=name, author=author)
+        write_register(POLICIES, name, None, author=author)
 
 
 def put_group(
@@ -71,11 +59,9 @@ def put_group(
     """Create or change a group; None leaves a value as it is.
 
     Raises:
-        UserError: The name cannot be used, a policy or member does not exist, or a node runs an
-            older release.
+        UserError: The name cannot be used, or a policy or member does not exist.
     """
     users.raise_if_problem(checks.group_name_problem(name))
-    users.require_nodes_upgraded("groups")
     account = iam_records.owner_of(name)
     if account and GROUPS.read(name) is None:
         raise users.UserError("Names of this form are for groups of IAM. Choose another.")
@@ -88,18 +74,25 @@ def put_group(
             users.require_existing_names(S3Group, [name], user.account_id)
     with users.change_lock():
         former = GROUPS.read(name)
-        value = dict(former or {"attached_policies": [], "is_enabled": True})
+        value = former.copy() if former else _new_group(name)
         if attached_policies is not None:
             value["attached_policies"] = users.require_existing_names(
                 S3Policy, attached_policies, account
             )
         if is_enabled is not None and is_enabled != value["is_enabled"]:
-            value = {**value, "is_enabled": True} if is_enabled else users.as_revoked(value)
-        if value != former:
-            register_writes.put_register(scope=GROUP_SCOPE, name=name, value=value, author=author)
+            value = {**value, "is_enabled": True} if is_enabled else as_revoked(value)
+        if former:
+            change_register(GROUPS, name, former, value, author=author)
+        else:
+            write_register(GROUPS, name, value, author=author)
     for user in joining_or_leaving:
         set_group_membership(name, user, is_member=user.user_id in wanted, author=author)
     return S3Group.objects.get(name=name)
+
+
+def _new_group(name: str) -> GroupValue:
+    revoked = account_registers.earlier_count(GROUPS, name, "revoked")
+    return {"attached_policies": [], "is_enabled": True, "revoked": revoked}
 
 
 def delete_group(name: str, *, author: str = "") -> None:
@@ -108,7 +101,7 @@ def delete_group(name: str, *, author: str = "") -> None:
         if members := members_by_group().get(name):
             first = users.abbreviate_names(members)
             raise users.UserConflict(f"Remove the members of the group {name} first: {first}.")
-        register_writes.delete_register(scope=GROUP_SCOPE, name=name, author=author)
+        write_register(GROUPS, name, None, author=author)
 
 
 def set_group_membership(group: str, user: S3User, *, is_member: bool, author: str = "") -> None:
@@ -132,24 +125,21 @@ def _update_name_list(
     author: str,
 ) -> None:
     """Add or remove one name in a list, without losing concurrent changes."""
-    scope, field = GROUP_SCOPE, "groups" if model is S3Group else "attached_policies"
+    kind: registers.Kind[Any] = GROUPS
+    field = "groups" if model is S3Group else "attached_policies"
     if isinstance(holder, S3User):
         users.reject_account_user(holder)
-        scope = users.USER_SCOPE
+        kind = users.USERS
     with users.change_lock():
-        value = registers.read(scope, str(holder))
+        value = kind.read(str(holder))
         if value is None:
             raise users.UserConflict(f"{holder} was deleted meanwhile.")
-        others = sorted(set(users.list_field(value, field)) - {name})
+        others = sorted(set(value.get(field, ())) - {name})
         account = users.account_id_of(value) or iam_records.owner_of(str(holder))
         names = (
             users.require_existing_names(model, [*others, name], account) if is_listed else others
         )
-        value = {**value, field: names}
-        if isinstance(holder, S3User):
-            users.write_user_register(holder.user_id, value, author)
-        else:
-            register_writes.put_register(scope=scope, name=holder.name, value=value, author=author)
+        change_register(kind, str(holder), value, {**value, field: names}, author=author)
 
 
 def names_of_admins(model: type[S3Policy | S3Group]) -> set[str]:
@@ -198,16 +188,13 @@ def _apply_group(name: str, value: GroupValue | None) -> None:
     cache.invalidate()
 
 
-GROUPS = registers.Kind(
-    GROUP_SCOPE,
-    GroupValue,
+GROUPS = replace(
+    account_registers.GROUPS,
     apply=_apply_group,
-    keeps=users.has_newer_revocation,
     sharing=Sharing(share=Share.USERS, compared_as=Comparison("groups", "Groups")),
 )
-POLICIES = registers.Kind(
-    POLICY_SCOPE,
-    PolicyValue,
+POLICIES = replace(
+    account_registers.POLICIES,
     apply=_apply_policy,
     sharing=Sharing(share=Share.USERS, compared_as=Comparison("policies", "Policies")),
 )

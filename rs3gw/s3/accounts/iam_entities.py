@@ -7,15 +7,15 @@ from typing import Any, Literal
 from django.db.models import QuerySet
 
 from replication.log import registers
-from replication.models import Register
 from rs3gw.common import clock
 from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.accounts.account_registers import GROUPS, POLICIES, USERS
 from rs3gw.s3.accounts.core import iam_records, member_users
 from rs3gw.s3.accounts.core.iam_records import BUILT_IN_POLICIES, BUILT_IN_PREFIX, Details
 from rs3gw.s3.models import S3User
 
 Kind = Literal["user", "group", "policy"]
-SCOPES: dict[Kind, str] = {"user": "s3_user", "group": "s3_group", "policy": "s3_policy"}
+REGISTERS: dict[Kind, registers.Kind[Any]] = {"user": USERS, "group": GROUPS, "policy": POLICIES}
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,9 +47,8 @@ class Entity:
     def read(self) -> dict[str, Any]:
         """Return the value of its register; empty if it was deleted meanwhile."""
         if self.is_built_in:
-            version = {"document": BUILT_IN_POLICIES[self.entity_id], "created_at_ms": 0}
-            return {"versions": {"v1": version}}
-        return dict(registers.read(SCOPES[self.kind], self.entity_id) or {})
+            return {"document": BUILT_IN_POLICIES[self.entity_id]}
+        return REGISTERS[self.kind].read(self.entity_id) or {}
 
 
 BUILT_IN = tuple(
@@ -83,21 +82,24 @@ def _seniority(entity: Entity) -> tuple[bool, int, str]:
 
 def _stored_entities(account: str, kind: Kind) -> Iterator[Entity]:
     number = cached_users.account_number(account)
-    rows = Register.objects.filter(scope=SCOPES[kind], is_deleted=False)
     if kind != "user":
-        owned = rows.filter(name__startswith=iam_records.owned_prefix(account))
-        for name, details in owned.values_list("name", "value__iam"):
+        for name, details in _details(kind, name__startswith=iam_records.owned_prefix(account)):
             # SQLite ignores case in that query.
             if details and iam_records.owner_of(name) == account:
                 yield Entity(kind, name, number, details["name"], details)
         return
     users = users_of(account)
-    stored = dict(rows.filter(name__in=users.values("user_id")).values_list("name", "value__iam"))
+    stored = dict(_details(kind, name__in=users.values("user_id")))
     for user_id, created_at in users.values_list("user_id", "created_at"):
         if not member_users.member_id_in(user_id):
             own = Details(created_at_ms=clock.to_ms(created_at))
             own.update(stored.get(user_id) or Details())
             yield Entity(kind, user_id, number, own.get("name", user_id), own)
+
+
+def _details(kind: Kind, **where: object) -> list[tuple[str, Details | None]]:
+    found = REGISTERS[kind].current(is_deleted=False, value__has_key="iam", **where)
+    return [(one.name, value["iam"]) for one in found if (value := one.value)]
 
 
 def named(entities: list[Entity], name: str) -> Entity | None:
@@ -119,5 +121,5 @@ def find_policy(account: str, arn: str) -> Entity | None:
 def label_of(kind: Kind, name: str) -> str:
     """Return the stored name of a group or policy for people, such as `read (IAM of blue)`."""
     account = iam_records.owner_of(name)
-    value: Any = account and registers.read(SCOPES[kind], name)
+    value = REGISTERS[kind].read(name) if account else None
     return f"{value['iam']['name']} (IAM of {account})" if value and "iam" in value else name

@@ -5,15 +5,15 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from replication.log.writes import register_writes
-from replication.regions.agreed import region_identity
+from replication.log.writes.register_writes import change_register
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import current_login, members
 from rs3gw.people.core.roles import TeamRole
-from rs3gw.s3.accounts import access_keys, cached_users, users
+from rs3gw.s3.accounts import cached_users, users
+from rs3gw.s3.accounts.account_registers import UserValue, as_revoked
 from rs3gw.s3.accounts.core import checks, member_users
-from rs3gw.s3.models import AccessKey, S3User
+from rs3gw.s3.models import S3User
 
 ROLE_POLICIES = frozenset(map(member_users.policy_name, TeamRole))
 
@@ -53,8 +53,6 @@ def user_names(accounts: Collection[str]) -> dict[str, str]:
 
 
 def check_accounts(accounts: Collection[str]) -> None:
-    if older := region_identity.older_nodes():
-        raise users.UserConflict(f"Upgrade {', '.join(older)} first: its release has no members.")
     for account in accounts:
         is_valid = not checks.user_id_problem(account)
         if account != checks.ROOT and not (is_valid and users.account_of(account) == account):
@@ -75,25 +73,33 @@ def save(person: Any, account: str, role: TeamRole) -> None:
     users.get_user(account)
     with users.change_lock():
         stored = users.USERS.read(user_id)
-        if stored is None:
-            # A node that was cut off may have made a key after the member had left.
-            _delete_keys(user_id)
-        new = {"account_id": account, "email": "", "revoked": 0, "created_at_ms": clock.now_ms()}
-        policies = stored.get("policies", {}) if stored else {}
-        former = member_users.role_in(policies)
-        value: dict[str, object] = {**(stored or new), "display_name": name}
+        former = member_users.role_in(stored.get("policies", {})) if stored else None
         if former != role:
-            kept = {key: text for key, text in policies.items() if key not in ROLE_POLICIES}
-            value["policies"] = kept | {
-                member_users.policy_name(role): member_users.policy_text(role)
-            }
             audit_trail.record_change("member", name, {account: former}, {account: role})
-        if stored and (former != role or (stored["is_enabled"] and not person.is_active)):
-            # This ends sessions, and wins over a concurrent change that keeps the former rights.
-            value = users.as_revoked(value)
-        value["is_enabled"] = person.is_active and (stored is None or stored["is_enabled"])
-        if value != stored:
-            users.write_user_register(user_id, value, current_login.name())
+        if stored is None:
+            new = UserValue(
+                account_id=account,
+                display_name=name,
+                email="",
+                is_enabled=person.is_active,
+                created_at_ms=clock.now_ms(),
+            )
+            users.write_new_user(user_id, _with_role(new, role), current_login.name())
+            return
+        value = stored.copy() if former == role else _with_role(stored, role)
+        value["display_name"] = name
+        if stored["is_enabled"] and not person.is_active:
+            value = as_revoked(value)
+        elif stored["is_enabled"] and former != role:
+            # This ends their temporary credentials.
+            value["revoked"] = stored.get("revoked", 0) + 1
+        change_register(users.USERS, user_id, stored, value, author=current_login.name())
+
+
+def _with_role(value: UserValue, role: TeamRole) -> UserValue:
+    kept = {n: text for n, text in value.get("policies", {}).items() if n not in ROLE_POLICIES}
+    own = {member_users.policy_name(role): member_users.policy_text(role)}
+    return {**value, "policies": kept | own}
 
 
 def enable_all(member_id: str) -> None:
@@ -112,12 +118,8 @@ def end(membership: S3User) -> None:
     """Remove a member from an account, with their keys and so with their links."""
     before = {membership.account_id: member_users.role_in(membership.policies)}
     audit_trail.record_change("member", membership.display_name, before, None)
-    # The user goes first: without it, no key works, even if this is interrupted.
     with users.change_lock():
-        register_writes.delete_register(
-            scope=users.USER_SCOPE, name=membership.user_id, author=current_login.name()
-        )
-        _delete_keys(membership.user_id)
+        users.delete_with_keys(membership.user_id, current_login.name())
 
 
 def end_all(member_id: str) -> None:
@@ -129,8 +131,3 @@ def end_namesakes(person: Any) -> None:
     for membership in all_memberships().filter(display_name=person.username):
         if member_users.member_id_in(membership.user_id) != members.member_id_of(person):
             end(membership)
-
-
-def _delete_keys(user_id: str) -> None:
-    for key in AccessKey.objects.filter(owner=user_id):
-        access_keys.delete_access_key(key, author=current_login.name())

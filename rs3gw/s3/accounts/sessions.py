@@ -28,6 +28,7 @@ from rs3gw.common.cache import cached
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 from rs3gw.s3.accounts import access_keys, cached_users, group_claim, users
+from rs3gw.s3.accounts.account_registers import KEYS, USERS
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import Rights
 
@@ -86,9 +87,9 @@ def issue_session(draft: Session, *, duration_seconds: int) -> tuple[Session, st
     registers_watched = (
         f"{END_SCOPE}/key/{key_id}",
         f"{END_SCOPE}/user/{draft.user_id}",
-        f"{users.USER_SCOPE}/{draft.user_id}",
-        f"{users.USER_SCOPE}/{draft.account_id}",
-        f"{users.KEY_SCOPE}/{draft.source_key_id}",
+        f"{USERS.scope}/{draft.user_id}",
+        f"{USERS.scope}/{draft.account_id}",
+        f"{KEYS.scope}/{draft.source_key_id}",
     )
     session = replace(
         draft,
@@ -208,7 +209,7 @@ def validate_session(session: Session) -> cached_users.CachedKey | None:
         is_valid = source.is_enabled and source.is_user_enabled
         is_valid &= (source.user_id, source.account_id) == (session.user_id, session.account_id)
         is_valid &= source.ends_at is None or source.ends_at > clock.utcnow()
-    elif registers.last_write_hlc(users.KEY_SCOPE, session.source_key_id):
+    elif KEYS.last_write_hlc(session.source_key_id):
         is_valid = False
     else:
         raise S3Error("ServiceUnavailable", "This node does not have the session's key yet. Retry.")
@@ -227,10 +228,10 @@ def _revocation_count(register: str) -> int:
     Unlike a comparison of times, this needs no agreement between the clocks of the nodes.
     """
     scope, _, name = register.partition("/")
-    value = registers.read(scope, name) or {}
-    # A key that is deleted and created again has the same id and counts from 0.
-    created = users.int_field(value, "created_at_ms") if scope == users.KEY_SCOPE else 0
-    return created + users.int_field(value, "revoked")
+    value: Mapping[str, int] = registers.kind_of(scope).read(name) or {}
+    # A key that is deleted and created again has the same id.
+    created = value.get("created_at_ms", 0) if scope == KEYS.scope else 0
+    return created + value.get("revoked", 0)
 
 
 def revoke_sessions(*, access_key_id: str = "", user: str = "", author: str = "") -> None:
@@ -252,7 +253,7 @@ REVOCATIONS = registers.Kind(
     END_SCOPE,
     Revocation,
     apply=registers.invalidate_cache,
-    keeps=users.has_newer_revocation,
+    keeps=lambda current, other: bool(current and other and current["revoked"] > other["revoked"]),
     sharing=Sharing(
         share=Share.SESSIONS, compared_as=Comparison("revoked_sessions", "Revoked sessions")
     ),

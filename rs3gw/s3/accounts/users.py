@@ -1,87 +1,41 @@
 """Create, change, delete and find accounts and their users; every node of the region has them.
 
-A user is one register: of two concurrent changes on different nodes, the later wins.
+A user is one register. Concurrent changes of different fields all stay, and a deletion wins.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import NotRequired, TypedDict
+from typing import Any
 
 from django.conf import settings
 from django.db.models import Count, F, Max, Q
 
-from cluster import selectors as cluster
 from replication.core.register_sharing import Comparison, Sharing
-from replication.log import registers
-from replication.log.writes import register_writes
-from replication.models import Register
+from replication.log.writes.register_writes import change_register, write_register
 from replication.regions.agreed import grant_rows, rule_owners
 from replication.regions.core.shares import Share
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets
-from rs3gw.s3.accounts import cached_users, former_access, iam_entities
+from rs3gw.s3.accounts import account_registers, cached_users, former_access, iam_entities
+from rs3gw.s3.accounts.account_registers import KEYS, UserValue, as_revoked
 from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.core.policies.account_numbers import NUMBER, derive_number
 from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import Bucket, BucketState
 
-USER_SCOPE = "s3_user"
-KEY_SCOPE = "access_key"
-# Older releases would ignore the policy of a key, and the named policies of a user. They get this
-# as its owner or account, find no such user, and refuse the key.
-LIMITED = "(limited)"
+USER_SCOPE, KEY_SCOPE = account_registers.USERS.scope, KEYS.scope
 NAMES_SHOWN_MAX = 3
 
 
-class UserValue(TypedDict):
-    account_id: str
-    display_name: str
-    email: str
-    is_enabled: bool
-    limited_account: NotRequired[str]
-    quota: NotRequired[str]
-    policies: NotRequired[dict[str, str]]
-    attached_policies: NotRequired[list[str]]
-    groups: NotRequired[list[str]]
-    revoked: NotRequired[int]
-    created_at_ms: NotRequired[int]
-    iam: NotRequired[iam_records.Details]
-    iam_account: NotRequired[str]
-    iam_policies: NotRequired[dict[str, str]]
-
-
-def has_newer_revocation(current: registers.Value, incoming: registers.Value) -> bool:
-    """Return whether `current` is a revocation that the author of `incoming` did not know."""
-    if current is None or incoming is None:
-        return False
-    return int_field(current, "revoked") > int_field(incoming, "revoked")
-
-
-def int_field(value: Mapping[str, object], name: str) -> int:
-    """Return a whole number from a register's value, 0 when it is missing."""
-    return int(str(value.get(name, 0)))
-
-
-def list_field(value: Mapping[str, object], field: str) -> list[str]:
-    """Return a list of names from a register's value, empty when it is missing."""
-    stored = value.get(field)
-    return [str(name) for name in stored] if isinstance(stored, list) else []
-
-
-def account_id_of(value: Mapping[str, object]) -> str:
-    """Return the account from the value of a user's register; see `LIMITED`."""
+def account_id_of(value: Mapping[str, Any]) -> str:
+    """Return the account from the value of a user's register."""
     return str(
         value.get("iam_account") or value.get("limited_account", value.get("account_id", ""))
     )
-
-
-def as_revoked(value: Mapping[str, object]) -> dict[str, object]:
-    """Return a register's value as revoked; see `has_newer_revocation`."""
-    return {**value, "is_enabled": False, "revoked": int_field(value, "revoked") + 1}
 
 
 def next_revision(revision: int) -> int:
@@ -141,8 +95,8 @@ def account_of(user_id: str) -> str | None:
 
 
 def ensure_account(user_id: str) -> None:
-    """Create the account that keys of older releases name, unless it was deleted."""
-    if Register.objects.filter(scope=USER_SCOPE, name=user_id).exists():
+    """Create the row of an account that a key names and no register has, such as root."""
+    if USERS.last_write_hlc(user_id):
         return
     S3User.objects.get_or_create(
         user_id=user_id,
@@ -190,17 +144,38 @@ def create_user(
         else:
             _check_no_inherited_access(wanted)
             _check_number_is_free(wanted)
-        value = {
+        value: UserValue = {
             "account_id": account,
             "display_name": _checked_display_name(display_name or wanted),
             "email": _checked_email(email, wanted),
             "policies": {},
             "is_enabled": True,
-            "revoked": 0,
             "created_at_ms": clock.now_ms(),
         }
-        write_user_register(wanted, value, author)
+        write_new_user(wanted, value, author)
     return S3User.objects.get(user_id=wanted)
+
+
+def write_new_user(user_id: str, value: UserValue, author: str) -> None:
+    """Write the first value of a user, who inherits nothing from a deleted one of this ID."""
+    if USERS.last_write_hlc(user_id):
+        # A node that was cut off may have given the deleted one keys or users.
+        for orphan in iam_entities.users_of(user_id).values_list("user_id", flat=True):
+            delete_with_keys(orphan, author)
+        _delete_keys(user_id, author)
+    revoked = account_registers.earlier_count(USERS, user_id, "revoked")
+    write_register(USERS, user_id, {**value, "revoked": revoked}, author=author)
+
+
+def delete_with_keys(user_id: str, author: str) -> None:
+    # The user goes first: without it, no key works, even if this is interrupted.
+    write_register(USERS, user_id, None, author=author)
+    _delete_keys(user_id, author)
+
+
+def _delete_keys(user_id: str, author: str) -> None:
+    for key_id in AccessKey.objects.filter(owner=user_id).values_list("access_key_id", flat=True):
+        write_register(KEYS, key_id, None, author=author)
 
 
 def update_user(  # noqa: PLR0913  (one for each field)
@@ -221,7 +196,8 @@ def update_user(  # noqa: PLR0913  (one for each field)
         UserConflict: The e-mail address is another user's.
     """
     with change_lock():
-        value = _read_register(user)
+        before = _read_register(user)
+        value = before.copy()
         if display_name is not None:
             value["display_name"] = _checked_display_name(display_name or user.user_id)
         if email is not None:
@@ -244,7 +220,7 @@ def update_user(  # noqa: PLR0913  (one for each field)
             )
         if groups is not None:
             value["groups"] = require_existing_names(S3Group, groups, user.account_id)
-        write_user_register(user.user_id, value, author)
+        change_register(USERS, user.user_id, before, value, author=author)
     return S3User.objects.get(user_id=user.user_id)
 
 
@@ -272,7 +248,7 @@ def delete_user(user: S3User, *, author: str = "") -> None:
     targets.revoke_account(user.user_id, author=author)
     grant_rows.end_grants_and_claims(account=user.user_id)
     grant_rows.publish_unsent(author=author)
-    register_writes.delete_register(scope=USER_SCOPE, name=user.user_id, author=author)
+    write_register(USERS, user.user_id, None, author=author)
 
 
 def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> S3User:
@@ -286,20 +262,20 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
     checks.check_user_policy(text, stored=user.policies.get(name, ""))
     with change_lock():
         value = _read_register(user)
-        policies = {**_inline_policies(value), name: text}
+        policies = {**value.get("policies", {}), name: text}
         if len(policies) > checks.POLICIES_MAX:
             raise UserError(f"A user has at most {checks.POLICIES_MAX} inline policies.")
-        write_user_register(user.user_id, {**value, "policies": policies}, author)
+        change_register(USERS, user.user_id, value, {**value, "policies": policies}, author=author)
     return S3User.objects.get(user_id=user.user_id)
 
 
 def delete_user_policy(user: S3User, name: str, *, author: str = "") -> S3User:
     with change_lock():
         value = _read_register(user)
-        policies = _inline_policies(value)
+        policies = dict(value.get("policies", {}))
         if policies.pop(name, None) is None:
             raise NoSuchUserPolicy(f"{user.user_id} has no policy {name}.")
-        write_user_register(user.user_id, {**value, "policies": policies}, author)
+        change_register(USERS, user.user_id, value, {**value, "policies": policies}, author=author)
     return S3User.objects.get(user_id=user.user_id)
 
 
@@ -307,7 +283,7 @@ def apply_user(name: str, value: UserValue | None) -> None:
     """Update the database row of a user from its register."""
     if value is None:
         S3User.objects.filter(user_id=name).delete()
-        # A paired region or an earlier release deletes an account without its grants.
+        # A paired region deletes an account without its grants.
         grant_rows.end_grants_and_claims(account=name)
     else:
         created_at = clock.from_ms(value.get("created_at_ms", 0))
@@ -317,35 +293,20 @@ def apply_user(name: str, value: UserValue | None) -> None:
         user.account_id = account_id_of(value) or name
         user.display_name = value["display_name"]
         user.email = value["email"]
-        user.policies = _inline_policies(value)
+        user.policies = value.get("policies", {})
         user.attached_policies = value.get("attached_policies", [])
         user.groups = value.get("groups", [])
         user.is_enabled = value["is_enabled"]
-        # Nodes of earlier releases write none.
         user.quota = value.get("quota", "")
         user.revision = next_revision(user.revision)
         user.save()
     cache.invalidate()
 
 
-def write_user_register(user_id: str, value: dict[str, object], author: str) -> None:
-    """Write the register of a user."""
-    account = value["account_id"] = account_id_of(value)
-    value.pop("limited_account", None)
-    value.pop("iam_account", None)
-    has_iam_group = any(map(iam_records.owner_of, list_field(value, "groups")))
-    if has_iam_group or iam_records.is_iam_user(user_id):
-        # A release without IAM would miss a Deny of this user's name, or in its group.
-        value |= {"account_id": LIMITED, "limited_account": LIMITED, "iam_account": account}
-    elif value.get("attached_policies") or value.get("groups"):
-        value |= {"account_id": LIMITED, "limited_account": value["account_id"]}
-    register_writes.put_register(scope=USER_SCOPE, name=user_id, value=value, author=author)
-
-
-def _read_register(user: S3User) -> dict[str, object]:
+def _read_register(user: S3User) -> UserValue:
     value = USERS.read(user.user_id)
     if value is not None:
-        return dict(value)
+        return value
     row = get_user(user.user_id)
     return {
         "account_id": row.account_id,
@@ -357,11 +318,6 @@ def _read_register(user: S3User) -> dict[str, object]:
         "revoked": 0,
         "created_at_ms": int(row.created_at.timestamp() * 1000),
     }
-
-
-def _inline_policies(value: registers.Value) -> dict[str, str]:
-    stored = (value or {}).get("policies")
-    return {str(k): str(v) for k, v in stored.items()} if isinstance(stored, dict) else {}
 
 
 def _check_account(user_id: str, account_id: str) -> None:
@@ -385,8 +341,7 @@ def _check_number_is_free(account: str) -> None:
     others = {checks.ROOT, *accounts}
     if NUMBER.fullmatch(account):
         # Policies may still name a deleted account by its number.
-        deleted = Register.objects.filter(scope=USER_SCOPE, is_deleted=True)
-        others.update(deleted.values_list("name", flat=True))
+        others.update(one.name for one in USERS.current(is_deleted=True))
     for other in others - {account}:
         taken = derive_number(other)
         if number == (cached_users.account_number(other) if taken in others else taken):
@@ -394,7 +349,7 @@ def _check_number_is_free(account: str) -> None:
 
 
 def _check_no_inherited_access(account: str) -> None:
-    deleted_hlc = registers.last_write_hlc(USER_SCOPE, account)
+    deleted_hlc = USERS.last_write_hlc(account)
     if deleted_hlc and (
         found := former_access.settings_granting_access(account, deleted_hlc=deleted_hlc)
     ):
@@ -430,11 +385,6 @@ def reject_account_user(user: S3User) -> None:
             f"{user.user_id} is an account and has full access to its buckets. Policies and groups "
             "are for the users of an account."
         )
-
-
-def require_nodes_upgraded(feature: str) -> None:
-    if older := cluster.nodes_without("sts"):
-        raise UserConflict(f"Upgrade {', '.join(older)} first: its release has no {feature}.")
 
 
 def require_existing_names(
@@ -488,10 +438,8 @@ def list_users(*, find: str = "", limit: int) -> tuple[list[UserSummary], int]:
     return [UserSummary(user, *use.get(user.user_id, (0, None))) for user in shown], users.count()
 
 
-USERS = registers.Kind(
-    USER_SCOPE,
-    UserValue,
+USERS = replace(
+    account_registers.USERS,
     apply=apply_user,
-    keeps=has_newer_revocation,
     sharing=Sharing(share=Share.USERS, compared_as=Comparison("users", "Accounts and users")),
 )

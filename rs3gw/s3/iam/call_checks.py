@@ -1,6 +1,6 @@
 """Refuses calls that the caller may not make, and changes that this region must not take."""
 
-from replication.regions.agreed import mirror_terms, region_identity
+from replication.regions.agreed import mirror_terms
 from rs3gw.people.core.roles import TeamRole
 from rs3gw.s3 import policy_context
 from rs3gw.s3.accounts import access_keys, users
@@ -94,15 +94,12 @@ def _condition_keys(call: Call, entity: Entity | None) -> dict[str, Values]:
 
 
 def check_region_takes_change(call: Call) -> None:
-    """A key can always be revoked: every release understands that, and it may be urgent."""
+    """A key can always be revoked: that may be urgent."""
     if (
         call.parameters["Action"] == "DeleteAccessKey"
         or call.parameters.get("Status") == "Inactive"
     ):
         return
-    if older := region_identity.older_nodes():
-        message = f"Upgrade {', '.join(older)} first: its release has no IAM."
-        raise IamError("ServiceUnavailable", message)
     writable = Bucket.objects.filter(
         owner=call.account, state__in=SERVED_STATES, writes_held_for=""
     )

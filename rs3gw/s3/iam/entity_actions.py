@@ -3,12 +3,11 @@
 from collections.abc import Mapping
 from functools import partial
 
-from replication.log.writes import register_writes
 from rs3gw.common import clock, ids
 from rs3gw.s3.accounts import iam_entities, users
 from rs3gw.s3.accounts.core import iam_records, member_users
 from rs3gw.s3.accounts.core.iam_records import Details
-from rs3gw.s3.accounts.iam_entities import SCOPES, Entity, Kind
+from rs3gw.s3.accounts.iam_entities import Entity, Kind
 from rs3gw.s3.core import xml
 from rs3gw.s3.iam import iam_calls
 from rs3gw.s3.iam.core.query_protocol import TAGS_MAX, IamError, check_limit, tags_xml
@@ -130,9 +129,7 @@ def _delete(kind: Kind, call: Call) -> None:
     elif _member_ids(call, entity):
         raise IamError("DeleteConflict", f"Remove the users of {entity.name} first.")
     else:
-        register_writes.delete_register(
-            scope=SCOPES[kind], name=entity.entity_id, author=call.author
-        )
+        call.delete(entity)
 
 
 def _as_pairs(tags: Mapping[str, str]) -> list[list[str]]:

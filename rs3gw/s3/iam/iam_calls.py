@@ -4,12 +4,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from replication.log import registers
-from replication.log.writes import register_writes
+from replication.log.writes.register_writes import change_register, write_register
 from rs3gw.common import clock
-from rs3gw.s3.accounts import cached_users, iam_entities, users
+from rs3gw.s3.accounts import cached_users, iam_entities
 from rs3gw.s3.accounts.core import iam_records
-from rs3gw.s3.accounts.iam_entities import SCOPES, Entity, Kind
+from rs3gw.s3.accounts.iam_entities import REGISTERS, Entity, Kind
 from rs3gw.s3.core import xml
 from rs3gw.s3.iam.core.query_protocol import IamError, Parameters, list_xml
 from rs3gw.s3.request import Identity
@@ -84,13 +83,12 @@ class Call:
 
     def save(self, entity: Entity, **fields: Any) -> None:
         """Change some fields of a register, or create it."""
-        value = without_deleted_links(entity.read() | fields)
-        if entity.kind == "user":
-            users.write_user_register(entity.entity_id, value, self.author)
-        else:
-            register_writes.put_register(
-                scope=SCOPES[entity.kind], name=entity.entity_id, value=value, author=self.author
-            )
+        kind, name, before = REGISTERS[entity.kind], entity.entity_id, entity.read()
+        after = without_deleted_links(before | fields)
+        change_register(kind, name, before, after, author=self.author)
+
+    def delete(self, entity: Entity) -> None:
+        write_register(REGISTERS[entity.kind], entity.entity_id, None, author=self.author)
 
     def page(self, entities: Iterable[Entity]) -> tuple[list[Entity], str]:
         prefix = self.parameters.get("PathPrefix")
@@ -114,8 +112,8 @@ def without_deleted_links(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def _is_deleted(kind: Kind, name: str) -> bool:
-    is_missing = iam_records.owner_of(name) and registers.read(SCOPES[kind], name) is None
-    return bool(is_missing and registers.last_write_hlc(SCOPES[kind], name))
+    last = REGISTERS[kind].last_write(name) if iam_records.owner_of(name) else None
+    return bool(last and last.is_deleted)
 
 
 def no_such(what: str, name: str) -> IamError:

@@ -17,6 +17,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import authentication
 from rs3gw.s3.accounts import cached_users, users
+from rs3gw.s3.accounts.core import iam_records
 from rs3gw.s3.iam import (
     absent_features,
     call_checks,
@@ -86,7 +87,7 @@ def _authenticate(request: S3Request) -> str:
     if not caller.claim.scope:
         raise IamError("MissingAuthenticationToken", "Sign the request (AWS4-HMAC-SHA256).")
     user = "" if caller.user_id == caller.owner else f"/{cached_users.display_name(caller.user_id)}"
-    return f"{(caller.owner + user)[:40]} ({caller.access_key_id[:20]})"
+    return iam_records.author_name(caller.owner + user, caller.access_key_id)
 
 
 def _action_name(given: Mapping[str, str]) -> str:

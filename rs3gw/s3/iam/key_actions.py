@@ -65,9 +65,11 @@ def _list(call: Call) -> str:
 def _update(call: Call) -> None:
     key = _requested_key(call)
     if call.parameters["Status"] == "Inactive":
-        access_keys.disable_access_key(key, author=call.author)
+        access_keys.disable_for_account(key, author=call.author)
     elif key.has_ended(clock.utcnow()):
         raise IamError("InvalidInput", f"{key} has expired. Create a new key.")
+    elif access_keys.is_disabled_by_admin(key):
+        raise IamError("AccessDenied", f"An admin has disabled {key}. Ask an admin to enable it.")
     elif not key.is_enabled:
         _require_lasting_caller(call)
         access_keys.enable_access_key(key, author=call.author)

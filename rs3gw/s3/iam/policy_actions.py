@@ -3,11 +3,10 @@
 from collections import defaultdict
 from urllib.parse import quote
 
-from replication.log.writes import register_writes
 from rs3gw.common import clock
 from rs3gw.s3.accounts import iam_entities
 from rs3gw.s3.accounts.core.iam_records import PolicyVersion
-from rs3gw.s3.accounts.iam_entities import SCOPES, Entity
+from rs3gw.s3.accounts.iam_entities import Entity
 from rs3gw.s3.core import xml
 from rs3gw.s3.iam.core.query_protocol import IamError, check_limit, list_xml
 from rs3gw.s3.iam.entity_actions import new_entity, own_tags_xml
@@ -51,7 +50,14 @@ def _policy_xml(policy: Entity, holders: dict[str, set[str]]) -> str:
 
 
 def _versions_of(policy: Entity) -> Versions:
-    return dict(policy.read().get("versions", {}))
+    value = policy.read()
+    versions: Versions = dict(value.get("versions", {}))
+    if value:
+        # Nodes that were cut off may have deleted the default version, or used its name twice.
+        name = value.get("iam", policy.details)["default_version"]
+        created_at_ms = versions[name]["created_at_ms"] if name in versions else 0
+        versions[name] = PolicyVersion(document=value["document"], created_at_ms=created_at_ms)
+    return versions
 
 
 def _save(call: Call, policy: Entity, versions: Versions) -> None:
@@ -133,9 +139,7 @@ def _delete(call: Call) -> None:
         raise IamError(
             "DeleteConflict", f"Delete all but the default version of {policy.name} first."
         )
-    register_writes.delete_register(
-        scope=SCOPES["policy"], name=policy.entity_id, author=call.author
-    )
+    call.delete(policy)
 
 
 def _create_version(call: Call) -> str:

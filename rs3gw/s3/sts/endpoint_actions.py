@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from django.conf import settings
 
-from cluster import selectors as cluster
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authentication, authorization, ignored_headers, policy_notices
@@ -86,9 +85,6 @@ def _run_action(request: S3Request, action: str, parameters: Mapping[str, str]) 
     if action == "GetCallerIdentity":
         arn, user_id = _arn_and_user_id(source)
         return xml.tags(Arn=arn, UserId=user_id, Account=_reported_account(source))
-    if older := cluster.nodes_without("sts"):
-        message = f"Upgrade {', '.join(older)} first: its release refuses temporary credentials."
-        raise StsError("ServiceUnavailable", message, 503)
     seconds_max = int(settings.RS3GW_STS_DURATION_MAX_SECONDS)
     asked = parameters_and_responses.parse_session_request(parameters, seconds_max=seconds_max)
     draft = source if action == "GetSessionToken" else _narrow_to_role(source, asked)

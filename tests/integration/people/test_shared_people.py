@@ -148,14 +148,3 @@ def test_person_deactivated_before_first_sync_replicates_as_inactive(at):
     services.change_person(User.objects.get(username="vera"), is_active=True)
     at("a")
     assert services.role_of(logs_in("vera", "first")) == "viewer"
-
-
-def test_people_are_replicated_only_after_all_nodes_are_upgraded(at, monkeypatch):
-    older = ["b"]
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: older)
-    make()
-    at("a")
-    assert not events().exists()
-    older.clear()
-    at("b")
-    assert logs_in("admin", "first")

@@ -81,6 +81,15 @@ def is_of_iam(name: str) -> bool:
     return name in BUILT_IN_POLICIES or bool(owner_of(name))
 
 
+def author_name(caller: str, access_key_id: str) -> str:
+    """Return the author of a change through IAM. No person's name has parentheses."""
+    return f"{caller[:40]} ({access_key_id[:20]})"
+
+
+def is_iam_author(author: str) -> bool:
+    return re.fullmatch(r".+ \([\w.@-]{3,20}\)", author) is not None
+
+
 def digest(document: str) -> str:
     return sha256(document.encode(errors="replace")).hexdigest()[:32]
 

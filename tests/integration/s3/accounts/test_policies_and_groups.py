@@ -8,9 +8,8 @@ from django.apps import apps
 from django.contrib.auth import get_user_model
 from django.urls import reverse
 
-from cluster import selectors as cluster
-from replication.log import registers
 from replication.log.writes import register_writes
+from replication.log.writes.register_writes import write_register
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.people import services as people
@@ -111,33 +110,19 @@ def test_access_key_policy_only_restricts_access_and_survives_rotation(shop):
     assert allowed(s3) == {"read", "write"}
 
 
-def test_named_policies_require_all_nodes_upgraded(api, monkeypatch):
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
-
-    for method, path in [("put", "s3-policies/new"), ("post", "access-keys")]:
-        assert b"Upgrade node-2" in send(api, method, f"/api/{path}", {"policy": READ}).content
-
-
-def test_user_with_named_policies_is_replicated_without_account_id_for_old_nodes(shop):
-    groups_and_policies.put_group("staff")
-    for change, has_account in [
-        (lambda: groups_and_policies.set_policy_attachment("read", shop, is_attached=True), False),
-        (lambda: users.put_user_policy(shop, "all", EVERYTHING), False),
-        (lambda: users.update_user(shop, attached_policies=[]), True),
-        (lambda: groups_and_policies.put_group("staff", members=["shop"]), False),
-        (lambda: groups_and_policies.put_group("staff", members=[]), True),
-    ]:
-        change()
-        assert (registers.read(users.USER_SCOPE, "shop")["account_id"] == "root") == has_account
-        assert users.get_user("shop").account_id == "root"
-
-
-def test_migration_applies_policies_that_older_release_stored_but_ignored(shop):
+def test_migration_applies_policies_that_were_stored_but_ignored(shop):
     groups_and_policies.put_policy("no-write", policy("s3:PutObject", effect="Deny"))
     groups_and_policies.put_group("staff", attached_policies=["no-write"], members=["shop"])
     users.put_user_policy(shop, "write", WRITE)
     users.update_user(shop, attached_policies=["read"])
     user, limited = client_of("shop"), client_of("root", policy=READ)
+    key_id = AccessKey.objects.get(policy=READ).access_key_id
+    for kind, name, fields in (
+        (users.USERS, "shop", {"account_id": "(limited)", "limited_account": "root"}),
+        (access_keys.KEYS, key_id, {"owner": "(limited)", "limited_owner": "root"}),
+    ):
+        write_register(kind, name, kind.read(name) | fields)
+    assert allowed(user) == allowed(limited) == {"read"}
     S3User.objects.filter(pk=shop.pk).update(
         account_id="(limited)", groups=[], attached_policies=[]
     )

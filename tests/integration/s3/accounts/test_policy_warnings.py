@@ -5,7 +5,6 @@ import json
 import pytest
 from django.urls import reverse
 
-from replication.log import registers
 from replication.log.writes import bucket_writes, register_writes
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
@@ -38,11 +37,9 @@ def shop(bucket):
 @pytest.fixture
 def stored(bucket, shop):
     """Store wrong policies as they arrive from a member that does not check them."""
-    register_writes.put_register(
-        scope=groups_and_policies.POLICY_SCOPE, name="old", value={"document": WRONG}
-    )
-    value = registers.read(users.USER_SCOPE, "shop")
-    users.write_user_register("shop", {**value, "policies": {"old": WRONG}}, "")
+    register_writes.write_register(groups_and_policies.POLICIES, "old", {"document": WRONG})
+    value = users.USERS.read("shop")
+    register_writes.write_register(users.USERS, "shop", {**value, "policies": {"old": WRONG}})
     access_keys.create_access_key(owner="shop", policy=WRONG, stored_policy=WRONG)
     bucket_writes.put_bucket_setting(bucket=bucket, name="policy", value=WRONG_FOR_BUCKET)
 

@@ -152,7 +152,7 @@ def test_bad_requests_get_codes_of_iam_and_change_nothing(iam, monkeypatch):
 
 def test_changes_of_nodes_that_were_cut_off_can_be_cleaned_up(iam):
     user = new_user(iam, "ci")
-    users.write_user_register(f"iam=root=ci={'f' * 12}", dict(users.USERS.read(user["UserId"])), "")
+    users.write_new_user(f"iam=root=ci={'f' * 12}", dict(users.USERS.read(user["UserId"])), "")
     iam.attach_user_policy(UserName="ci", PolicyArn=new_policy(iam, "p", READ))
     register_writes.delete_register(scope="s3_policy", name=S3Policy.objects.get().name)
 

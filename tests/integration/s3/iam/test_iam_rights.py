@@ -7,10 +7,9 @@ from importlib import import_module
 import pytest
 from django.apps import apps
 
-from cluster import selectors as cluster
-from replication.log import registers
-from rs3gw.common import clock
-from rs3gw.s3.accounts import groups_and_policies, memberships, users
+from replication.log.writes.register_writes import write_register
+from rs3gw.common import cache, clock
+from rs3gw.s3.accounts import access_keys, groups_and_policies, memberships, users
 from rs3gw.s3.models import AccessKey, S3User
 from tests.integration.s3.iam.iam_clients import (
     as_user,
@@ -165,19 +164,39 @@ def test_session_is_limited_by_a_managed_policy(iam):
         assert allowed(using(sts.assume_role(**ROLE, PolicyArns=[{"arn": arn}]))) == {right}
 
 
-def test_older_nodes_hold_up_changes(iam, monkeypatch):
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
-
-    assert outcome(iam.create_user, UserName="ci") == "ServiceUnavailable"
-    assert user_names(iam) == []
-
-
-def test_older_region_refuses_user_until_it_is_upgraded(iam):
+def test_migration_finds_the_account_of_a_user_that_was_stored_but_not_understood(iam):
     user_id, s3 = new_user(iam, "ci", READ)["UserId"], as_user(iam, "ci")
-    understood = registers.read("s3_user", user_id)["limited_account"]
-    S3User.objects.filter(user_id=user_id).update(account_id=understood)
+    hidden = {"account_id": "(limited)", "limited_account": "(limited)", "iam_account": "root"}
+    write_register(users.USERS, user_id, users.USERS.read(user_id) | hidden)
+    assert allowed(s3) == {"read"}
+    S3User.objects.filter(user_id=user_id).update(account_id="(limited)")
+    cache.invalidate()
     assert outcome(s3.list_buckets) == "InvalidAccessKeyId"
 
     import_module("rs3gw.s3.migrations.0009_received_iam_users").apply_accounts(apps, None)
 
     assert allowed(as_user(iam, "ci")) == {"read"}
+
+
+def test_key_that_an_admin_has_disabled_stays_disabled(iam):
+    new_user(iam, "ci", READ)
+    key_id = iam.create_access_key(UserName="ci")["AccessKey"]["AccessKeyId"]
+    key = access_keys.find_key(key_id)
+
+    def set_status(status):
+        return outcome(iam.update_access_key, UserName="ci", AccessKeyId=key_id, Status=status)
+
+    assert set_status("Inactive") == set_status("Active") == set_status("Inactive") == "ok"
+    access_keys.disable_access_key(key, author="olga")
+    assert (set_status("Inactive"), set_status("Active")) == ("ok", "AccessDenied")
+    access_keys.enable_access_key(key, author="olga")
+    assert set_status("Inactive") == set_status("Active") == "ok"
+
+
+@pytest.mark.parametrize(("author", "answer"), [("root (KEY1)", "ok"), ("olga", "AccessDenied")])
+def test_author_tells_who_disabled_a_key_in_807d75d1(iam, author, answer):
+    key_id = iam.create_access_key()["AccessKey"]["AccessKeyId"]
+    stored = access_keys.KEYS.read(key_id) | {"is_enabled": False, "revoked": 1}
+    write_register(access_keys.KEYS, key_id, stored, author=author)
+
+    assert outcome(iam.update_access_key, AccessKeyId=key_id, Status="Active") == answer

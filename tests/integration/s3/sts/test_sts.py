@@ -14,7 +14,6 @@ from django.test import RequestFactory
 from django.urls import reverse
 
 from cluster import conf
-from cluster import selectors as cluster
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.people import services as people
@@ -235,12 +234,6 @@ def test_tampered_sts_parameter_invalidates_signature(sts):
     sts.meta.events.register_first("before-send", prolong)
 
     assert outcome(sts.assume_role, **ROLE, DurationSeconds=900) == "SignatureDoesNotMatch"
-
-
-def test_sts_requires_all_nodes_upgraded(sts, monkeypatch):
-    monkeypatch.setattr(cluster, "nodes_without", lambda _: ["node-2"])
-
-    assert outcome(sts.assume_role, **ROLE) == "ServiceUnavailable"
 
 
 class Issuer:
