@@ -360,7 +360,7 @@ def _define_registers() -> None:
         main_sites.STANDBY_RULES,
         undo_choice.CHOICES,
         wave_registers.WAVE_PARTS,
-        mirror_states.OFFERS,
+        mirror_terms.OFFERS,
         mirror_states.TOKEN_OFFERS,
         mirror_states.ADDED_SHARES,
         openings.OPENINGS,

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import mirror_terms
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.failover import main_sites
@@ -13,7 +13,7 @@ from rs3gw.common import clock
 def activate_mirror(region: str, *, origin: str, **terms: Any) -> Mirror:
     """Store an accepted mirror with `region`; `origin` is that region or this one."""
     mirror = Mirror(region=region, origin=origin, **{"since_ms": clock.now_ms(), **terms})
-    put_register(scope=mirror_terms.SCOPE, name=region, value=mirror.to_json(), author="test")
+    write_register(mirror_terms.MIRRORS, region, mirror, author="test")
     return mirror
 
 

@@ -62,12 +62,18 @@ def test_callbacks_are_declared_as_slots():
 
 
 def test_every_scope_of_registers_is_declared_once_and_wired():
-    declared = [
+    found = [
         getattr(importlib.import_module(module), name)
         for module, text in SOURCES.items()
-        for name in re.findall(r"^(\w+) = registers\.Kind\(", text, re.MULTILINE)
+        for name in re.findall(r"^(\w+) = (?:registers\.Kind|Kind|replace)\(", text, re.MULTILINE)
     ]
-    assert sorted(kind.scope for kind in declared) == registers.defined_scopes()
+    declared = [kind for kind in found if isinstance(kind, registers.Kind)]
+    assert sorted({kind.scope for kind in declared}) == registers.defined_scopes()
+    complete = [one for one in declared if one.apply or one.sharing]
+    assert [kind.scope for kind in complete if registers.kind_of(kind.scope) is not kind] == []
+    # Lower packages read only some fields of these.
+    views = {one.scope for one in declared if one.shape is not registers.kind_of(one.scope).shape}
+    assert views == {"main-site", "notification_target", "s3_user", "shared"}
 
 
 def test_every_kind_of_job_has_a_function():

@@ -13,7 +13,7 @@ from datetime import datetime
 from functools import reduce
 from typing import Any, Generic, TypedDict, TypeVar, cast, is_typeddict
 
-from django.db.models import F, Max, Q, QuerySet
+from django.db.models import Count, F, Max, Q, QuerySet, Sum
 
 from replication.core.register_merging import Merge, Written, content_of, later
 from replication.core.register_sharing import Sharing
@@ -175,6 +175,10 @@ class Kind(Generic[T]):
         """Return whether `current` would find anything."""
         return self._rows(*conditions, **where).exists()
 
+    def count(self, *conditions: Q, **where: object) -> int:
+        """Return how many writes `current` would find."""
+        return self._rows(*conditions, **where).count()
+
     def prepared(self, limit: int | None = None, **where: object) -> Callable[[], list[Write[T]]]:
         """Return `current` for a query that runs every second; its SQL is written once."""
         rows = self._rows(**where).values_list("scope", "name", *_WRITE_COLUMNS, "updated_at")
@@ -260,6 +264,12 @@ def kind_of(scope: str) -> Kind[Any]:
 def newest_revision_id() -> int:
     """Return a number that grows with each write of any register on this node."""
     return int(RegisterRevision.objects.aggregate(last=Max("pk"))["last"] or 0)
+
+
+def fingerprint(*kinds: Kind[Any]) -> object:
+    """Return a value that changes with the registers of these kinds, from one query."""
+    rows = Register.objects.filter(scope__in=[kind.single_scope for kind in kinds])
+    return rows.aggregate(Count("pk"), Max("hlc"), Sum("seq"))
 
 
 def define(*kinds: Kind[Any]) -> None:

@@ -10,7 +10,7 @@ from replication.log import bucket_state, registers
 from replication.log.sending import throttling
 from replication.log.writes.bandwidth_limits import BANDWIDTH_SCOPE
 from replication.models import BandwidthLimit, RegionPairing
-from replication.regions.agreed import pairing_keys, region_rows, shared_rows
+from replication.regions.agreed import definitions, pairing_keys, region_rows, shared_rows
 from replication.regions.core.definition_values import (
     PairingValue,
     PartnerValue,
@@ -18,13 +18,7 @@ from replication.regions.core.definition_values import (
     RuleValue,
     SharedValue,
 )
-from replication.regions.core.shares import (
-    REGION_SCOPE,
-    RULE_SCOPE,
-    SHARED_SCOPE,
-    Share,
-    parse_shares,
-)
+from replication.regions.core.shares import REGION_SCOPE, Share, parse_shares
 from replication.regions.grants import earlier_rules
 from rs3gw.common import cache, clock
 from rs3gw.common.crypto import secretbox
@@ -126,17 +120,16 @@ def apply_limit(name: str, value: LimitValue | None) -> None:
     throttling.clear_limit_cache()
 
 
-REGIONS = registers.Kind(
-    REGION_SCOPE,
-    RegionValue,
+REGIONS = replace(
+    definitions.REGIONS,
     apply=apply_region,
     sharing=Sharing(
         share=Share.REGIONS, secrets=Secrets("s3-credentials", required=("credentials",))
     ),
 )
-RULES = registers.Kind(RULE_SCOPE, RuleValue, apply=apply_rule, sharing=Sharing(share=Share.RULES))
-SHARED = registers.Kind(SHARED_SCOPE, SharedValue, has_parts=True, apply=apply_shared_definition)
-PAIRINGS = registers.Kind(pairing_keys.PAIRING_SCOPE, PairingValue, apply=apply_pairing)
-PARTNERS = registers.Kind(pairing_keys.PARTNER_SCOPE, PartnerValue, apply=apply_partner)
+RULES = replace(definitions.RULES, apply=apply_rule, sharing=Sharing(share=Share.RULES))
+SHARED = replace(definitions.SHARED, apply=apply_shared_definition)
+PAIRINGS = replace(definitions.PAIRINGS, apply=apply_pairing)
+PARTNERS = replace(definitions.PARTNERS, apply=apply_partner)
 BUCKET_SETTINGS = replace(registers.BUCKET_SETTINGS, apply=apply_setting)
 LIMITS = registers.Kind(BANDWIDTH_SCOPE, LimitValue, apply=apply_limit)

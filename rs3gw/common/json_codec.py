@@ -29,8 +29,14 @@ def decode(shape: type[T], value: object) -> T:
 
 
 def encode(value: object) -> Any:
-    """Return a typed value as `json.dumps` takes it."""
-    return msgspec.to_builtins(value)
+    """Return a typed value as `json.loads` would, so that it equals its stored form."""
+    return _with_lists(msgspec.to_builtins(value))
+
+
+def _with_lists(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _with_lists(one) for name, one in value.items()}
+    return list(map(_with_lists, value)) if isinstance(value, list | tuple) else value
 
 
 def _with_unknown_fields(typed: Any, sent: Any) -> Any:

@@ -65,6 +65,11 @@ def change_register(
         _put(kind.single_scope, {name: value_at}, author)
 
 
+def repeat_write(write: registers.Write[T], *, author: str = "") -> None:
+    """Write a stored value again exactly as it is, so that lanes send it."""
+    put_register(scope=write.scope, name=write.name, value=write.json, author=author)
+
+
 def write_local_register(
     kind: registers.Kind[T], name: str, value: T | None, *, author: str = ""
 ) -> None:

@@ -5,7 +5,6 @@ admin waits for is first marked `unsent` in its row, where it counts at once. `p
 writes the registers later.
 """
 
-from collections.abc import Mapping
 from typing import Any, TypedDict
 
 from django.apps.registry import Apps
@@ -14,7 +13,7 @@ from django.db.models import QuerySet
 
 from cluster import selectors as cluster
 from replication.log import registers
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import ClaimedBucket, ReplicationGrant, Unsent
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
@@ -70,25 +69,29 @@ def end_grants_and_claims(**where: str) -> None:
 
 def publish_unsent(*, author: str = "") -> bool:
     """Write the registers of unsent changes; return whether none is left."""
-    tables: Mapping[str, Any] = {GRANT_SCOPE: ReplicationGrant, CLAIM_SCOPE: ClaimedBucket}
-    unsent = {scope: model.objects.exclude(unsent="") for scope, model in tables.items()}
-    if not any(rows.exists() for rows in unsent.values()):
+    tables: list[QuerySet[Any]] = [
+        model.objects.exclude(unsent="") for model in (ReplicationGrant, ClaimedBucket)
+    ]
+    if not any(rows.exists() for rows in tables):
         return True
     if cluster.write_refusal_reason():
         return False
-    for scope, rows in unsent.items():
+    for rows in tables:
         for key in list(rows.values_list("pk", flat=True)):
             # Read again, because an admin may have changed it meanwhile.
             with transaction.atomic():
                 for row in rows.select_for_update().filter(pk=key):
-                    _publish_row(scope, row, author)
+                    _publish_row(row, author)
     return True
 
 
-def _publish_row(scope: str, row: ReplicationGrant | ClaimedBucket, author: str) -> None:
-    value: registers.Value = register_value_of(row) if isinstance(row, ReplicationGrant) else {}
+def _publish_row(row: ReplicationGrant | ClaimedBucket, author: str) -> None:
     is_deleted = row.unsent == Unsent.DELETE
-    put_register(scope=scope, name=str(row), value=None if is_deleted else value, author=author)
+    if isinstance(row, ReplicationGrant):
+        value = None if is_deleted else register_value_of(row)
+        write_register(GRANTS, str(row), value, author=author)
+    else:
+        write_register(CLAIMS, str(row), None if is_deleted else ClaimValue(), author=author)
 
 
 def _keeps_explicit_decision(current: GrantValue | None, incoming: GrantValue | None) -> bool:
@@ -96,7 +99,7 @@ def _keeps_explicit_decision(current: GrantValue | None, incoming: GrantValue | 
     return is_created_by_upgrade(incoming) and not is_created_by_upgrade(current)
 
 
-def is_created_by_upgrade(value: registers.Value) -> bool:
+def is_created_by_upgrade(value: GrantValue | None) -> bool:
     return bool(value and value.get("is_from_upgrade"))
 
 

@@ -6,6 +6,7 @@ It is decided when the bucket's row is made and when a mirror is agreed, and sto
 import json
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
+from typing import TypedDict
 
 from django.conf import settings
 
@@ -15,8 +16,14 @@ from replication.regions.core.mirror_agreement import Mirror
 from replication.regions.core.mirror_membership import Creation, Reason
 from rs3gw.storage.models import Bucket
 
+
+class ThirdCopy(TypedDict):
+    made_in: str
+    is_agreed: bool
+
+
 # The copies that a third region has sent to this standby; see `gate.third_region_copies`.
-THIRD_COPY_SCOPE = "third-region-copy"
+THIRD_COPIES = registers.Kind("third-region-copy", ThirdCopy)
 
 
 def stored_reason(mirror: Mirror, bucket: Bucket) -> Reason:
@@ -55,8 +62,8 @@ def is_third_region_copy(mirror: Mirror, made_in: str, name: str) -> bool:
     """Return whether a region other than the mirror's origin has sent a copy to this standby."""
     if mirror.origin != mirror.region or made_in in (settings.RS3GW_REGION, mirror.origin):
         return False
-    record = registers.read(THIRD_COPY_SCOPE, third_copy_register(mirror, made_in, name))
-    return record is not None and not record.get("is_agreed")
+    record = THIRD_COPIES.read(third_copy_register(mirror, made_in, name))
+    return record is not None and not record["is_agreed"]
 
 
 def third_copy_register(mirror: Mirror, made_in: str, name: str) -> str:

@@ -4,12 +4,13 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from replication.log import registers
-from replication.log.writes.register_writes import put_register, write_register
+from replication.log.writes.register_writes import (
+    write_local_register,
+    write_register,
+)
 from replication.log.writes.write_modes import wait_for_members
-from replication.models import Register
 from replication.regions.agreed import mirror_terms
 from rs3gw.common import cache
-from rs3gw.storage import commit
 
 SCOPE = "mirror-notice"
 AUTHOR = "mirror"
@@ -85,13 +86,12 @@ def save(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice | None) -> None
 
 def save_locally(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice) -> None:
     """Store a notice on a node that may take no writes yet; `publish_local` replicates it."""
-    name = _register_name(mirror, kind)
-    commit.run(lambda: registers.write_local(SCOPE, name, NOTICES.encode(notice), AUTHOR))
+    write_local_register(NOTICES, _register_name(mirror, kind), notice, author=AUTHOR)
 
 
 def publish_local() -> None:
-    for row in Register.objects.filter(scope=SCOPE, actor=0):
-        put_register(scope=SCOPE, name=row.name, value=row.value, author=AUTHOR)
+    for local in NOTICES.current(actor=0):
+        write_register(NOTICES, local.name, local.value, author=AUTHOR)
 
 
 def open_notices() -> list[tuple[str, Kind, Notice]]:

@@ -3,51 +3,58 @@
 Each is a register under the other region's name. `replication.regions.mirrors` writes them.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import TypedDict
 
 from django.conf import settings
 
 from replication.log import registers, write_holds
 from replication.log.errors import CreationRefused
-from replication.models import Register, RegisterRevision
 from replication.regions.agreed import mirror_buckets
 from replication.regions.core.mirror_agreement import (
     MIRROR_DECISION_PREFIX,
     WRITES_BOTH,
     WRITES_MAIN,
     Mirror,
-    parse_mirror,
+    Offers,
 )
 from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.mirror_roles import Roles
 from rs3gw.common import cache, hlc
-from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import commit, selectors
 from rs3gw.storage.models import Bucket
 
 __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
 
 SCOPE = "mirror"
-DECISION_SCOPE = "main-site"
-_stored_mirrors = prepared(
-    Register.objects.filter(scope=SCOPE, is_deleted=False).values_list("name", "value")
-)
 
 
-class ThirdCopy(TypedDict):
-    made_in: str
-    is_agreed: bool
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MainSite:
+    """What the decision of a mirror's fail-over says about roles; `failover.main_sites` has all."""
+
+    main: str
+    at_ms: int
+    current_main: str
+    next_main: str
+    is_moving: bool
 
 
-def _apply(region: str, value: Mirror | None) -> None:
-    apply_change()
-
-
-def _apply_third_copy(name: str, _: ThirdCopy | None) -> None:
+def _apply_third_copy(name: str, _: mirror_buckets.ThirdCopy | None) -> None:
     bucket_name = name.rpartition("/")[2]
     write_holds.apply_hold(bucket_name, write_holds.HOLDS.read(bucket_name))
+
+
+# The protection of copies outlasts a mirror, so its earlier values are kept.
+MIRRORS = registers.Kind(
+    SCOPE, Mirror, apply=lambda *_: apply_change(), permanent="", encode=Mirror.to_json
+)
+# By the other region.
+OFFERS = registers.Kind("mirror-offer", Offers)
+THIRD_COPIES = replace(mirror_buckets.THIRD_COPIES, apply=_apply_third_copy)
+MAIN_SITES = registers.Kind("main-site", MainSite)
+_stored_mirrors = MIRRORS.prepared(is_deleted=False)
 
 
 def apply_change() -> None:
@@ -73,9 +80,17 @@ def _cached_mirrors(_: str) -> Sequence[Mirror]:
 
 
 def _read_mirrors() -> Sequence[Mirror]:
-    return tuple(
-        parse_mirror(region, value) for region, value in sorted(_stored_mirrors()) if value
-    )
+    return tuple(sorted(_mirrors_of(_stored_mirrors()), key=lambda mirror: mirror.region))
+
+
+def _mirrors_of(writes: Iterable[registers.Write[Mirror]]) -> list[Mirror]:
+    return [replace(mirror, region=one.name) for one in writes if (mirror := one.value)]
+
+
+def read_mirror(region: str) -> Mirror | None:
+    """Return the mirror with a region from the database, for a step that changes it."""
+    mirror = MIRRORS.read(region)
+    return mirror and replace(mirror, region=region)
 
 
 def active_mirror_with(region: str) -> Mirror | None:
@@ -106,15 +121,12 @@ def counts_since_ms(mirror: Mirror, bucket: Bucket) -> int:
 
 def last_end_hlc(region: str) -> int:
     """Return when a mirror with a region last ended; 0 if none has."""
-    revisions = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=region)
-    return max(revisions.filter(is_deleted=True).values_list("hlc", flat=True), default=0)
+    return MIRRORS.last_delete_hlc(region)
 
 
 def mirror_history_with(region: str) -> Sequence[Mirror]:
     """Return all terms that mirrors with a region have had, also those of ended mirrors."""
-    revisions = RegisterRevision.objects.filter(register__scope=SCOPE, register__name=region)
-    values = revisions.order_by("hlc").values_list("value", flat=True)
-    return [parse_mirror(region, value) for value in values if value]
+    return _mirrors_of(MIRRORS.history(region))
 
 
 def last_mirror_with(region: str) -> Mirror | None:
@@ -130,10 +142,8 @@ def is_or_ended_as_main(mirror: Mirror) -> bool:
 
 def accepted_mirror_history() -> Sequence[Mirror]:
     """Return the latest mirror that this region has accepted from each origin, even if it ended."""
-    revisions = RegisterRevision.objects.filter(register__scope=SCOPE, is_deleted=False)
-    values = revisions.order_by("hlc").values_list("register__name", "value")
-    latest = {region: value for region, value in values if value and value["origin"] == region}
-    return [parse_mirror(region, value) for region, value in latest.items()]
+    accepted = (one for one in _mirrors_of(MIRRORS.history()) if one.origin == one.region)
+    return list({mirror.region: mirror for mirror in accepted}.values())
 
 
 def taken_over_ms(mirror: Mirror) -> int:
@@ -148,33 +158,25 @@ def handed_over_ms(mirror: Mirror) -> int:
 
 def was_main_at(mirror: Mirror, at_hlc: int) -> bool:
     """Return whether this region took itself for the main region at a time."""
-    revisions = RegisterRevision.objects.filter(
-        register__scope=DECISION_SCOPE, register__name=_register_name(mirror), hlc__lte=at_hlc
-    )
-    decisions = revisions.filter(is_winner=True).order_by("hlc").values_list("value", flat=True)
-    return _resolve_roles(mirror, decisions.last()).is_main
+    earlier = MAIN_SITES.history(_register_name(mirror), hlc__lte=at_hlc, is_winner=True)
+    return _resolve_roles(mirror, earlier[-1].value if earlier else None).is_main
 
 
 def first_standby_ms(mirror: Mirror) -> int:
     """Return when this region first became the standby: the origin at its first fail-over."""
-    revisions = RegisterRevision.objects.filter(
-        register__scope=DECISION_SCOPE, register__name=_register_name(mirror)
-    )
     if mirror.origin == mirror.region:
         return mirror.since_ms
-    return hlc.physical_ms(min(revisions.values_list("hlc", flat=True), default=0))
+    first = MAIN_SITES.history(_register_name(mirror), limit=1)
+    return hlc.physical_ms(first[0].hlc) if first else 0
 
 
 def _recorded_as_main_ms(mirror: Mirror, region: str) -> int:
-    name = _register_name(mirror)
-    revisions = RegisterRevision.objects.filter(
-        register__scope=DECISION_SCOPE, register__name=name, is_winner=True, is_deleted=False
-    )
+    decisions = MAIN_SITES.history(_register_name(mirror), is_winner=True, is_deleted=False)
     since_hlc = 0
-    for written_hlc, decision in revisions.order_by("-hlc").values_list("hlc", "value"):
-        if _resolve_roles(mirror, decision).main != region:
+    for one in reversed(decisions):
+        if _resolve_roles(mirror, one.value).main != region:
             break
-        since_hlc = written_hlc
+        since_hlc = one.hlc
     return hlc.physical_ms(since_hlc)
 
 
@@ -197,24 +199,22 @@ def roles(mirror: Mirror) -> Roles:
 
 
 @cache.cached
-def _stored_decisions(_: str) -> dict[str, registers.Value]:
-    names = [_register_name(mirror) for mirror in _read_mirrors()]
-    rows = Register.objects.filter(scope=DECISION_SCOPE, name__in=names, is_deleted=False)
-    return dict(rows.values_list("name", "value"))
+def _stored_decisions(_: str) -> dict[str, MainSite | None]:
+    return {name: MAIN_SITES.read(name) for name in map(_register_name, _read_mirrors())}
 
 
-def _resolve_roles(mirror: Mirror, decision: registers.Value) -> Roles:
+def _resolve_roles(mirror: Mirror, decision: MainSite | None) -> Roles:
     own = settings.RS3GW_REGION
     if decision is None:
         return Roles(mirror=mirror, own=own, main=mirror.origin)
-    main = str(decision["current_main"]) or mirror.origin
+    main = decision.current_main or mirror.origin
     return Roles(
         mirror=mirror,
         own=own,
         main=main,
-        next_main=str(decision["next_main"]),
-        is_moving=bool(decision["is_moving"]),
-        since_ms=int(str(decision["at_ms"])) if decision["main"] == main else 0,
+        next_main=decision.next_main,
+        is_moving=decision.is_moving,
+        since_ms=decision.at_ms if decision.main == main else 0,
     )
 
 
@@ -225,7 +225,7 @@ def _write_refusal_by_mirror() -> list[tuple[Mirror, bool]]:
     """
     found = []
     for mirror in _read_mirrors():
-        decision = registers.read(DECISION_SCOPE, _register_name(mirror))
+        decision = MAIN_SITES.read(_register_name(mirror))
         found.append((mirror, _resolve_roles(mirror, decision).refuses_writes))
     return found
 
@@ -279,8 +279,3 @@ def mirrors_with_bucket(bucket: Bucket) -> Sequence[Mirror]:
 def is_main_for(bucket: Bucket) -> bool:
     """Return whether this region is the main region of all mirrors that a bucket is part of."""
     return all(roles(mirror).is_main for mirror in mirrors_with_bucket(bucket))
-
-
-# The protection of copies outlasts a mirror, so its earlier values are kept.
-MIRRORS = registers.Kind(SCOPE, Mirror, apply=_apply, permanent="", encode=Mirror.to_json)
-THIRD_COPIES = registers.Kind(mirror_buckets.THIRD_COPY_SCOPE, ThirdCopy, apply=_apply_third_copy)

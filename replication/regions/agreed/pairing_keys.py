@@ -7,6 +7,7 @@ that this region offers to share. The `partner` register holds the other region'
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import lru_cache, partial
+from typing import Any
 
 from django.conf import settings
 
@@ -22,8 +23,6 @@ from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
 
-PAIRING_SCOPE = "pairing"
-PARTNER_SCOPE = "partner"
 PURPOSE = "pairing"
 _KEYS = (
     "SELECT r.sealed_pairing_key, p.sealed_next_key, p.next_from_ms "
@@ -111,14 +110,14 @@ def is_shared_event(event: ReplicationEvent, region_name: str, shared: Collectio
     return share in shared and (is_ours or _relays_to(region_name))
 
 
-def is_removed_between_mirrors(person: registers.Value) -> bool:
+def is_removed_between_mirrors(person: Mapping[str, Any] | None) -> bool:
     """Return whether a person was removed after a mirror ended, and before it was accepted again.
 
     A standby's admin is advised to remove the origin's people then. They must stay at the origin.
     """
     if not person or person.get("login"):
         return False
-    removed_ms = int(str(person.get("removed_ms", 0)))
+    removed_ms = person.get("removed_ms", 0)
     return any(
         0 < hlc.physical_ms(mirror_terms.last_end_hlc(one.region)) <= removed_ms < one.since_ms
         for one in mirror_terms.active_mirrors()
@@ -158,7 +157,8 @@ def register_refusal(event: ReplicationEvent, region_name: str) -> tuple[str, st
     if value is not None and not isinstance(value, dict):
         return "parked", "its value is not an object"
     scope, name = shares.local_name(scope, name, own=own)
-    why = shares.refusal_reason(scope, name, value, registers.read(scope, name))
+    stored = registers.kind_of(scope).last_write(name)
+    why = shares.refusal_reason(scope, name, value, stored.json if stored else None)
     return ("parked", why) if why else ("", "")
 
 

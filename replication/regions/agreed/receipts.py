@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 from replication.core.rules import Rule
 from replication.log import registers
-from replication.log.writes.register_writes import put_registers, write_register
-from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
+from replication.log.writes.register_writes import write_register, write_registers
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms, region_identity
 from replication.regions.core.receipt_values import Receipt, Reset, Statement
 from rs3gw.common import cache, clock, hlc
@@ -33,7 +33,7 @@ def receiver_id(region: str) -> str:
 
 def receiver_since_ms(region: str) -> int:
     """Return when `receiver_id` last changed."""
-    heard_hlc = registers.last_write_hlc(region_identity.SCOPE, region)
+    heard_hlc = region_identity.IDENTITIES.last_write_hlc(region)
     return max(hlc.physical_ms(heard_hlc), last_reset(region).at_ms)
 
 
@@ -48,22 +48,11 @@ def read(rule: str) -> Receipt:
     return RECEIPTS.read(rule) or Receipt()
 
 
-def read_all() -> dict[str, Receipt]:
-    rows = Register.objects.filter(scope=RECEIPTS.scope, is_deleted=False).values_list(
-        "name", "value"
-    )
-    return {name: RECEIPTS.decode(value or {}) for name, value in rows}
-
-
 def save(by_rule: Mapping[str, Receipt | None]) -> None:
     listed = list(by_rule.items())
     for start in range(0, len(listed), RECEIPTS_PER_TRANSACTION):
         some = dict(listed[start : start + RECEIPTS_PER_TRANSACTION])
-        put_registers(
-            scope=RECEIPTS.scope,
-            values={n: RECEIPTS.encode(r) if r else None for n, r in some.items()},
-            author=AUTHOR,
-        )
+        write_registers(RECEIPTS, some, author=AUTHOR)
 
 
 @cache.cached

@@ -10,12 +10,15 @@ from replication.log import registers
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.status.selectors import frontiers
 from replication.log.visibility.promise_table import FEATURE
-from replication.log.writes.register_writes import put_register, write_register
+from replication.log.writes.register_writes import (
+    write_local_register,
+    write_register,
+)
 from replication.log.writes.write_modes import wait_for_members
-from replication.models import AppliedActor, Register
+from replication.models import AppliedActor
 from replication.regions.core.region_life import ALL, Identity
 from rs3gw.common import cache, clock, hlc, identity
-from rs3gw.storage import clock_shards, commit
+from rs3gw.storage import clock_shards
 from rs3gw.storage.models import ObjectVersion
 
 SCOPE = "region-identity"
@@ -67,13 +70,13 @@ def ask_for_lost_changes() -> None:
 
 def record_restore() -> None:
     """Do the same on a restored node, which takes no writes yet; `publish_local` replicates it."""
-    value = IDENTITIES.encode(_next_identity({identity.load().actor}))
-    commit.run(lambda: registers.write_local(SCOPE, settings.RS3GW_REGION, value, AUTHOR))
+    value = _next_identity({identity.load().actor})
+    write_local_register(IDENTITIES, settings.RS3GW_REGION, value, author=AUTHOR)
 
 
 def publish_local() -> None:
-    for row in Register.objects.filter(scope=SCOPE, actor=0):
-        put_register(scope=SCOPE, name=row.name, value=row.value, author=AUTHOR)
+    for local in IDENTITIES.current(actor=0):
+        write_register(IDENTITIES, local.name, local.value, author=AUTHOR)
 
 
 def _next_identity(running: set[int]) -> Identity:

@@ -1,7 +1,6 @@
 """Updates the rows of remote regions and rules from their registers."""
 
 import json
-from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
@@ -23,6 +22,7 @@ from replication.models import (
     UnconfirmedKey,
 )
 from replication.regions.agreed import grant_rows, rule_owners
+from replication.regions.core.definition_values import RegionValue, RuleValue
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.prepared_query import prepared
@@ -33,23 +33,20 @@ CREDENTIALS = "s3-credentials"
 _HAS_RULE = "SELECT 1 FROM replication_bucketreplicationconfig WHERE name = %s"
 _all_regions = prepared(ReplicationRegion.objects.all())
 
-Value = Mapping[str, Any]
 
-
-def write_region(name: str, value: Value, *, home: str = "") -> None:
+def write_region(name: str, value: RegionValue, *, home: str = "") -> None:
     """Update a region's row; `home` is the region that shares it, "" for this one."""
-    endpoints = value["endpoints"]
     is_s3 = value.get("kind") == RegionKind.S3
     pause = Pause.from_json(value.get("pause"))
-    is_enabled = bool(value.get("is_enabled", True)) or pause.is_over(clock.utcnow())
+    is_enabled = value.get("is_enabled", True) or pause.is_over(clock.utcnow())
     ReplicationRegion.objects.update_or_create(
         name=name,
         defaults={
             **(_s3_fields(value) if is_s3 else _rs3gw_fields(value)),
             "home": home,
-            "label": str(value.get("label", "")),
-            "endpoints": endpoints if isinstance(endpoints, list) else [],
-            "priority": int(value.get("priority", 1)),
+            "label": value.get("label", ""),
+            "endpoints": value["endpoints"],
+            "priority": value.get("priority", 1),
             "is_enabled": is_enabled,
             "pause": None if is_enabled else pause.to_json(),
         },
@@ -57,23 +54,23 @@ def write_region(name: str, value: Value, *, home: str = "") -> None:
     link_breakers.probe_soon(link_breakers.region_key(name))
 
 
-def _rs3gw_fields(value: Value) -> dict[str, object]:
-    key = secretbox.unseal_from_cluster(str(value["pairing_key"]), purpose="pairing")
+def _rs3gw_fields(value: RegionValue) -> dict[str, object]:
+    key = secretbox.unseal_from_cluster(value["pairing_key"], purpose="pairing")
     return {
         "kind": RegionKind.RS3GW,
-        "has_same_accounts": bool(value.get("has_same_accounts", True)),
+        "has_same_accounts": value.get("has_same_accounts", True),
         "sealed_pairing_key": secretbox.seal(key, purpose="pairing"),
     }
 
 
-def _s3_fields(value: Value) -> dict[str, object]:
-    credentials = secretbox.unseal_from_cluster(str(value["credentials"]), purpose=CREDENTIALS)
+def _s3_fields(value: RegionValue) -> dict[str, object]:
+    credentials = secretbox.unseal_from_cluster(value["credentials"], purpose=CREDENTIALS)
     return {
         "kind": RegionKind.S3,
         "sealed_credentials": secretbox.seal(credentials, purpose=CREDENTIALS),
-        "signing_region": str(value["signing_region"]),
-        "addressing": str(value["addressing"]),
-        "creates_buckets": bool(value["creates_buckets"]),
+        "signing_region": value["signing_region"],
+        "addressing": value["addressing"],
+        "creates_buckets": value["creates_buckets"],
     }
 
 
@@ -113,7 +110,7 @@ def _waiting_work(name: str) -> tuple[QuerySet[Any], ...]:
     )
 
 
-def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) -> None:
+def write_rule(name: str, value: RuleValue, *, home: str = "", since_ms: int = 0) -> None:
     """Update a rule's row.
 
     If the rule selects more than before, its logged changes are sent, because a node may have
@@ -127,28 +124,28 @@ def write_rule(name: str, value: Value, *, home: str = "", since_ms: int = 0) ->
     region = next((one for one in _all_regions() if one.name == value["region"]), None)
     if region is None:
         region, _ = ReplicationRegion.objects.get_or_create(
-            name=str(value["region"]), defaults={"is_enabled": False}
+            name=value["region"], defaults={"is_enabled": False}
         )
     stored = None
     if database.fetch_one(_HAS_RULE, (name,)):
         stored = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
     former = None if stored is None else stored.to_rule()
     # Stored before 1901a5e7: fewer options. The others are at their defaults.
-    options = {option: value[option] for option in OPTION_NAMES if option in value}
+    options = {option: given for option, given in value.items() if option in OPTION_NAMES}
     # Another region may have written this time, so limit it to the allowed clock skew.
     latest_ms = clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
-    places_since_ms = min(int(value.get("places_since_ms", 0)), latest_ms)
+    places_since_ms = min(value.get("places_since_ms", 0), latest_ms)
     columns = {
         **options,
-        "bucket": str(value["bucket"]),
+        "bucket": value["bucket"],
         "owner": rule_owners.owner_from_register(name, home, value),
         "region": region,
         "home": home,
-        "saved_in": str(value.get("saved_in", "")),
+        "saved_in": value.get("saved_in", ""),
         "is_mirror": not home and value.get("is_mirror") is True,
-        "since_hlc": int(value.get("since_hlc", 0)),
-        "revision": int(value.get("revision", 1)),
-        "selects_since_ms": max(since_ms, int(value.get("selects_since_ms", 0))),
+        "since_hlc": value.get("since_hlc", 0),
+        "revision": value.get("revision", 1),
+        "selects_since_ms": max(since_ms, value.get("selects_since_ms", 0)),
         "places_since_ms": places_since_ms,
     }
     rules = BucketReplicationConfig.objects

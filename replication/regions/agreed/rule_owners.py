@@ -5,21 +5,19 @@ bucket, and neither if it was saved before 1901a5e7. So the owner also depends o
 accounts that this node knows, and is computed again when they change.
 """
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from django.apps.registry import Apps
 from django.db.models import QuerySet
 
-from replication.log import bucket_owners, bucket_state, registers
+from replication.log import bucket_owners, bucket_state
 from replication.log.core.owner_periods import account_name
-from replication.models import BucketReplicationConfig, RegisterRevision
-from replication.regions.core.shares import Share, register_key
+from replication.models import BucketReplicationConfig
+from replication.regions.agreed import definitions
+from replication.regions.core.definition_values import RuleValue
 from rs3gw.common import database
 from rs3gw.storage.models import Bucket
 
-Value = Mapping[str, Any]
 _HAS_RULES = "SELECT 1 FROM replication_bucketreplicationconfig WHERE bucket = %s"
 
 
@@ -30,33 +28,29 @@ class OwnerBinding:
     account: str
     since_ms: int
 
-    def to_json(self) -> dict[str, object]:
-        return {"owner": self.account, "owner_since_ms": self.since_ms}
 
-
-def binding_from_register(name: str, home: str, value: Value) -> OwnerBinding:
+def binding_from_register(name: str, home: str, value: RuleValue) -> OwnerBinding:
     """Return the binding in a value of a rule's register."""
     if "owner_since_ms" not in value:
         value = _last_revision_with_binding(name, home, value) or value
     since_ms = value.get("owner_since_ms") or value.get("places_since_ms")
-    return OwnerBinding(str(value.get("owner", "")), int(since_ms or value.get("created_ms", 0)))
+    return OwnerBinding(value.get("owner", ""), since_ms or value.get("created_ms", 0))
 
 
-def _last_revision_with_binding(name: str, home: str, value: Value) -> Value | None:
+def _last_revision_with_binding(name: str, home: str, value: RuleValue) -> RuleValue | None:
     """Return the revision that a node from before 1901a5e7 saved again without its binding."""
-    scope, register = register_key(Share.RULES, name, home)
-    revisions = RegisterRevision.objects.filter(register__scope=scope, register__name=register)
-    for earlier in filter(None, revisions.order_by("-hlc").values_list("value", flat=True)):
-        is_same = all(earlier.get(f) == value.get(f) for f in ("bucket", "created_ms"))
-        if is_same and "owner_since_ms" in earlier:
-            return dict(earlier)
+    kind, register = definitions.rule_register(name, home)
+    for one in reversed(kind.history(register, value__has_key="owner_since_ms")):
+        earlier = one.value
+        if earlier and all(earlier.get(f) == value.get(f) for f in ("bucket", "created_ms")):
+            return earlier
     return None
 
 
-def owner_from_register(name: str, home: str, value: Value) -> str:
+def owner_from_register(name: str, home: str, value: RuleValue) -> str:
     """Return the owner of a rule, given a value of its register; "" until it has a bucket."""
     binding = binding_from_register(name, home, value)
-    return bucket_owners.owner_at(str(value["bucket"]), binding.since_ms, binding.account)
+    return bucket_owners.owner_at(value["bucket"], binding.since_ms, binding.account)
 
 
 def binding_to_save(
@@ -65,15 +59,17 @@ def binding_to_save(
     """Return the binding of a rule that is saved; only another bucket gives it a new one."""
     if stored is None or stored.bucket != bucket:
         return OwnerBinding(bucket_owners.current_owner(bucket) or "", now_ms)
-    value = registers.read(*register_key(Share.RULES, stored.name, stored.home)) or {}
-    binding = binding_from_register(stored.name, stored.home, value)
+    value = definitions.read_rule(stored.name, stored.home)
+    binding = (
+        binding_from_register(stored.name, stored.home, value) if value else OwnerBinding("", 0)
+    )
     return OwnerBinding(binding.account or account_name(stored.owner), binding.since_ms)
 
 
 def recompute_owners(rules: QuerySet[BucketReplicationConfig]) -> None:
     """Recompute the owners of these rules."""
     for name, home, stored_owner in rules.values_list("name", "home", "owner"):
-        value = registers.read(*register_key(Share.RULES, name, home))
+        value = definitions.read_rule(name, home)
         if value is not None and (owner := owner_from_register(name, home, value)) != stored_owner:
             BucketReplicationConfig.objects.filter(name=name).update(owner=owner)
 

@@ -7,7 +7,7 @@ way; see `core.shares`.
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypedDict
 
 from django.conf import settings
 
@@ -17,6 +17,15 @@ from replication.regions.core import shares
 from rs3gw.common.crypto import keyring, secretbox
 
 PURPOSE = "object-key"
+
+
+class TargetHome(TypedDict, total=False):
+    """What regions read of a notification target: the region that shares it."""
+
+    home: str
+
+
+TARGET_HOMES = registers.Kind(shares.TARGET_SCOPE, TargetHome)
 
 
 def seal_for_region(event: ReplicationEvent, pairing_secret: str) -> ReplicationEvent:
@@ -101,5 +110,5 @@ def _add_home_to_target_delete(event: ReplicationEvent) -> ReplicationEvent:
     is_deleted = payload["scope"] == shares.TARGET_SCOPE and payload.get("value") is None
     if not is_deleted or "home" in payload:
         return event
-    former = registers.read_before(shares.TARGET_SCOPE, str(payload["name"]), event.hlc) or {}
+    former = TARGET_HOMES.read_before(str(payload["name"]), event.hlc) or {}
     return replace(event, payload={**payload, "home": former.get("home", "")})

@@ -8,11 +8,10 @@ from collections.abc import Collection, Sequence
 from django.conf import settings
 from django.db.models import Q
 
-from replication.log import registers
-from replication.models import BucketReplicationConfig, RegionKind, Register, ReplicationRegion
-from replication.regions.agreed import pairing_keys, region_rows
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.regions.agreed import definitions, pairing_keys, region_rows
 from replication.regions.core import shares
-from replication.regions.core.shares import HOMED, SHARED_SCOPE, Offer, OfferDecision, Share
+from replication.regions.core.shares import HOMED, Offer, OfferDecision, Share
 
 
 def endpoint_home_region(region: ReplicationRegion) -> str:
@@ -23,27 +22,23 @@ def endpoint_home_region(region: ReplicationRegion) -> str:
 def _incoming_offers(share: Share) -> list[Offer]:
     """Return the regions or rules that other regions share with this one."""
     partners = pairing_keys.partners(share)
-    homes = {f"{SHARED_SCOPE}:{home}": home for home in partners}
-    rows = Register.objects.filter(
-        scope__in=list(homes), name__startswith=f"{HOMED[share]}/", is_deleted=False
-    )
+    shared = definitions.SHARED.within(*partners).current(name__startswith=f"{HOMED[share]}/")
     return [
         Offer(
             share=share,
-            name=row.name.partition("/")[2],
-            home=homes[row.scope],
+            name=one.name.partition("/")[2],
+            home=one.part,
             value=value,
-            since_ms=max(partners[homes[row.scope]], int(value.get("created_ms", 0))),
+            since_ms=max(partners[one.part], value.get("created_ms", 0)),
         )
-        for row in rows
-        if (value := row.value or {}) and not value.get("is_withdrawn")
+        for one in shared
+        if (value := one.value) and not value.get("is_withdrawn")
     ]
 
 
 def _region_decisions() -> list[OfferDecision]:
     """Return which of the regions that others share take effect here."""
-    own = Register.objects.filter(scope=shares.REGION_SCOPE, is_deleted=False)
-    names = set(own.values_list("name", flat=True))
+    names = set(definitions.REGIONS.read_all())
     return shares.resolve_shared_regions(
         _incoming_offers(Share.REGIONS), own=settings.RS3GW_REGION, own_names=names
     )
@@ -84,23 +79,24 @@ def _recompute_region_rows(changed: Collection[str]) -> None:
     homes = dict(ReplicationRegion.objects.values_list("name", "home"))
     for name, offer in in_effect.items():
         if name in changed or homes.get(name) != offer.home:
-            region_rows.write_region(name, offer.value, home=offer.home)
+            region_rows.write_region(name, definitions.REGIONS.decode(offer.value), home=offer.home)
     for name, home in homes.items():
-        is_gone = home or (name in changed and registers.read(shares.REGION_SCOPE, name) is None)
+        is_gone = home or (name in changed and definitions.REGIONS.read(name) is None)
         if is_gone and name not in in_effect:
             region_rows.drop_region(name)
 
 
 def _recompute_rule_rows(changed: Collection[str]) -> None:
     for name in changed:
-        if registers.read(shares.RULE_SCOPE, name) is None:
+        if definitions.RULES.read(name) is None:
             BucketReplicationConfig.objects.filter(name=name, home="").delete()
     in_effect = _offers_in_effect(_rule_decisions())
     shared = BucketReplicationConfig.objects.filter(home__gt="").order_by()
     homes = dict(shared.values_list("name", "home"))
     for name, offer in in_effect.items():
         if name in changed or homes.get(name) != offer.home:
-            region_rows.write_rule(name, offer.value, home=offer.home, since_ms=offer.since_ms)
+            value = definitions.RULES.decode(offer.value)
+            region_rows.write_rule(name, value, home=offer.home, since_ms=offer.since_ms)
     ended = [name for name in homes if name not in in_effect]
     BucketReplicationConfig.objects.filter(name__in=ended).delete()
 

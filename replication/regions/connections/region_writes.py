@@ -4,16 +4,15 @@ import json
 import re
 import secrets
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from django.conf import settings
 
-from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.log.writes import write_modes
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import (
     Addressing,
     BucketReplicationConfig,
@@ -22,6 +21,7 @@ from replication.models import (
     StorageClass,
 )
 from replication.regions.agreed import (
+    definitions,
     grant_rows,
     mirror_terms,
     own_people,
@@ -29,16 +29,9 @@ from replication.regions.agreed import (
     tls_links,
 )
 from replication.regions.agreed.region_rows import CREDENTIALS, credentials_of, delete_waiting_work
-from replication.regions.core.mirror_agreement import OFFER_SCOPE
+from replication.regions.core.definition_values import RegionValue
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
-from replication.regions.core.shares import (
-    ENDPOINT,
-    ENDPOINTS_MAX,
-    REGION_SCOPE,
-    SIGNING_REGION,
-    Share,
-    register_key,
-)
+from replication.regions.core.shares import ENDPOINT, ENDPOINTS_MAX, SIGNING_REGION
 from replication.regions.openings import services as openings
 from replication.regions.pauses import region_pauses
 from replication.regions.refusals import services as refusals
@@ -104,23 +97,23 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         # It is no part of what the person has changed.
         with audit_trail.collect_changes():
             region_identity.create(author)
-    value = {
+    value: RegionValue = {
         "label": label,
         "has_same_accounts": had_same_accounts if has_same_accounts is None else has_same_accounts,
         "endpoints": list(endpoints),
         "priority": priority,
         "pairing_key": secretbox.seal_for_cluster(key, purpose="pairing"),
-        **region_pauses.pause_fields(current, is_enabled=is_enabled, author=author),
     }
-    put_register(scope=REGION_SCOPE, name=name, value=value, author=author)
+    value = region_pauses.with_state(value, current, is_enabled=is_enabled, author=author)
+    write_register(definitions.REGIONS, name, value, author=author)
     return ReplicationRegion.objects.get(name=name)
 
 
 def _forget_mirror_offer(region: str, author: str) -> None:
     """Keep a later region of the same name from accepting an offer that was not meant for it."""
-    state = registers.read(OFFER_SCOPE, region)
-    if state and state.get("offer"):
-        put_register(scope=OFFER_SCOPE, name=region, value={**state, "offer": None}, author=author)
+    offers = mirror_terms.OFFERS.read(region)
+    if offers and offers.offer:
+        write_register(mirror_terms.OFFERS, region, replace(offers, offer=None), author=author)
 
 
 def _is_in_use(rule: BucketReplicationConfig) -> bool:
@@ -173,8 +166,7 @@ def delete_region(
     # The register's transaction would delete them all at once.
     write_modes.require_writable()
     delete_waiting_work(region.name)
-    scope, name = register_key(Share.REGIONS, region.name, region.home)
-    delete_register(scope=scope, name=name, author=author)
+    write_register(*definitions.region_register(region.name, region.home), None, author=author)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -214,9 +206,9 @@ def save_s3_region(  # noqa: PLR0913  (the fields of a region's form)
     """
     current = _find_s3_region(name)
     check_s3_region(endpoints, options)
-    scope, register = register_key(Share.REGIONS, name, current.home if current else "")
-    previous = registers.read(scope, register) or {}
-    value = {
+    kind, register = definitions.region_register(name, current.home if current else "")
+    previous, now_ms = kind.read(register), clock.now_ms()
+    value: RegionValue = {
         "kind": RegionKind.S3.value,
         "label": label,
         "endpoints": [endpoint.rstrip("/") for endpoint in endpoints],
@@ -225,10 +217,10 @@ def save_s3_region(  # noqa: PLR0913  (the fields of a region's form)
         "signing_region": options.signing_region,
         "addressing": options.addressing,
         "creates_buckets": options.creates_buckets,
-        **region_pauses.pause_fields(current, is_enabled=is_enabled, author=author),
-        "created_ms": previous.get("created_ms", clock.now_ms()),
+        "created_ms": previous.get("created_ms", now_ms) if previous else now_ms,
     }
-    put_register(scope=scope, name=register, value=value, author=author)
+    value = region_pauses.with_state(value, current, is_enabled=is_enabled, author=author)
+    write_register(kind, register, value, author=author)
     return ReplicationRegion.objects.get(name=name)
 
 

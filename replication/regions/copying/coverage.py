@@ -13,10 +13,11 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from django.conf import settings
-from django.db.models import Max, Q, Sum
+from django.db.models import Q, Sum
 
 from replication.core.index_digest import Cause
 from replication.core.rules import Rule
+from replication.log import registers
 from replication.log.status import rule_index
 from replication.models import (
     OPEN_STATES,
@@ -27,7 +28,6 @@ from replication.models import (
     JobState,
     Lane,
     LaneState,
-    RegisterRevision,
 )
 from replication.regions.agreed import mirror_notices, mirror_terms, receipts
 from replication.regions.agreed.mirror_notices import Kind
@@ -80,7 +80,7 @@ def stored_receipts() -> StoredReceipts:
     regions, rules = receipts.counting_regions(), rule_index.enabled_rules()
     if not regions:
         return StoredReceipts({})
-    version = regions, rules, cache.version(), RegisterRevision.objects.aggregate(Max("pk"))
+    version = regions, rules, cache.version(), registers.newest_revision_id()
     now, known = clock.monotonic(), _stored.get("")
     if known is None or known[0] != version or now - known[1] > KEEP_SECONDS:
         known = _stored[""] = version, now, _read_receipts(regions)
@@ -88,7 +88,7 @@ def stored_receipts() -> StoredReceipts:
 
 
 def _read_receipts(regions: Iterable[str]) -> StoredReceipts:
-    stored, by_rule = receipts.read_all(), {}
+    stored, by_rule = receipts.RECEIPTS.read_all(), {}
     served = Bucket.objects.filter(state__in=SERVED_STATES).order_by()
     buckets = served.values_list("name", "incarnation", "owner")
     for region in regions:

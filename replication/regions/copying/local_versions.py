@@ -11,11 +11,11 @@ from replication.core.events import MIRRORED, EventKind, ReplicationEvent
 from replication.core.index_digest import Item
 from replication.core.local_only_changes import local_only_reason
 from replication.core.rules import Rule, choose_rule, last_selection_change_hlc
-from replication.log import bucket_state, entry_conversion
+from replication.log import bucket_state, entry_conversion, registers
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.event_log import LogEntry
 from replication.log.senders import Original, OutgoingEvent
-from replication.models import AppliedActor, Register
+from replication.models import AppliedActor
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
 from replication.regions.core.copy_comparison import ATTRIBUTE, encode_attribute_change
 from replication.regions.kept_back import bucket_past
@@ -268,12 +268,11 @@ def bucket_setup_events(selection: Selection) -> list[OutgoingEvent]:
         stamp = Stamp(bucket.create_actor, bucket.create_seq, bucket.create_hlc)
         payload = {"owner": bucket.owner, "region": bucket.region}
         events.append(_bucket_event(selection, EventKind.CREATE_BUCKET, stamp, payload))
-    for row in _settings_in_effect(bucket):
-        kind = EventKind.DELETE_BUCKET_SETTING if row.is_deleted else EventKind.PUT_BUCKET_SETTING
-        payload = {"name": row.name, "author": row.author}
-        if row.value is not None:
-            payload["text"] = row.value["text"]
-        events.append(_bucket_event(selection, kind, Stamp(row.actor, row.seq, row.hlc), payload))
+    for one in _settings_in_effect(bucket):
+        kind, payload = EventKind.DELETE_BUCKET_SETTING, {"name": one.name, "author": one.author}
+        if value := one.value:
+            kind, payload["text"] = EventKind.PUT_BUCKET_SETTING, value["text"]
+        events.append(_bucket_event(selection, kind, one.stamp, payload))
     events = [
         outgoing_settings.marked(entry_conversion.as_copy(event), selection.ranked)
         for event in events
@@ -282,11 +281,10 @@ def bucket_setup_events(selection: Selection) -> list[OutgoingEvent]:
     return [parcel for parcel in parcels if parcel is not None]
 
 
-def _settings_in_effect(bucket: Bucket) -> Iterable[Register]:
+def _settings_in_effect(bucket: Bucket) -> Iterable[registers.Write[registers.SettingValue]]:
     """Return a bucket's settings; a copy has those of each bucket that its original has been."""
     alive = [one for one in bucket_state.generations(bucket) if one.delete_hlc is None] or [bucket]
-    found = Register.objects.filter(scope__in=[f"bucket:{one.incarnation}" for one in alive])
-    return {row.name: row for row in found.order_by("hlc", "actor", "seq")}.values()
+    return {one.name: one for one in registers.settings_of(*alive).current()}.values()
 
 
 def _bucket_event(

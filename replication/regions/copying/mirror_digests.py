@@ -11,10 +11,10 @@ from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import call
 from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs.turns import Turn
+from replication.log import registers
 from replication.log.errors import TransferInterrupted
 from replication.log.sending import event_transport
-from replication.log.writes.bucket_writes import setting_scope
-from replication.models import CopyJob, RefusedBucket, Register, ReplicationRegion
+from replication.models import CopyJob, RefusedBucket, ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.copying import local_versions, receipt_tally
 from replication.regions.copying.local_versions import Selection
@@ -136,10 +136,9 @@ def bucket_digests(buckets: Sequence[Bucket]) -> tuple[dict[str, str], dict[str,
     statement = _ATTRIBUTES.format(buckets=", ".join(["%s"] * len(facts)))
     for bucket_id, *values in database.fetch_all(statement, list(facts)):
         facts[bucket_id].append(repr(values))
-    scopes = {setting_scope(bucket): bucket.pk for bucket in small}
-    settings = Register.objects.filter(scope__in=list(scopes), name__in=_COPIED_SETTINGS)
-    for scope, *values in settings.values_list("scope", "name", "actor", "seq"):
-        facts[scopes[scope]].append(repr(values))
+    ids = {str(bucket.incarnation): bucket.pk for bucket in small}
+    for write in registers.settings_of(*small).current(name__in=_COPIED_SETTINGS):
+        facts[ids[write.part]].append(repr([write.name, write.actor, write.seq]))
     texts = {one.name: repr((one.incarnation, sorted(facts[one.pk]))) for one in small}
     return {name: hashlib.sha256(text.encode()).hexdigest() for name, text in texts.items()}, counts
 

@@ -47,6 +47,7 @@ class SharedValue(TypedDict, total=False):
     """A `RegionValue` or `RuleValue` of a paired region, unless that has stopped sharing it."""
 
     is_withdrawn: bool
+    created_ms: int
 
 
 class PartnerValue(TypedDict, total=False):

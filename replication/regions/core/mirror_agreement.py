@@ -4,18 +4,14 @@ The origin offered the mirror, and its partner accepted it. `mirror_membership` 
 terms which buckets are part of it.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from itertools import takewhile
-from typing import Any
 
 from replication.regions.core.drill_names import DRILL_PREFIX
 from rs3gw.common import json_codec
 from rs3gw.storage.core.bucket_name_rules import INTERNAL_BUCKET
 
-# Registers with the offer that is not accepted yet, by the other region.
-OFFER_SCOPE = "mirror-offer"
 WRITES_MAIN = "main"
 WRITES_BOTH = "both"
 # A mirror's fail-over is decided like that of a bucket, under a name that no bucket can have.
@@ -43,10 +39,6 @@ class Terms:
             return False
         return not self.include or _matches_any_pattern(bucket_name, self.include)
 
-    def terms_json(self) -> dict[str, object]:
-        patterns = {"include": list(self.include), "exclude": list(self.exclude)}
-        return {**patterns, "writes": self.writes, "since_ms": self.since_ms}
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StandbyTerms(Terms):
@@ -57,9 +49,6 @@ class StandbyTerms(Terms):
     @property
     def is_end(self) -> bool:
         return "*" in self.exclude
-
-    def to_json(self) -> dict[str, object]:
-        return {**self.terms_json(), "region": self.region}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,27 +100,36 @@ class Mirror(Terms):
         return covering[-1].since_ms if covering else self.since_ms
 
     def to_json(self) -> dict[str, object]:
-        return {
-            **self.terms_json(),
-            "origin": self.origin,
-            "mirror_id": self.mirror_id,
-            "revisions": [terms.terms_json() for terms in self.revisions],
-            "adopted": sorted(self.adopted),
-            "foreign": sorted(self.foreign),
-            "inherited": sorted(self.inherited),
-            "unrelated": sorted(self.unrelated),
-            "offer_id": self.offer_id,
-            "standbys": [terms.to_json() for terms in self.standbys],
-            "announced_standbys": [terms.to_json() for terms in self.announced_standbys],
-        }
+        value: dict[str, object] = json_codec.encode(self)
+        del value["region"]
+        sets = ("adopted", "foreign", "inherited", "unrelated")
+        return value | {name: sorted(getattr(self, name)) for name in sets}
 
 
-def parse_terms(value: Mapping[str, Any]) -> Terms:
-    return json_codec.decode(Terms, value)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Offer(Terms):
+    """Terms that the region `origin` has offered, for a new mirror or for the existing one."""
+
+    offer_id: str
+    origin: str
+    offered_ms: int
+    is_declined: bool = False
+
+    @property
+    def terms(self) -> Terms:
+        return Terms(include=self.include, exclude=self.exclude, writes=self.writes)
+
+    def with_terms(self, terms: Terms) -> "Offer":
+        return replace(self, include=terms.include, exclude=terms.exclude, writes=terms.writes)
 
 
-def parse_mirror(region: str, value: Mapping[str, Any]) -> Mirror:
-    return json_codec.decode(Mirror, {**value, "region": region})
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Offers:
+    """What is stored of a `mirrors.core.State` beside its mirror, which has its own register."""
+
+    mirror: None = None
+    offer: Offer | None = None
+    ended: tuple[str, ...] = ()
 
 
 def standby_terms(region: str, terms: Terms) -> StandbyTerms:

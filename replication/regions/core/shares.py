@@ -172,10 +172,9 @@ def agreed_shares(ours: Shares, theirs: Shares) -> Mapping[Share, int]:
     return {Share(name): max(ours[name], theirs[name]) for name in ours if name in theirs}
 
 
-def register_key(share: Share, name: str, home: str) -> tuple[str, str]:
-    """Return scope and name of a region's or rule's register; `home` is "" for this region."""
-    kind = HOMED[share]
-    return (f"{SHARED_SCOPE}:{home}", f"{kind}/{name}") if home else (kind, name)
+def register_name(share: Share, name: str, home: str) -> str:
+    """Return the name of a region's or rule's register; `home` is "" for this region."""
+    return f"{HOMED[share]}/{name}" if home else name
 
 
 def exported_name(scope: str, name: str, *, own: str) -> tuple[str, str]:

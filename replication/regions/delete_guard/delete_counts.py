@@ -48,9 +48,8 @@ def default_limits() -> GuardLimits:
 
 
 def bucket_limits(bucket: Bucket) -> GuardLimits:
-    scopes = [f"bucket:{one.incarnation}" for one in bucket_state.undeleted_generations(bucket)]
-    value = registers.read_newest(scopes, SETTING)
-    return parse_limits(str(value["text"]) if value else "")
+    value = registers.settings_of(*bucket_state.undeleted_generations(bucket)).read(SETTING)
+    return parse_limits(value["text"] if value else "")
 
 
 def parse_limits(text: str) -> GuardLimits:

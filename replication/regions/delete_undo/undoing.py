@@ -111,7 +111,7 @@ def _was_owner_deleted(wave: Wave) -> bool:
     times = [Deleted.of(one).deleted_hlc for one in kept_versions.read_page(wave.name, "", 1)]
     times += [wave.deletion.hlc] if wave.deletion else []
     since_hlc = min([hlc.pack(wave.arrivals.began_ms), *times])
-    return registers.last_delete_hlc(registers.ACCOUNT_SCOPE, wave.arrivals.owner) > since_hlc
+    return registers.ACCOUNTS.last_delete_hlc(wave.arrivals.owner) > since_hlc
 
 
 def _connect_to(region: str, wanted: Wanted, *, has_history: bool) -> Restore:

@@ -28,7 +28,7 @@ def recount(wave: Wave) -> Tally:
         deletes=found["deletes"],
         older=found["older"],
         size_bytes=int(found["size"] or 0),
-        sample=sorted({Deleted.of(one).key for one in some}),
+        sample=tuple(sorted({Deleted.of(one).key for one in some})),
         is_unusual=wave.tally.is_unusual or (has_grown and _is_unusual(wave, found["older"])),
         settled_ms=wave.arrivals.last_ms if is_settled else 0,
     )

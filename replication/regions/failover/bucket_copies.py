@@ -10,12 +10,11 @@ from functools import cached_property
 from django.conf import settings
 from django.db.models import Q
 
-from replication.log import registers
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.failover import main_sites
 from replication.regions.failover.core import Decision
-from rs3gw.common import json_codec
 from rs3gw.storage import selectors, usage
 from rs3gw.storage.models import Bucket
 
@@ -84,9 +83,7 @@ class CopyLookup:
             if source not in self._paired_regions or (bucket.name, source) in self._rules:
                 return ""
         decision = self._decisions.get(f"{source}/{bucket.name}")
-        is_main = (
-            decision and json_codec.decode(Decision, decision).current_main == settings.RS3GW_REGION
-        )
+        is_main = decision and decision.current_main == settings.RS3GW_REGION
         return "" if is_main else source
 
     def _has_sent_writes(self, bucket: Bucket, source: str) -> bool:
@@ -122,8 +119,8 @@ class CopyLookup:
         return {(bucket, region): is_enabled for bucket, region, is_enabled in rows}
 
     @cached_property
-    def _decisions(self) -> dict[str, registers.Value]:
-        return dict(registers.read_all([mirror_terms.DECISION_SCOPE]))
+    def _decisions(self) -> dict[str, Decision]:
+        return main_sites.DECISIONS.read_all()
 
 
 def _status_in_mirrors(mirrors: Sequence[mirror_terms.Mirror]) -> CopyStatus | None:

@@ -8,15 +8,12 @@ rule is such a change. A region that hands its writes over asks for a fresh one.
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from django.db.models import Max
-
-from replication.log import region_hooks
+from replication.log import region_hooks, registers
 from replication.models import (
     OPEN_STATES,
     CopyJob,
     CopyKind,
     RefusedBucket,
-    RegisterRevision,
 )
 from replication.models import BucketReplicationConfig as RuleRow
 from replication.regions.agreed import mirror_terms
@@ -88,7 +85,7 @@ _known: dict[str, _Known] = process_state.resettable({})
 
 def get_inventory(region: str, *, is_fresh: bool = False) -> Inventory:
     """Return the inventory; with `is_fresh`, one that is read from the database now."""
-    version = cache.version(), RegisterRevision.objects.aggregate(last=Max("pk"))["last"]
+    version = cache.version(), registers.newest_revision_id()
     mirrors = [
         (one, mirror_terms.main_region(one), mirror_terms.sends_all_buckets(one))
         for one in mirror_terms.active_mirrors()

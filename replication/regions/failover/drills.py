@@ -9,7 +9,7 @@ from django.db import transaction
 
 from replication.log import registers
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import delete_register, write_register
+from replication.log.writes.register_writes import write_register
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import report_exchange
 from rs3gw.common import clock, identity
@@ -107,7 +107,7 @@ def start(region: str, *, author: str) -> Drill:
             raise ControlError(f"A drill with {region} is running. Wait for it, or stop it.")
         save(drill)
         for old in earlier[REPORTS_KEPT - 1 :]:
-            delete_register(scope=SCOPE, name=old.name, author=author)
+            write_register(DRILLS, old.name, None, author=author)
     return drill
 
 

@@ -14,7 +14,7 @@ from django.db.models import QuerySet
 
 from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log import bucket_owners, registers, write_holds
-from replication.log.writes.register_writes import delete_register, write_register
+from replication.log.writes.register_writes import write_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.agreed import mirror_terms, pairing_keys
 from replication.regions.core.mirror_agreement import MIRROR_DECISION_PREFIX
@@ -24,7 +24,7 @@ from replication.regions.read_through import allowed_buckets
 from replication.regions.rules import rule_writes
 from rs3gw.common.commit_detection import cached_while_quiet
 
-SCOPE = mirror_terms.DECISION_SCOPE
+SCOPE = mirror_terms.MAIN_SITES.scope
 # Rules that are off only because another region is the main region.
 STANDBY_SCOPE = "standby-rule"
 AUTHOR = "fail-over"
@@ -95,7 +95,7 @@ def record_decisions(region: str, decisions: Iterable[Decision]) -> None:
             name = f"{region}/{one.bucket}"
             if one.bucket not in known and DECISIONS.read(name):
                 # The decision about another account's bucket must not outrank this one.
-                delete_register(scope=SCOPE, name=name, author=AUTHOR)
+                write_register(DECISIONS, name, None, author=AUTHOR)
             write_register(DECISIONS, name, one, author=one.author)
             _apply_decision(region, one)
 
@@ -111,7 +111,7 @@ def reapply_decisions(region: str) -> None:
 def delete_decision(region: str, bucket: str) -> None:
     """Delete a bucket's decision: it accepts writes again, and its rules copy them."""
     with transaction.atomic():
-        delete_register(scope=SCOPE, name=f"{region}/{bucket}", author=AUTHOR)
+        write_register(DECISIONS, f"{region}/{bucket}", None, author=AUTHOR)
         _end_standby(region, bucket, keeps_new=False)
         _set_write_hold(region, bucket, is_held=False)
 
@@ -188,7 +188,7 @@ def _end_standby(region: str, bucket: str, *, keeps_new: bool) -> None:
                 rule_writes.delete_rule(rule=rule, author=AUTHOR)
             else:
                 _set_rule_enabled(rule, is_enabled=True)
-            delete_register(scope=STANDBY_SCOPE, name=rule.name, author=AUTHOR)
+            write_register(STANDBY_RULES, rule.name, None, author=AUTHOR)
 
 
 def _set_rule_enabled(row: BucketReplicationConfig, *, is_enabled: bool) -> None:

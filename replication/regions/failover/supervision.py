@@ -17,7 +17,7 @@ from django.db import transaction
 
 from cluster.errors import PeerError
 from replication.jobs import controls
-from replication.log import registers, write_holds
+from replication.log import write_holds
 from replication.log.errors import ControlError
 from replication.log.status import member_progress
 from replication.models import OPEN_STATES, CopyJob, CopyKind
@@ -98,8 +98,8 @@ def _has_mirror_ended(region: str, decision: Decision, mirror: Mirror | None) ->
     """Return whether a decision's mirror has ended; a node may also not know of it yet."""
     if mirror and decision.bucket == mirror_terms.decision_name(mirror):
         return False
-    decided_hlc = registers.last_write_hlc(main_sites.SCOPE, f"{region}/{decision.bucket}")
-    known_hlc = registers.last_write_hlc(mirror_terms.SCOPE, region)
+    decided_hlc = main_sites.DECISIONS.last_write_hlc(f"{region}/{decision.bucket}")
+    known_hlc = mirror_terms.MIRRORS.last_write_hlc(region)
     return known_hlc > decided_hlc
 
 

@@ -21,7 +21,7 @@ from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import clock_shards, key_heads, rows, selectors, short_transactions, versions
 from rs3gw.storage.core import write_causes
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.siblings import NULL_VERSION, Dot, Stamp, join
+from rs3gw.storage.core.siblings import NULL_VERSION, Dot, join
 from rs3gw.storage.errors import BodyLost, StorageError
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -106,8 +106,8 @@ class Keeper:
 
 def _is_limit_set_here(bucket: Bucket) -> bool:
     """The other region must not be able to turn the keeping off."""
-    row = held_changes.setting_register(bucket, delete_counts.SETTING)
-    return row is None or lost_changes.was_made_here(Stamp(row.actor, row.seq, row.hlc))
+    last = held_changes.setting_write(bucket, delete_counts.SETTING)
+    return last is None or lost_changes.was_made_here(last.stamp)
 
 
 def _of_unknown_versions(

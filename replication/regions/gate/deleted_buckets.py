@@ -4,10 +4,9 @@ The deletion arrives as a held change, and stays one while anything protects the
 overtake the deletes of the objects, and a new bucket of the name can overtake it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from django.conf import settings
 from django.db.models import Max, Q, QuerySet
@@ -15,18 +14,17 @@ from django.db.models import Max, Q, QuerySet
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.setting_table import SETTINGS
 from replication.log import bucket_state, event_log, registers
-from replication.log.writes.bucket_writes import setting_scope
-from replication.log.writes.register_writes import delete_register, local_event
-from replication.models import DeleteHold, HoldState, Register
+from replication.log.writes.register_writes import local_event, write_register
+from replication.models import DeleteHold, HoldState
 from replication.regions.agreed import mirror_notices, mirror_terms
-from replication.regions.agreed.held_change_values import register_name
+from replication.regions.agreed.held_change_values import Details, HeldValue, register_name
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.gate.arriving_deletes import fetch_moved_bodies
 from replication.regions.gate.core import locks
 from replication.regions.kept_deletes import kept_versions, undo_choice, wave_registers
 from replication.regions.kept_deletes.core.waves import DAY_MS, DeletedBucket, Wave
 from replication.regions.standby import held_changes
-from replication.regions.standby.held_changes import DELETION, WAITING
+from replication.regions.standby.held_changes import DELETION, HELD_CHANGES, WAITING
 from rs3gw.common import clock, hlc, stopping
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import bucket_rows, clock_shards, rows, selectors, short_transactions
@@ -35,7 +33,6 @@ from rs3gw.storage.models import Bucket, MultipartUpload, ObjectState, ObjectVer
 
 # A larger bucket is left to the worker.
 AT_ONCE_ROWS_MAX = 1000
-Held = Mapping[str, Any]
 
 
 def receive(
@@ -54,14 +51,16 @@ def receive(
     can_undo = undo_choice.is_in_effect(mirror)
     if can_undo and not _deleted_generations(bucket, deleted_hlc):
         return
-    details = {
-        "region": mirror.region,
-        "author": str(event.payload.get("author", "")) if event else "",
-        "description": held_changes.DELETION_DESCRIPTION,
-        "can_undo": can_undo,
-        **({"event": event.to_wire()} if event else {}),
-        **({"seen": seen.to_json()} if seen else {}),
-    }
+    details = Details(
+        region=mirror.region,
+        author=str(event.payload.get("author", "")) if event else "",
+        description=held_changes.DELETION_DESCRIPTION,
+        can_undo=can_undo,
+    )
+    if event:
+        details["event"] = event.to_wire()
+    if seen:
+        details["seen"] = seen.to_json()
     held_changes.store(bucket, DELETION, deleted_hlc, details)
 
 
@@ -71,10 +70,8 @@ def remove_if_small(bucket: Bucket) -> None:
 
 
 def waiting_names() -> list[str]:
-    found = Register.objects.filter(
-        scope=held_changes.SCOPE, value__can_undo=True, value__state=WAITING
-    )
-    return [name.partition("/")[0] for name in found.values_list("name", flat=True)]
+    found = HELD_CHANGES.current(value__can_undo=True, value__state=WAITING)
+    return [one.name.partition("/")[0] for one in found]
 
 
 def remove_copy(name: str) -> None:
@@ -105,8 +102,8 @@ def remove_copy(name: str) -> None:
     unkept = left.filter(pk__gt=max(ids, default=0))
     delete = partial(_delete, bucket, generations, unkept, seen, held["hlc"])
     is_deleted = short_transactions.run_with_preparation(delete)
-    if is_deleted and registers.read(held_changes.SCOPE, register_name(bucket, DELETION)) == held:
-        delete_register(scope=held_changes.SCOPE, name=register_name(bucket, DELETION))
+    if is_deleted and HELD_CHANGES.read(register_name(bucket, DELETION)) == held:
+        write_register(HELD_CHANGES, register_name(bucket, DELETION), None)
     kept_versions.wake_lanes()
 
 
@@ -145,10 +142,10 @@ def _deleted_generations(bucket: Bucket, deleted_hlc: int) -> list[Bucket]:
     return [one for one in found if one.delete_hlc is None and one.create_hlc < deleted_hlc]
 
 
-def _may_remove(bucket: Bucket, held: Held) -> bool:
+def _may_remove(bucket: Bucket, held: HeldValue) -> bool:
     mirror = mirror_terms.active_mirror_with(held["region"])
     return (
-        bool(held.get("can_undo"))
+        held.get("can_undo", False)
         and held["state"] == WAITING
         and held.get("created_hlc", 0) < held["hlc"] <= _newest_hlc()
         and mirror is not None
@@ -176,7 +173,7 @@ def _is_protected(bucket: Bucket) -> bool:
     )
 
 
-def _deleted_changes(bucket: Bucket, held: Held, *, is_made_again: bool) -> VectorClock:
+def _deleted_changes(bucket: Bucket, held: HeldValue, *, is_made_again: bool) -> VectorClock:
     """Return a clock that covers this node's rows of the deleted bucket."""
     earlier = Q(hlc__lte=held["hlc"])
     context = held.get("seen", {})
@@ -208,14 +205,14 @@ def _keep_versions(wave: Wave, bucket: Bucket, ids: Sequence[int], deleted_hlc: 
 
 
 def _describe(deleted: Sequence[Bucket], deleted_hlc: int) -> DeletedBucket:
-    values = registers.read_all(map(setting_scope, deleted))
+    values = registers.settings_of(*deleted).read_all()
     # The access settings of an earlier bucket of this name had ended with it.
-    last = registers.read_all([setting_scope(deleted[-1])])
+    last = registers.settings_of(deleted[-1]).read_all()
     return DeletedBucket(
         hlc=deleted_hlc,
         is_short_lived=clock.now_ms() - hlc.physical_ms(deleted[0].create_hlc) < DAY_MS,
         settings={
-            name: str(value["text"])
+            name: value["text"]
             for name, value in values.items()
             if name in SETTINGS and (name in last or not SETTINGS[name].grants_access)
         },

@@ -5,8 +5,6 @@ from dataclasses import dataclass
 from django.conf import settings
 
 from replication.log import bucket_state
-from replication.log.writes import bucket_writes
-from replication.models import Register
 from replication.regions.agreed import lost_changes, mirror_buckets, mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
 from replication.regions.core.mirror_membership import Reason
@@ -19,7 +17,6 @@ from replication.regions.refusals.core import Detail, name_taken_message
 from replication.regions.standby import held_changes
 from rs3gw.common import clock, database
 from rs3gw.storage import selectors
-from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 
 _OTHER_ACCOUNTS = (
@@ -153,10 +150,8 @@ def _has_local_default_retention(copy: Bucket | None) -> bool:
         return False
     if not s3_rules.current_rules().default_retention(copy, clock.utcnow()):
         return False
-    scopes = map(bucket_writes.setting_scope, bucket_state.undeleted_generations(copy))
-    found = Register.objects.filter(scope__in=list(scopes), name="object_lock")
-    row = found.order_by("hlc", "actor", "seq").last()
-    return row is not None and lost_changes.was_made_here(Stamp(row.actor, row.seq, row.hlc))
+    last = held_changes.setting_write(copy, "object_lock")
+    return last is not None and lost_changes.was_made_here(last.stamp)
 
 
 def _may_lose_name_conflict(source: Source) -> bool:

@@ -25,7 +25,6 @@ from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.standby import held_changes
 from replication.regions.transforms.copy_policies import changed_setting_name
 from rs3gw.common import hlc
-from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 
@@ -86,10 +85,10 @@ def order_after_local_setting(
     since_hlc = hlc.pack(mirror_terms.counts_since_ms(mirror, bucket))
     if event.hlc >= since_hlc:
         return event
-    stored = held_changes.setting_register(bucket, changed_setting_name(event))
+    stored = held_changes.setting_write(bucket, changed_setting_name(event))
     if stored is None or not event.hlc <= stored.hlc < since_hlc:
         return event
-    is_own = lost_changes.was_made_here(Stamp(stored.actor, stored.seq, stored.hlc))
+    is_own = lost_changes.was_made_here(stored.stamp)
     return replace(event, hlc=stored.hlc + 1) if is_own else event
 
 

@@ -94,8 +94,7 @@ def prepare_bucket(wanted: Wanted) -> Bucket:
         if bucket.owner != owner:
             raise ControlError(f"Another account has {name} now. Delete it, or {OTHER_BUCKET}.")
         return bucket
-    scope = registers.ACCOUNT_SCOPE
-    if registers.last_delete_hlc(scope, owner) and not registers.read(scope, owner):
+    if registers.ACCOUNTS.exists(name=owner, is_deleted=True):
         raise ControlError(f"The account {owner} was deleted. Create it again.")
     # A change that members are slow to confirm is stored here, and must not stop the later ones.
     with suppress(WriteIndeterminate):

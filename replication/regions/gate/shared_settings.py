@@ -17,7 +17,8 @@ def admit_register_event(event: ReplicationEvent) -> ReplicationEvent | Refusal:
     sharing = registers.shared_scopes().get(scope)
     if sharing is None or sharing.admit is None:
         return event
-    value, stored = event.payload.get("value"), registers.read(scope, name)
+    last = registers.kind_of(scope).last_write(name)
+    value, stored = event.payload.get("value"), last.json if last else None
     if shares.stays_in_region(registers.shared_scopes(), scope, value):
         raise ValueError("it is not marked as shared")
     if scope == shares.TARGET_SCOPE:

@@ -50,6 +50,6 @@ def record_before_claim(mirror: Mirror) -> None:
 
 def _record(mirror: Mirror, made_in: str, name: str, *, is_agreed: bool) -> None:
     register = mirror_buckets.third_copy_register(mirror, made_in, name)
-    value = mirror_terms.ThirdCopy(made_in=made_in, is_agreed=is_agreed)
+    value = mirror_buckets.ThirdCopy(made_in=made_in, is_agreed=is_agreed)
     if not name.startswith(DRILL_PREFIX) and mirror_terms.THIRD_COPIES.read(register) != value:
         write_register(mirror_terms.THIRD_COPIES, register, value, author=AUTHOR)

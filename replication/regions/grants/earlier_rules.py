@@ -10,17 +10,11 @@ from dataclasses import dataclass
 from django.apps.registry import Apps
 from django.conf import settings
 
-from replication.log import bucket_owners, registers
+from replication.log import bucket_owners
 from replication.log.core.owner_periods import BucketStatus
-from replication.models import (
-    BucketReplicationConfig,
-    RegionKind,
-    Register,
-    ReplicationGrant,
-    Unsent,
-)
-from replication.regions.agreed import grant_rows
-from replication.regions.core.shares import Share, register_key
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationGrant, Unsent
+from replication.regions.agreed import definitions, grant_rows
+from replication.regions.core.definition_values import RuleValue
 from replication.regions.grants.core import ROOT
 from replication.regions.rules import reserved_destinations
 from rs3gw.common import clock
@@ -50,12 +44,8 @@ class LegacyRule:
         """Whether its owner gets a grant; never one that an admin has changed or revoked."""
         if self.refusal or self.status is BucketStatus.OTHER_OWNER or self.owner in ("", ROOT):
             return False
-        rows = Register.objects.filter(
-            scope=grant_rows.GRANT_SCOPE, name=f"{self.region}/{self.owner}"
-        )
-        is_undecided = all(
-            map(grant_rows.is_created_by_upgrade, rows.values_list("value", flat=True))
-        )
+        last = grant_rows.GRANTS.last_write(f"{self.region}/{self.owner}")
+        is_undecided = last is None or grant_rows.is_created_by_upgrade(last.value)
         return is_undecided and grant_rows.account_of(self.owner) == self.owner
 
 
@@ -64,12 +54,12 @@ def find_legacy_rules(**where: str) -> Iterator[LegacyRule]:
     columns = ("name", "home", "bucket", "destination_bucket", "transforms")
     rows = BucketReplicationConfig.objects.filter(**where)
     for row in rows.values(*columns, "region__name", "region__kind"):
-        value = registers.read(*register_key(Share.RULES, row["name"], row["home"]))
+        value = definitions.read_rule(row["name"], row["home"])
         if value is None or "owner_since_ms" in value:
             continue
         bucket, region = row["bucket"], row["region__name"]
         target = row["destination_bucket"] or bucket
-        made_ms = int(str(value.get("places_since_ms") or value.get("created_ms", 0)))
+        made_ms = value.get("places_since_ms") or value.get("created_ms", 0)
         owner = bucket_owners.owner_at(bucket, made_ms)
         is_endpoint = row["region__kind"] == RegionKind.S3 or bool(value.get("region_home"))
         # An admin may have given each account a prefix in one bucket.
@@ -103,10 +93,10 @@ def grant_destinations(**where: str) -> None:
             grant.save()
 
 
-def on_rule_saved(name: str, value: registers.Value) -> None:
+def on_rule_saved(name: str, value: RuleValue) -> None:
     """Create the grant for a rule that a member saved before 1901a5e7, and has sent only now."""
-    is_of_member = value and value.get("saved_in", "") in ("", settings.RS3GW_REGION)
-    if value and is_of_member and "owner_since_ms" not in value:
+    is_of_member = value.get("saved_in", "") in ("", settings.RS3GW_REGION)
+    if is_of_member and "owner_since_ms" not in value:
         grant_destinations(name=name)
 
 

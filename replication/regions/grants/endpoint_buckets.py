@@ -10,7 +10,7 @@ from django.conf import settings
 
 from cluster.errors import PeerError
 from replication.core.rules import Rule
-from replication.log import job_owners, registers
+from replication.log import job_owners
 from replication.log.errors import EventRefused
 from replication.models import (
     BucketReplicationConfig,
@@ -91,7 +91,7 @@ def first_claim(region: str, bucket: str) -> ClaimedBucket | None:
 
 def claimed_hlc(claimed: ClaimedBucket) -> int:
     """Return when a claim was made; 0 if it has not been published yet."""
-    return 0 if claimed.unsent else registers.last_write_hlc(grant_rows.CLAIM_SCOPE, str(claimed))
+    return 0 if claimed.unsent else grant_rows.CLAIMS.last_write_hlc(str(claimed))
 
 
 def is_losing_claim(claimed: ClaimedBucket) -> bool:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import delete_register, write_register
+from replication.log.writes.register_writes import write_register
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
@@ -122,7 +122,7 @@ def revoke(*, account: str, region: str, keeps_rules: bool = False, author: str 
         NoSuchGrant: There is no such grant.
     """
     revoked = get(account=account, region=region)
-    delete_register(scope=grant_rows.GRANT_SCOPE, name=str(revoked), author=author)
+    write_register(grant_rows.GRANTS, str(revoked), None, author=author)
     rows = [] if keeps_rules else dependent_rules(revoked)
     disable_rules(rows, author=author)
     return [row.name for row in rows]

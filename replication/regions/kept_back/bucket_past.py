@@ -7,8 +7,6 @@ from django.conf import settings
 
 from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS
 from replication.log import bucket_state, registers
-from replication.log.writes.bucket_writes import setting_scope
-from replication.models import RegisterRevision
 from replication.regions.agreed import held_change_values
 from rs3gw.common import cache, process_state
 from rs3gw.storage.models import Bucket
@@ -35,7 +33,7 @@ def original_deletions(bucket: Bucket) -> tuple[int, ...]:
     held = held_change_values.last_of_name(bucket, held_change_values.DELETION)
     if held is None or held["incarnation"] not in _creations(bucket, bucket.settings_revision):
         return recreated
-    return tuple(sorted((*recreated, int(held["hlc"]))))
+    return tuple(sorted((*recreated, held["hlc"])))
 
 
 def access_settings_at(bucket: Bucket, at_hlc: int) -> dict[str, str] | None:
@@ -67,7 +65,7 @@ def owner_deleted_hlc(bucket: Bucket) -> int:
 
 @cache.cached
 def _account_deleted_hlc(account: str) -> int:
-    return registers.last_delete_hlc(registers.ACCOUNT_SCOPE, account)
+    return registers.ACCOUNTS.last_delete_hlc(account)
 
 
 @lru_cache(maxsize=CACHED_MAX)
@@ -91,13 +89,10 @@ def _recreations(bucket: Bucket, settings_revision: int) -> tuple[int, ...]:
 
 @lru_cache(maxsize=CACHED_REVISIONS_MAX)
 def _revisions(bucket: Bucket, _settings_revision: int) -> list[_Revision]:
-    found = RegisterRevision.objects.filter(
-        register__scope__in=list(map(setting_scope, bucket_state.undeleted_generations(bucket))),
-        register__name__in=ACCESS_SETTINGS,
-    ).order_by("hlc", "actor", "seq")
+    kind = registers.settings_of(*bucket_state.undeleted_generations(bucket))
     return [
-        _Revision(name, at_hlc, None if value is None else str(value["text"]))
-        for name, at_hlc, value in found.values_list("register__name", "hlc", "value")
+        _Revision(one.name, one.hlc, value["text"] if (value := one.value) else None)
+        for one in kind.history(register__name__in=ACCESS_SETTINGS)
     ]
 
 

@@ -2,14 +2,17 @@
 
 import hashlib
 from collections.abc import Mapping
-from dataclasses import asdict, replace
-from typing import Any
+from dataclasses import replace
+from typing import TypedDict, TypeVar
 
 from django.conf import settings
 from django.db.models import QuerySet, Sum
 
 from replication.log import registers
-from replication.log.writes.register_writes import put_register, put_registers
+from replication.log.writes.register_writes import (
+    write_register,
+    write_registers,
+)
 from replication.models import DeleteHold, HoldState
 from replication.regions.kept_deletes.core import waves
 from replication.regions.kept_deletes.core.waves import (
@@ -21,19 +24,23 @@ from replication.regions.kept_deletes.core.waves import (
     Tally,
     Wave,
 )
-from rs3gw.common import clock, json_codec
+from rs3gw.common import clock
 from rs3gw.storage.models import Bucket
 
 SCOPE = "delete-wave"
 EARLIER_MAX = 50
-Part = Arrivals | Tally | DeletedBucket | Answer | Progress
-_PARTS: Mapping[Any, str] = {
+Part = TypeVar("Part", Arrivals, Tally, DeletedBucket, Answer, Progress)
+_PARTS: Mapping[type, str] = {
     Arrivals: "arrivals",
     Tally: "tally",
     DeletedBucket: "deletion",
     Answer: "answer",
     Progress: "progress",
 }
+
+
+class AnyPart(TypedDict):
+    """The end of a register's name says which of the `_PARTS` it has."""
 
 
 def rows() -> QuerySet[DeleteHold]:
@@ -44,29 +51,41 @@ def kept_bytes() -> int:
     return int(rows().aggregate(total=Sum("kept_bytes"))["total"] or 0)
 
 
+def _register(shape: type[Part], wave: str) -> tuple[registers.Kind[Part], str]:
+    return registers.Kind(SCOPE, shape), f"{wave}/{_PARTS[shape]}"
+
+
+def _read_part(shape: type[Part], wave: str) -> Part | None:
+    kind, name = _register(shape, wave)
+    return kind.read(name)
+
+
 def read(name: str) -> Wave | None:
-    parts = {
-        part: json_codec.decode(kind, value)
-        for kind, part in _PARTS.items()
-        if (value := registers.read(SCOPE, f"{name}/{part}"))
-    }
-    if "arrivals" not in parts:
+    arrivals = _read_part(Arrivals, name)
+    if arrivals is None:
         return None
-    wave = Wave(name=name, **parts)
-    if wave.answer and wave.progress.answer_ms != wave.answer.at_ms:
-        return replace(wave, progress=Progress(answer_ms=wave.answer.at_ms))
-    return wave
+    answer, progress = _read_part(Answer, name), _read_part(Progress, name) or Progress()
+    if answer and progress.answer_ms != answer.at_ms:
+        progress = Progress(answer_ms=answer.at_ms)
+    return Wave(
+        name=name,
+        arrivals=arrivals,
+        tally=_read_part(Tally, name) or Tally(),
+        deletion=_read_part(DeletedBucket, name),
+        answer=answer,
+        progress=progress,
+    )
 
 
 def save(name: str, part: Part, *, author: str = "mirror") -> None:
-    register, value = f"{name}/{_PARTS[type(part)]}", asdict(part)
-    if registers.read(SCOPE, register) != value:
-        put_register(scope=SCOPE, name=register, value=value, author=author)
+    if _read_part(type(part), name) != part:
+        write_register(*_register(type(part), name), part, author=author)
 
 
 def forget(name: str) -> None:
     names = [f"{name}/{part}" for part in _PARTS.values()]
-    put_registers(scope=SCOPE, values={one: None for one in names if registers.read(SCOPE, one)})
+    stored = WAVE_PARTS.current(name__in=names, is_deleted=False)
+    write_registers(WAVE_PARTS, {one.name: None for one in stored})
 
 
 def record_arrival(bucket: Bucket, incarnation: str, region: str, *, pause_ms: int | None) -> Wave:
@@ -153,7 +172,6 @@ def _update_row(name: str) -> None:
     DeleteHold.objects.update_or_create(name=name, defaults=values)
 
 
-# The end of a register's name says which of the `_PARTS` it has.
 WAVE_PARTS = registers.Kind(
-    SCOPE, dict[str, Any], apply=lambda name, _: _update_row(name.rpartition("/")[0])
+    SCOPE, AnyPart, apply=lambda name, _: _update_row(name.rpartition("/")[0])
 )

@@ -16,13 +16,13 @@ from replication.regions.core.mirror_agreement import (
     WRITES_BOTH,
     WRITES_MAIN,
     Mirror,
+    Offer,
     StandbyTerms,
     Terms,
-    parse_mirror,
-    parse_terms,
     standby_terms,
 )
 from replication.regions.core.mirror_rule_checks import describe_copy_changes
+from rs3gw.common import json_codec
 
 PATTERNS_MAX = 200
 ENDED_IDS_MAX = 20
@@ -118,50 +118,6 @@ def with_terms(mirror: Mirror, terms: Terms, now_ms: int) -> Mirror:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Offer:
-    """Terms that the region `origin` has offered, for a new mirror or for the existing one."""
-
-    offer_id: str
-    origin: str
-    terms: Terms
-    offered_ms: int
-    is_declined: bool = False
-
-    def to_json(self) -> dict[str, object]:
-        return {
-            **self.terms.terms_json(),
-            "offer_id": self.offer_id,
-            "origin": self.origin,
-            "offered_ms": self.offered_ms,
-            "is_declined": self.is_declined,
-        }
-
-    @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "Offer":
-        return cls(
-            offer_id=_checked_id(value["offer_id"]),
-            origin=str(value["origin"]),
-            terms=_checked_terms(value),
-            offered_ms=int(value["offered_ms"]),
-            is_declined=value.get("is_declined") is True,
-        )
-
-
-def _checked_id(text: str) -> str:
-    if not _ID.fullmatch(text):
-        raise ValueError("an ID is not hexadecimal")
-    return text
-
-
-def _checked_terms(value: Mapping[str, Any]) -> Terms:
-    terms = parse_terms(value)
-    # Merged terms have the patterns of both regions, so their number is not checked.
-    if not all(map(_PATTERN.fullmatch, (*terms.include, *terms.exclude))):
-        raise ValueError("a pattern is invalid")
-    return replace(comparable_terms(terms), writes=make_terms(writes=terms.writes).writes)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class State:
     """What a region knows of its mirror with another one.
 
@@ -194,27 +150,24 @@ class State:
         return replace(self, ended=ended[-ENDED_IDS_MAX:])
 
     def to_json(self) -> dict[str, object]:
-        return {
-            "mirror": self.mirror and self.mirror.to_json(),
-            "offer": self.offer and self.offer.to_json(),
-            "ended": list(self.ended),
-        }
+        value: dict[str, object] = json_codec.encode(self)
+        return value | {"mirror": self.mirror and self.mirror.to_json()}
 
-    @classmethod
-    def from_json(cls, region: str, value: Mapping[str, Any]) -> "State":
-        """Parse a state; may raise `KeyError`, `TypeError`, `ValueError` or `AttributeError`."""
-        mirror, offer = value.get("mirror"), value.get("offer")
-        if mirror:
-            others = (*mirror.get("standbys", ()), *mirror.get("announced_standbys", ()))
-            for terms in (mirror, *others):
-                _checked_terms(terms)
-        return cls(
-            mirror=parse_mirror(region, mirror) if mirror else None,
-            offer=Offer.from_json(offer) if offer else None,
-            ended=tuple(map(str, value.get("ended", ())))[-ENDED_IDS_MAX:],
-            last_mirror_ms=int(value.get("last_mirror_ms", 0)),
-            is_unfilled=value.get("is_unfilled") is True,
-        )
+
+def parse_state(region: str, message: Mapping[str, object]) -> State:
+    """Return the state that another region has sent; raises `ValueError`."""
+    state = json_codec.decode(State, message)
+    mirror, offer = state.mirror, state.offer
+    if offer and not _ID.fullmatch(offer.offer_id):
+        raise ValueError("an ID is not hexadecimal")
+    others = (*mirror.standbys, *mirror.announced_standbys) if mirror else ()
+    for terms in filter(None, (offer, mirror, *others)):
+        make_terms(writes=terms.writes)
+        # Merged terms have the patterns of both regions, so their number is not checked.
+        if not all(map(_PATTERN.fullmatch, (*terms.include, *terms.exclude))):
+            raise ValueError("a pattern is invalid")
+    mirror = mirror and replace(mirror, region=region)
+    return replace(state, mirror=mirror, ended=state.ended[-ENDED_IDS_MAX:])
 
 
 def accept_offer(state: State, region: str, at_ms: int, found: Mirror | None = None) -> State:
@@ -225,9 +178,9 @@ def accept_offer(state: State, region: str, at_ms: int, found: Mirror | None = N
         region=region,
         origin=offer.origin,
         mirror_id=offer.offer_id,
-        include=offer.terms.include,
-        exclude=offer.terms.exclude,
-        writes=offer.terms.writes,
+        include=offer.include,
+        exclude=offer.exclude,
+        writes=offer.writes,
         since_ms=at_ms,
     )
     mirror = with_terms(state.mirror or first, offer.terms, at_ms)
@@ -251,7 +204,7 @@ def offer_after_pairing(state: State, offer: Offer, their_mirror_id: str) -> Sta
     )
     if former and offer.terms == Terms():
         # A bucket that was left out must not be sent because the token names no terms.
-        offer = replace(offer, terms=comparable_terms(former))
+        offer = offer.with_terms(former)
     if mirror and mirror.mirror_id == their_mirror_id:
         is_origin = mirror.origin == offer.origin
         return replace(state.without_offer(), offer=offer) if is_origin else state

@@ -6,9 +6,9 @@ then compares, so nothing is read or sent while nothing changes.
 
 from dataclasses import dataclass
 
-from django.db.models import Count, Max, Sum
+from django.db.models import Count, Sum
 
-from replication.models import Register
+from replication.log import registers
 from replication.regions.agreed import mirror_notices, mirror_terms
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.agreed.mirror_terms import Mirror
@@ -63,8 +63,7 @@ def compare_if_due(mirror: Mirror) -> bool:
 
 
 def _settings_fingerprint() -> object:
-    shared = Register.objects.filter(scope__in=list(share_comparison.compared_kinds()))
-    return shared.aggregate(Count("pk"), Max("hlc"), Sum("seq"))
+    return registers.fingerprint(*map(registers.kind_of, share_comparison.compared_kinds()))
 
 
 def _bucket_fingerprint(mirror: Mirror) -> object:

@@ -14,14 +14,13 @@ from django.conf import settings
 
 from replication.core.rules import OnDeselect, Rule
 from replication.log.status import rule_index
-from replication.log.writes.register_writes import delete_register
+from replication.log.writes.register_writes import write_register
 from replication.models import BucketReplicationConfig, ReplicationEventRecord, ReplicationRegion
-from replication.regions.agreed import mirror_buckets, mirror_terms, receipts
+from replication.regions.agreed import definitions, mirror_buckets, mirror_terms, receipts
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import receipt_tally, small_buckets
 from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror, new_rule_name
-from replication.regions.core.shares import RULE_SCOPE
 from replication.regions.mirrors import core
 from replication.regions.rules import rule_writes
 from replication.regions.rules.rule_writes import MirrorMark
@@ -318,6 +317,6 @@ def _save_rule(rule: Rule) -> None:
 def _delete_or_detach_rule(rule: Rule) -> None:
     """Delete a rule that a mirror made; make one that it took in an ordinary rule again."""
     if is_made_by_mirror(rule):
-        delete_register(scope=RULE_SCOPE, name=rule.name, author=AUTHOR)
+        write_register(definitions.RULES, rule.name, None, author=AUTHOR)
     else:
         _save_rule(replace(rule, is_mirror=False))

@@ -6,14 +6,14 @@ from typing import TypedDict
 from django.conf import settings
 
 from replication.log import registers
-from replication.log.writes.register_writes import delete_register, put_register, write_register
+from replication.log.writes.register_writes import write_register
 from replication.log.writes.write_modes import wait_for_members
 from replication.regions.agreed import mirror_terms
-from replication.regions.core.mirror_agreement import OFFER_SCOPE
+from replication.regions.core.mirror_agreement import Offer, Offers
 from replication.regions.core.shares import MIRROR_SHARES
 from replication.regions.gate import third_region_copies
 from replication.regions.kept_deletes import undo_choice
-from replication.regions.mirrors.core import Offer, State, with_announced_standbys
+from replication.regions.mirrors.core import State, with_announced_standbys
 from replication.regions.sharing import share_agreements
 from rs3gw.common import clock
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -24,35 +24,20 @@ TOKEN_SCOPE = "mirror-token"  # noqa: S105  (the name of a scope)
 SHARES_SCOPE = "mirror-shares"
 
 
-class OfferValue(TypedDict):
-    offer_id: str
-    origin: str
-    writes: str
-    include: list[str]
-    exclude: list[str]
-    offered_ms: int
-    is_declined: bool
-
-
-class OfferState(TypedDict):
-    offer: OfferValue | None
-    ended: list[str]
-
-
 class AddedShares(TypedDict):
     shares: list[str]
 
 
 @cached_while_quiet
 def read(region: str) -> State:
-    offers = registers.read(OFFER_SCOPE, region) or {}
-    return State.from_json(region, {**offers, "mirror": registers.read(mirror_terms.SCOPE, region)})
+    offers = mirror_terms.OFFERS.read(region) or Offers()
+    return State(mirror=mirror_terms.read_mirror(region), offer=offers.offer, ended=offers.ended)
 
 
 @cached_while_quiet
 def read_all() -> dict[str, State]:
     """Return the states that have a mirror or an offer, by the other region."""
-    regions = sorted(registers.read_all([OFFER_SCOPE, mirror_terms.SCOPE]))
+    regions = sorted({*mirror_terms.OFFERS.read_all(), *mirror_terms.MIRRORS.read_all()})
     states = {region: read(region) for region in regions}
     return {region: state for region, state in states.items() if state.mirror or state.offer}
 
@@ -71,8 +56,8 @@ def save(region: str, former: State, state: State, *, author: str) -> None:
     if state.mirror != former.mirror:
         events += [write_register(mirror_terms.MIRRORS, region, state.mirror, author=author)]
     if (state.offer, state.ended) != (former.offer, former.ended):
-        value = replace(state, mirror=None).to_json()
-        events += [put_register(scope=OFFER_SCOPE, name=region, value=value, author=author)]
+        offers = Offers(offer=state.offer, ended=state.ended)
+        events += [write_register(mirror_terms.OFFERS, region, offers, author=author)]
     if state.mirror and state.mirror.origin == settings.RS3GW_REGION:
         offer_shares(region, author=author)
     for event in events:
@@ -105,7 +90,7 @@ def _withdraw_shares(region: str, author: str) -> None:
     if added := _added_shares(region):
         offered = set(share_agreements.offered_shares(region)[0])
         share_agreements.save_offer(region, offered - added, author=author)
-        delete_register(scope=SHARES_SCOPE, name=region, author=author)
+        write_register(ADDED_SHARES, region, None, author=author)
 
 
 def _added_shares(region: str) -> set[str]:
@@ -114,7 +99,7 @@ def _added_shares(region: str) -> set[str]:
 
 
 def save_token_offer(invite_id: str, offer: Offer, *, author: str) -> None:
-    put_register(scope=TOKEN_SCOPE, name=invite_id, value=offer.to_json(), author=author)
+    write_register(TOKEN_OFFERS, invite_id, offer, author=author)
 
 
 def has_token_offer(invite_id: str) -> bool:
@@ -123,13 +108,11 @@ def has_token_offer(invite_id: str) -> bool:
 
 def take_token_offer(invite_id: str, *, author: str) -> Offer | None:
     """Return the offer that a pairing token carries, and forget it."""
-    value = TOKEN_OFFERS.read(invite_id)
-    if value is None:
-        return None
-    delete_register(scope=TOKEN_SCOPE, name=invite_id, author=author)
-    return Offer.from_json(value)
+    offer = TOKEN_OFFERS.read(invite_id)
+    if offer is not None:
+        write_register(TOKEN_OFFERS, invite_id, None, author=author)
+    return offer
 
 
-OFFERS = registers.Kind(OFFER_SCOPE, OfferState)
-TOKEN_OFFERS = registers.Kind(TOKEN_SCOPE, OfferValue)
+TOKEN_OFFERS = registers.Kind(TOKEN_SCOPE, Offer)
 ADDED_SHARES = registers.Kind(SHARES_SCOPE, AddedShares)

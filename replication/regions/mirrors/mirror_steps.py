@@ -12,7 +12,7 @@ from replication.log.errors import ControlError, StaleEdit
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from replication.regions.connections import pairing
-from replication.regions.core.mirror_agreement import WRITES_MAIN, Terms
+from replication.regions.core.mirror_agreement import WRITES_MAIN, Offer, Terms
 from replication.regions.mirrors import (
     core,
     mirror_rules,
@@ -23,7 +23,7 @@ from replication.regions.mirrors import (
     returning_regions,
     state_exchange,
 )
-from replication.regions.mirrors.core import Offer, State
+from replication.regions.mirrors.core import State
 from replication.regions.mirrors.progress import NoSuchMirror
 from replication.regions.region_endpoints import LastMirror
 from rs3gw.common import clock
@@ -96,7 +96,8 @@ def _role_refusal(region: str, state: State) -> str:
 
 def _new_offer(terms: Terms) -> Offer:
     own = settings.RS3GW_REGION
-    return Offer(offer_id=secrets.token_hex(8), origin=own, terms=terms, offered_ms=clock.now_ms())
+    blank = Offer(offer_id=secrets.token_hex(8), origin=own, offered_ms=clock.now_ms())
+    return blank.with_terms(terms)
 
 
 def change(

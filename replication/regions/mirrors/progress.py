@@ -25,6 +25,7 @@ from replication.regions.agreed import (
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
+from replication.regions.core.mirror_agreement import Offer
 from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.receipt_values import Statement
 from replication.regions.mirrors import (
@@ -186,12 +187,12 @@ def _status(region: str, state: State, *, for_offer: bool = False) -> MirrorStat
     )
 
 
-def _describe_offer(offer: core.Offer) -> MirrorOffer:
+def _describe_offer(offer: Offer) -> MirrorOffer:
     return MirrorOffer(
         offer_id=offer.offer_id,
-        include=offer.terms.include,
-        exclude=offer.terms.exclude,
-        writes=offer.terms.writes,
+        include=offer.include,
+        exclude=offer.exclude,
+        writes=offer.writes,
         offered_at=clock.from_ms(offer.offered_ms),
         is_declined=offer.is_declined,
     )

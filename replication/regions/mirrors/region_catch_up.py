@@ -6,17 +6,19 @@ The region that is behind reports that until the other one has compared all buck
 from dataclasses import asdict, replace
 from typing import Any, NotRequired, TypedDict
 
+from django.db.models import Q
+
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
+from replication.log import registers
 from replication.log.sending import event_transport
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
     CopyKind,
     JobState,
-    Register,
     ReplicationRegion,
 )
 from replication.regions.agreed import mirror_notices, mirror_terms, region_identity
@@ -196,8 +198,8 @@ def send_settings_changed_as_standby(mirror: Mirror) -> None:
     if not main_ms or (job and clock.to_ms(job.started_at) >= main_ms):
         return
     period = hlc.pack(mirror_terms.first_standby_ms(mirror)), hlc.pack(main_ms + 1)
-    changed = Register.objects.filter(scope__startswith="bucket:", hlc__range=period)
-    if changed.exclude(actor__in=list(local_versions.remote_writers())).exists():
+    is_local = ~Q(actor__in=list(local_versions.remote_writers()))
+    if registers.BUCKET_SETTINGS.exists(is_local, hlc__range=period):
         _start_resync(mirror)
 
 

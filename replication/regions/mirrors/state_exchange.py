@@ -43,12 +43,12 @@ class StateAnswer(TypedDict):
 
 
 def _message(region: str, state: State) -> dict[str, Any]:
-    return {
-        **state.to_json(),
-        "last_mirror_ms": returning_regions.last_mirror_ms(region),
-        "is_unfilled": returning_regions.is_unfilled(region),
-        "identity": asdict(region_identity.load_own()),
-    }
+    sent = replace(
+        state,
+        last_mirror_ms=returning_regions.last_mirror_ms(region),
+        is_unfilled=returning_regions.is_unfilled(region),
+    )
+    return {**sent.to_json(), "identity": asdict(region_identity.load_own())}
 
 
 def _read_message(region: str, message: dict[str, Any]) -> State:
@@ -56,7 +56,7 @@ def _read_message(region: str, message: dict[str, Any]) -> State:
     # 807d75d1 sends none while it has an older member, and must still hear of a mirror's end.
     if "identity" in message:
         region_identity.remember(region, region_identity.IDENTITIES.decode(message["identity"]))
-    return State.from_json(region, message)
+    return core.parse_state(region, message)
 
 
 #: Exchanges what both know of their mirror: the accepted `mirror`, an `offer`, and the IDs that
@@ -122,7 +122,7 @@ def send_state(region: ReplicationRegion, ours: State) -> tuple[State, str]:
     answer = call(client, MIRROR_STATE, _message(region.name, ours))
     try:
         return _read_message(region.name, answer["state"]), answer["refusal"][:REFUSAL_CHARS_MAX]
-    except (KeyError, TypeError, ValueError, AttributeError):
+    except ValueError:
         raise PeerError from None
 
 

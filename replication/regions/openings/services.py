@@ -9,7 +9,7 @@ from typing import Any, TypedDict
 
 from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import delete_register, write_register
+from replication.log.writes.register_writes import write_register
 from replication.models import BucketOpening, RefusalCause, RegionKind, ReplicationRegion
 from replication.regions.refusals import services as refusals
 from rs3gw.common import clock
@@ -75,7 +75,7 @@ def close_bucket(*, bucket: Bucket | str, region: str, account: str, author: str
     name = bucket if isinstance(bucket, str) else bucket.name
     if not BucketOpening.objects.filter(region=region, bucket=name, account=account).exists():
         raise ControlError(f"{name} is not open to {account} of {region}.")
-    delete_register(scope=SCOPE, name=_register_name(region, name, account), author=author)
+    write_register(OPENINGS, _register_name(region, name, account), None, author=author)
 
 
 def close_all(region: str, *, author: str) -> None:

@@ -6,15 +6,15 @@ then, so a node that was down cannot overwrite a later pause.
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from replication.core.pause import Pause
-from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.sending import link_breakers
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import ReplicationRegion
-from replication.regions.agreed import own_people
-from replication.regions.core.shares import Share, register_key
+from replication.regions.agreed import definitions, own_people
+from replication.regions.core.definition_values import RegionValue
 from rs3gw.common import clock
 
 PAUSE_DURATION_MAX = timedelta(days=90)
@@ -35,37 +35,43 @@ def pause(
     for region in regions:
         own_people.require_for_origin("pause", region.name)
     wanted = Pause(author, now, until and until.astimezone(UTC), reason)
-    _update_registers(regions, {"is_enabled": False, "pause": wanted.to_json()}, author)
+    _update_registers(regions, wanted, author)
 
 
 def resume(regions: Regions, *, author: str) -> None:
     paused = [region for region in regions if not region.is_enabled]
     if not paused:
         raise ControlError(f"{regions[0].name if regions else 'Replication'} is not paused.")
-    _update_registers(paused, {"is_enabled": True}, author)
+    _update_registers(paused, None, author)
 
 
-def _update_registers(regions: Regions, change: dict[str, object], author: str) -> None:
-    values = {}
+def _update_registers(regions: Regions, wanted: Pause | None, author: str) -> None:
+    changed = []
     for region in regions:
-        register = register_key(Share.REGIONS, region.name, region.home)
-        if (value := registers.read(*register)) is None:
+        kind, name = definitions.region_register(region.name, region.home)
+        if (value := kind.read(name)) is None:
             raise ControlError(f"{region.name} is not complete yet: give it endpoints and a key.")
-        values[register] = {name: item for name, item in value.items() if name != "pause"} | change
-    for (scope, name), changed in values.items():
-        put_register(scope=scope, name=name, value=changed, author=author)
+        changed.append((kind, name, _with_pause(value, wanted.to_json() if wanted else None)))
+    for kind, name, value in changed:
+        write_register(kind, name, value, author=author)
 
 
-def pause_fields(
-    region: ReplicationRegion | None, *, is_enabled: bool, author: str
-) -> dict[str, object]:
-    """Return the fields of a register that is saved for another reason; a running pause stays."""
+def _with_pause(value: RegionValue, running: dict[str, Any] | None) -> RegionValue:
+    changed: RegionValue = {**value, "is_enabled": running is None}
+    changed.pop("pause", None)
+    return changed if running is None else {**changed, "pause": running}
+
+
+def with_state(
+    value: RegionValue, region: ReplicationRegion | None, *, is_enabled: bool, author: str
+) -> RegionValue:
+    """Complete a register that is saved for another reason; a running pause stays."""
     if is_enabled:
-        return {"is_enabled": True}
+        return _with_pause(value, None)
     if region and region.is_enabled:
         own_people.require_for_origin("pause", region.name)
     running = region.pause if region else None
-    return {"is_enabled": False, "pause": running or Pause(author, clock.utcnow()).to_json()}
+    return _with_pause(value, running or Pause(author, clock.utcnow()).to_json())
 
 
 def current_pauses() -> dict[str, Pause]:

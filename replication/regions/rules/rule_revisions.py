@@ -5,14 +5,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from django.db.models import QuerySet
-
 from replication.core.rules import OnDeselect, Rule
 from replication.log import bucket_owners
 from replication.log.errors import ControlError, StaleEdit
-from replication.models import BucketReplicationConfig, RegisterRevision, ReplicationRegion
-from replication.regions.agreed import rule_owners
-from replication.regions.core.shares import Share, register_key
+from replication.log.registers import Write
+from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.regions.agreed import definitions, rule_owners
+from replication.regions.core.definition_values import RuleValue
 from replication.regions.rules.core.rule_wording import (
     SINCE,
     Change,
@@ -46,22 +45,22 @@ class RuleRevision:
 
 def rule_revisions(rule: BucketReplicationConfig) -> list[RuleRevision]:
     """Return a rule's revisions, the newest first; `rule.region` must be loaded."""
-    rows = list(_revisions_of(rule)[: SHOWN_MAX + 1])
+    rows = _revisions_of(rule, limit=SHOWN_MAX + 1)
     current = options_from_row(rule)
     revisions: list[RuleRevision] = []
     has_current = False
     for index, row in enumerate(rows[:SHOWN_MAX]):
         before = next((older for older in rows[index + 1 :] if older.is_winner), None)
-        content = options_from_register(row.value or {})
+        content = options_from_register(row.json or {})
         is_current = not has_current and row.is_winner and content == current
         has_current |= is_current
         edits: tuple[Change, ...] = ()
         if before is not None and not before.is_deleted and not row.is_deleted:
-            edits = option_changes(options_from_register(before.value or {}), content)
+            edits = option_changes(options_from_register(before.json or {}), content)
         revisions.append(
             RuleRevision(
                 name=f"{row.actor}.{row.seq}",
-                created_at=row.created_at,
+                created_at=row.arrived_at,
                 author=row.author,
                 is_current=is_current,
                 is_lost=not row.is_winner,
@@ -78,10 +77,11 @@ def options_from_row(row: BucketReplicationConfig) -> dict[str, Any]:
     return {**rule.to_json(), "bucket": rule.bucket, "region": rule.region, SINCE: rule.since_hlc}
 
 
-def _revisions_of(rule: BucketReplicationConfig) -> QuerySet[RegisterRevision]:
-    scope, name = register_key(Share.RULES, rule.name, rule.home)
-    rows = RegisterRevision.objects.filter(register__scope=scope, register__name=name)
-    return rows.order_by("-hlc", "-actor", "-seq")
+def _revisions_of(
+    rule: BucketReplicationConfig, *, limit: int, **where: int
+) -> list[Write[RuleValue]]:
+    kind, name = definitions.rule_register(rule.name, rule.home)
+    return kind.history(name, order_by=("-hlc", "-actor", "-seq"), limit=limit, **where)
 
 
 def restore_rule(
@@ -90,17 +90,17 @@ def restore_rule(
     """Save an earlier revision as the newest one; `left` and errors are as in `save_rule`."""
     actor, _, seq = revision.partition(".")
     is_name = actor.isdecimal() and seq.isdecimal() and len(revision) <= 40
-    rows = _revisions_of(rule).filter(is_deleted=False)
-    row = rows.filter(actor=int(actor), seq=int(seq)).first() if is_name else None
-    if row is None:
+    found = _revisions_of(rule, limit=1, actor=int(actor), seq=int(seq)) if is_name else []
+    value = found[0].value if found else None
+    if value is None:
         raise ControlError(f"{rule.name} has no revision {revision[:80]!r}.")
-    content = options_from_register(row.value or {})
+    content = options_from_register(value)
     region = ReplicationRegion.objects.filter(name=content["region"]).first()
     if region is None:
         raise ControlError(
             f"The destination region of that revision, {content['region']}, no longer exists."
         )
-    _refuse_other_owner(rule, row.value or {})
+    _refuse_other_owner(rule, value)
     return save_rule(
         name=rule.name,
         bucket=content["bucket"],
@@ -112,9 +112,9 @@ def restore_rule(
     )
 
 
-def _refuse_other_owner(rule: BucketReplicationConfig, revision: Mapping[str, Any]) -> None:
+def _refuse_other_owner(rule: BucketReplicationConfig, revision: RuleValue) -> None:
     """Refuse a revision that would send one account's objects where another one sent its own."""
-    bucket = str(revision["bucket"])
+    bucket = revision["bucket"]
     owner = rule_owners.owner_from_register(rule.name, rule.home, revision)
     future_owner = rule.owner if bucket == rule.bucket else bucket_owners.current_owner(bucket)
     if owner and owner != future_owner:
@@ -136,7 +136,7 @@ class StaleRule(StaleEdit):
     def __init__(
         self,
         name: str,
-        last: RegisterRevision | None,
+        last: Write[RuleValue] | None,
         seen: Mapping[str, Any] | None,
         stored: Mapping[str, Any],
     ) -> None:
@@ -156,8 +156,8 @@ def require_current_etag(name: str, etag: str) -> None:
     rule = BucketReplicationConfig.objects.select_related("region").filter(name=name).first()
     if not etag or rule is None or etag_of_rule(rule) == etag:
         return
-    rows = list(_revisions_of(rule)[:SHOWN_MAX])
-    contents = (options_from_register(row.value or {}) for row in rows)
+    rows = _revisions_of(rule, limit=SHOWN_MAX)
+    contents = (options_from_register(row.json or {}) for row in rows)
     seen = next((content for content in contents if options_etag(content) == etag), None)
     last = next((row for row in rows if row.is_winner), None)
     raise StaleRule(name, last, seen, options_from_row(rule))

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import Unpack
+from typing import Unpack, cast
 
 from django.conf import settings
 from django.db.models import Max, Q
@@ -11,19 +11,22 @@ from replication.core.bandwidth_schedule import check_rate, parse_schedule
 from replication.core.job_state import JobSpec
 from replication.core.rules import OnDeselect, Rule, RuleOptions, may_widen_selection
 from replication.jobs import controls
-from replication.log import bucket_owners, registers
+from replication.log import bucket_owners
 from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError, ObjectsLeave
-from replication.log.writes.register_writes import delete_register, put_register, put_registers
+from replication.log.writes.register_writes import (
+    write_register,
+    write_registers,
+)
 from replication.models import (
     BucketReplicationConfig,
     CopyKind,
     RegionKind,
     ReplicationRegion,
 )
-from replication.regions.agreed import rule_owners, shared_rows
+from replication.regions.agreed import definitions, rule_owners, shared_rows
 from replication.regions.copying.copy_removal import serialize_rule
-from replication.regions.core.shares import RULE_SCOPE, Share, register_key
+from replication.regions.core.definition_values import RuleValue
 from replication.regions.read_through import allowed_buckets
 from replication.regions.rules import mirror_guard, reserved_destinations, rule_preview
 from replication.regions.sending import region_routes
@@ -164,16 +167,18 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
     removes_copies = former is not None and _removes_copies(former, wanted, left)
     selects_since_ms, places_since_ms = _change_times_ms(former, wanted)
     removal = _removal_job(former, places_since_ms) if former and removes_copies else None
-    scope, register = register_key(Share.RULES, name, home)
-    previous = (registers.read(scope, register) if stored else None) or {}
-    value = {
+    kind, register = definitions.rule_register(name, home)
+    previous, now_ms = kind.read(register) if stored else None, clock.now_ms()
+    binding = rule_owners.binding_to_save(stored, bucket, places_since_ms)
+    value: RuleValue = {
         **_register_value(wanted, region, selects_since_ms, places_since_ms),
-        **rule_owners.binding_to_save(stored, bucket, places_since_ms).to_json(),
+        "owner": binding.account,
+        "owner_since_ms": binding.since_ms,
         "revision": 1 if former is None else former.revision + 1,
         "left": str(left or ""),
-        "created_ms": previous.get("created_ms", clock.now_ms()),
+        "created_ms": previous.get("created_ms", now_ms) if previous else now_ms,
     }
-    put_register(scope=scope, name=register, value=value, author=author)
+    write_register(kind, register, value, author=author)
     if removal is not None:
         controls.start(removal, "the rule selects fewer objects", author=author, restart=True)
     if is_in_effect:
@@ -203,10 +208,11 @@ def add_rules_of_copied_buckets(
     if not added:
         return []
     selects_ms, places_ms = _change_times_ms(None, added[0])
-    values = {
+    values: dict[str, RuleValue | None] = {
         rule.name: {
             **_register_value(rule, region, selects_ms + number, places_ms + number),
-            **rule_owners.OwnerBinding(rule.owner, places_ms + number).to_json(),
+            "owner": rule.owner,
+            "owner_since_ms": places_ms + number,
             "revision": 1,
             "left": str(OnDeselect.KEEP),
             "created_ms": clock.now_ms(),
@@ -214,24 +220,24 @@ def add_rules_of_copied_buckets(
         }
         for number, rule in enumerate(added)
     }
-    put_registers(scope=RULE_SCOPE, values=values, author=author)
+    write_registers(definitions.RULES, values, author=author)
     return added
 
 
 def _register_value(
     rule: Rule, region: ReplicationRegion, selects_since_ms: int, places_since_ms: int
-) -> dict[str, object]:
-    return {
-        **rule.to_json(),
+) -> RuleValue:
+    value: RuleValue = {
+        **cast("RuleValue", rule.to_json()),
         "saved_in": settings.RS3GW_REGION,
         "region_home": shared_rows.endpoint_home_region(region),
         "bucket": rule.bucket,
         "region": region.name,
         "since_hlc": rule.since_hlc,
-        **({"is_mirror": True} if rule.is_mirror else {}),
         "selects_since_ms": selects_since_ms,
         "places_since_ms": places_since_ms,
     }
+    return {**value, "is_mirror": True} if rule.is_mirror else value
 
 
 def start_backfill(former: Rule | None, wanted: Rule, author: str) -> None:
@@ -344,5 +350,4 @@ def delete_rule(*, rule: BucketReplicationConfig, author: str = "") -> None:
     """Remove a rule, also in a region that shares it. Its copies stay."""
     if rule.is_mirror:
         mirror_guard.check_delete(rule.to_rule())
-    scope, name = register_key(Share.RULES, rule.name, rule.home)
-    delete_register(scope=scope, name=name, author=author)
+    write_register(*definitions.rule_register(rule.name, rule.home), None, author=author)

@@ -9,10 +9,10 @@ from collections.abc import Set as AbstractSet
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
+from typing import Any
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Q
 
 from cluster import transport as cluster_transport
 from cluster.rpc import call
@@ -20,19 +20,28 @@ from replication.core.events import ReplicationEvent
 from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport
-from replication.log.writes.register_writes import CONTROL_SHARD, put_register
+from replication.log.writes.register_writes import (
+    CONTROL_SHARD,
+    repeat_write,
+    write_register,
+)
 from replication.log.writes.write_modes import wait_for_members
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
     RegionPairing,
-    Register,
     ReplicationRegion,
 )
-from replication.regions.agreed import mirror_terms, pairing_keys, shared_rows
+from replication.regions.agreed import definitions, mirror_terms, pairing_keys, shared_rows
 from replication.regions.core import shares as core
+from replication.regions.core.definition_values import (
+    PairingValue,
+    PartnerValue,
+    RuleValue,
+    SharedValue,
+)
 from replication.regions.core.pairing_tokens import PairingKeys
-from replication.regions.core.shares import HOMED, SHARED_SCOPE, OfferDecision, Share, Shares
+from replication.regions.core.shares import HOMED, OfferDecision, Share, Shares
 from replication.regions.region_endpoints import SHARES
 from replication.regions.sending import region_routes
 from rs3gw.common import clock, hlc
@@ -124,12 +133,12 @@ def stop_sharing(region: str, *, author: str) -> None:
 def put_pairing(region: str, keys: PairingKeys, ours: Shares, author: str) -> ReplicationEvent:
     """Save the next pairing key and this region's offer."""
     sealed = secretbox.seal_for_cluster(keys.next.encode(), purpose=pairing_keys.PURPOSE)
-    value: Mapping[str, object] = {
+    value: PairingValue = {
         "next_key": sealed if keys.next else "",
         "next_from_ms": keys.next_from_ms,
         "shares": dict(ours),
     }
-    return put_register(scope=pairing_keys.PAIRING_SCOPE, name=region, value=value, author=author)
+    return write_register(definitions.PAIRINGS, region, value, author=author)
 
 
 @cached_while_quiet
@@ -160,9 +169,9 @@ def _record_their_offer(region: str, message: Mapping[str, object], author: str)
     ours, former = offered_shares(region)
     theirs = core.parse_shares(message.get("shares"))
     if theirs != former:
-        value = {"shares": dict(theirs)}
+        value: PartnerValue = {"shares": dict(theirs)}
         with _apply_share_changes(region, ours, theirs, author):
-            put_register(scope=pairing_keys.PARTNER_SCOPE, name=region, value=value, author=author)
+            write_register(definitions.PARTNERS, region, value, author=author)
 
 
 @contextmanager
@@ -175,42 +184,45 @@ def _apply_share_changes(region: str, ours: Shares, theirs: Shares, author: str)
     # Read before the other region can send its outdated copies of them.
     deleted = _deleted_since_earlier_mirror(region) if Share.USERS in begun else []
     yield
-    for row in deleted:
-        put_register(scope=row.scope, name=row.name, value=None, author=author)
+    for one in deleted:
+        repeat_write(one, author=author)
     _withdraw_shared_settings(region, ended, author)
     _republish_settings(begun, author)
 
 
-def _deleted_since_earlier_mirror(region: str) -> list[Register]:
+def _deleted_since_earlier_mirror(region: str) -> list[registers.Write[Any]]:
     """Return the accounts, keys and the like that an origin has deleted, but a standby may have."""
     mirror, end_hlc = mirror_terms.active_mirror_with(region), mirror_terms.last_end_hlc(region)
     if mirror is None or not mirror_terms.roles(mirror).has_originals or not end_hlc:
         return []
-    scopes = [scope for scope, one in registers.shared_scopes().items() if one.share == Share.USERS]
+    deletes = [one for kind in _kinds_of({Share.USERS}) for one in kind.current(is_deleted=True)]
+    return [one for one in deletes if _may_exist_there(one, end_hlc)]
+
+
+def _may_exist_there(delete: registers.Write[Any], end_hlc: int) -> bool:
     # A key's deletion may not have been sent before the end. Other names may be in use again.
-    is_unsent = Q(hlc__gt=end_hlc) | Q(scope="access_key")
-    deleted = Register.objects.filter(is_unsent, scope__in=scopes, is_deleted=True)
-    return [row for row in deleted if _may_have_existed(row, end_hlc)]
-
-
-def _may_have_existed(deleted: Register, at_hlc: int) -> bool:
-    if registers.read_before(deleted.scope, deleted.name, at_hlc):
+    is_key, kind = delete.scope == "access_key", delete.kind
+    if (is_key or delete.hlc > end_hlc) and kind.read_before(delete.name, end_hlc):
         return True
     # A node that joined after the deletion has no earlier value. A deleted key must not return.
-    is_key = deleted.scope == "access_key"
-    return is_key and not registers.read_before(deleted.scope, deleted.name, deleted.hlc)
+    return is_key and not kind.read_before(delete.name, delete.hlc)
+
+
+def _kinds_of(wanted: Collection[Share]) -> list[registers.Kind[Any]]:
+    shared = registers.shared_scopes().items()
+    return [registers.kind_of(scope) for scope, one in shared if one.share in wanted]
 
 
 def _republish_settings(begun: Collection[Share], author: str) -> None:
     """Write newly shared settings again, so that lanes send them."""
-    scopes = [scope for scope, one in registers.shared_scopes().items() if one.share in begun]
-    # Tokens may have been revoked while nothing was shared.
-    is_wanted = Q(is_deleted=False) | Q(scope=core.TOKEN_SCOPE)
-    for row in list(Register.objects.filter(is_wanted, scope__in=scopes)):
-        if row.scope == core.RULE_SCOPE:
-            _put_own_rule(row.name, row.value or {}, author)
-        elif not core.stays_in_region(registers.shared_scopes(), row.scope, row.value):
-            put_register(scope=row.scope, name=row.name, value=row.value, author=author)
+    for one in [one for kind in _kinds_of(begun) for one in kind.current()]:
+        # Tokens may have been revoked while nothing was shared.
+        if one.is_deleted and one.scope != core.TOKEN_SCOPE:
+            continue
+        if one.scope == core.RULE_SCOPE:
+            _put_own_rule(one.name, one.value, author)
+        elif not core.stays_in_region(registers.shared_scopes(), one.scope, one.json):
+            repeat_write(one, author=author)
     publish_newly_shared(begun, author)
 
 
@@ -222,34 +234,35 @@ def publish_newly_shared(shares: Collection[Share], author: str) -> None:
         mark_shared_targets(author)
 
 
-def _put_own_rule(name: str, value: Mapping[str, object], author: str) -> None:
+def _put_own_rule(name: str, value: RuleValue | None, author: str) -> None:
     """Save a rule as this region's own, with the home of its destination."""
+    if value is None:
+        return
     region = ReplicationRegion.objects.filter(name=value["region"]).first()
     home = "" if region is None else shared_rows.endpoint_home_region(region)
     value = {**value, "region_home": home, "saved_in": settings.RS3GW_REGION}
-    put_register(scope=core.RULE_SCOPE, name=name, value=value, author=author)
+    write_register(definitions.RULES, name, value, author=author)
 
 
 def _adopt_shared_settings(home: str, ended: AbstractSet[Share], author: str) -> None:
     """Turn the settings that another region stops sharing into this region's own."""
-    scope = f"{SHARED_SCOPE}:{home}"
     # Rules first: they would have no effect without their destination regions.
     if Share.RULES in ended:
         for rule in list(BucketReplicationConfig.objects.filter(home=home)):
-            value = registers.read(scope, f"{core.RULE_SCOPE}/{rule.name}") or {}
-            _put_own_rule(rule.name, {**value, "selects_since_ms": rule.selects_since_ms}, author)
+            if value := definitions.read_rule(rule.name, home):
+                value["selects_since_ms"] = rule.selects_since_ms
+                _put_own_rule(rule.name, value, author)
     if Share.REGIONS in ended:
         for region in list(ReplicationRegion.objects.filter(home=home)):
-            value = registers.read(scope, f"{core.REGION_SCOPE}/{region.name}") or {}
-            put_register(scope=core.REGION_SCOPE, name=region.name, value=value, author=author)
+            if shared := definitions.read_region(region.name, home):
+                write_register(definitions.REGIONS, region.name, shared, author=author)
             for rule in BucketReplicationConfig.objects.filter(region=region, home=""):
-                _put_own_rule(rule.name, registers.read(core.RULE_SCOPE, rule.name) or {}, author)
+                _put_own_rule(rule.name, definitions.RULES.read(rule.name), author)
 
 
 def _withdraw_shared_settings(home: str, ended: AbstractSet[Share], author: str) -> None:
     """Withdraw another region's shared settings; it sends them again if sharing resumes."""
+    kind = definitions.SHARED.within(home)
     for share in ended & HOMED.keys():
-        shared = Register.objects.filter(scope=f"{SHARED_SCOPE}:{home}", is_deleted=False)
-        for row in list(shared.filter(name__startswith=f"{HOMED[share]}/")):
-            value = {"is_withdrawn": True}
-            put_register(scope=row.scope, name=row.name, value=value, author=author)
+        for one in kind.current(name__startswith=f"{HOMED[share]}/", is_deleted=False):
+            write_register(kind, one.name, SharedValue(is_withdrawn=True), author=author)

@@ -7,10 +7,10 @@ from typing import Any
 
 from replication.core.register_sharing import Comparison
 from replication.log import registers
-from replication.log.writes.register_writes import put_register
-from replication.models import Register, StorageClass
+from replication.log.writes.register_writes import repeat_write
+from replication.models import StorageClass
 from replication.regions.agreed import mirror_terms, pairing_keys
-from replication.regions.agreed.secrets_between_regions import convert_secrets
+from replication.regions.agreed.secrets_between_regions import TARGET_HOMES, convert_secrets
 from replication.regions.core import share_differences, shares
 from replication.regions.core.share_differences import CLASS_SCOPE, CLASSES, Difference, Summary
 from replication.regions.core.shares import PERSON_SCOPE, TARGET_SCOPE, TOKEN_SCOPE
@@ -112,30 +112,32 @@ def _compared_scopes(region: str) -> list[str]:
 def _rewrite_registers(region: str, names: Mapping[str, Sequence[str]], author: str) -> None:
     for scope in _compared_scopes(region):
         for name in names.get(scope, ()):
-            row = Register.objects.filter(scope=scope, name=name).first()
-            if row is not None and not shares.stays_in_region(
-                registers.shared_scopes(), scope, row.value
-            ):
-                put_register(scope=scope, name=name, value=row.value, author=author)
+            last = registers.kind_of(scope).last_write(name)
+            if last and not shares.stays_in_region(registers.shared_scopes(), scope, last.json):
+                repeat_write(last, author=author)
 
 
 def _register_summaries(region: str) -> ByScope:
-    summaries: ByScope = {scope: {} for scope in _compared_scopes(region)}
-    for row in Register.objects.filter(scope__in=list(summaries)).iterator():
-        if summary := _summarise_register(row):
-            summaries[row.scope][row.name] = summary
+    summaries: ByScope = {
+        scope: {
+            one.name: summary
+            for one in registers.kind_of(scope).current()
+            if (summary := _summarise_register(one))
+        }
+        for scope in _compared_scopes(region)
+    }
     if mirror_terms.active_mirror_with(region):
         names = StorageClass.objects.values_list("name", flat=True)
         summaries[CLASS_SCOPE] = {name: Summary("exists") for name in names}
     return summaries
 
 
-def _summarise_register(row: Register) -> Summary | None:
+def _summarise_register(row: registers.Write[Any]) -> Summary | None:
     """Return what the other region may know of a register; None for nothing."""
-    value: Any = row.value
+    value: Any = row.json
     is_deleted = value is None or (row.scope == PERSON_SCOPE and not value["login"])
     if value is None and row.scope == TARGET_SCOPE:
-        value = registers.read_before(row.scope, row.name, row.hlc) or {}
+        value = TARGET_HOMES.read_before(row.name, row.hlc) or {}
     if shares.stays_in_region(registers.shared_scopes(), row.scope, value):
         # Only the name, which explains why the other region's does not arrive.
         return None if is_deleted or row.scope == TOKEN_SCOPE else Summary("own", is_own=True)

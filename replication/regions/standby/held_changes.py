@@ -5,40 +5,28 @@ of each kind, except for locks: a later change replaces an earlier one, and has 
 """
 
 import functools
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, NotRequired, TypedDict
+from typing import cast
 
 from replication.core.events import ReplicationEvent
 from replication.log import bucket_state, registers, write_holds
-from replication.log.writes.bucket_writes import setting_scope
-from replication.log.writes.register_writes import put_register
-from replication.models import Register
+from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import held_change_values, mirror_terms
-from replication.regions.agreed.held_change_values import any_held_change, register_name
+from replication.regions.agreed.held_change_values import (
+    Details,
+    HeldValue,
+    any_held_change,
+    register_name,
+)
 from rs3gw.common import cache, clock, hlc
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
-SCOPE = held_change_values.SCOPE
 DELETION, LIFECYCLE, LOCK = held_change_values.DELETION, "lifecycle", "lock"
 WAITING, APPROVED, REJECTED = "waiting", "approved", "rejected"
 DELETION_DESCRIPTION = "Remove the copy of this bucket. The original was deleted."
-
-
-class HeldValue(TypedDict):
-    kind: str
-    state: str
-    region: str
-    author: str
-    description: str
-    incarnation: str
-    hlc: int
-    event: NotRequired[dict[str, Any]]
-    subject: NotRequired[str]
-    decided_by: NotRequired[str]
-    created_hlc: NotRequired[int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,7 +49,7 @@ class Stored:
     """A held change with its register and its bucket."""
 
     name: str
-    value: Mapping[str, Any]
+    value: HeldValue
     bucket: Bucket
 
     @property
@@ -81,8 +69,8 @@ class Stored:
         )
 
     def save_decision(self, state: str, author: str) -> HeldChange:
-        value = {**self.value, "state": state, "decided_by": author}
-        put_register(scope=SCOPE, name=self.name, value=value, author=author)
+        value: HeldValue = {**self.value, "state": state, "decided_by": author}
+        write_register(HELD_CHANGES, self.name, value, author=author)
         return Stored(self.name, value, self.bucket).change
 
 
@@ -98,29 +86,34 @@ def hold_for_approval(event: ReplicationEvent, *, region: str, description: str)
     if bucket is not None:
         kind = str(event.payload["name"])
         author = str(event.payload.get("author", ""))
-        details = {"region": region, "author": author, "event": event.to_wire()}
-        store(bucket, kind, event.hlc, {**details, "description": description})
+        details = Details(
+            region=region, author=author, description=description, event=event.to_wire()
+        )
+        store(bucket, kind, event.hlc, details)
 
 
-def store(bucket: Bucket, kind: str, changed_hlc: int, details: Mapping[str, object]) -> None:
-    """Store a held change with its `region`, `author` and `description`; a lock has a `subject`."""
+def store(bucket: Bucket, kind: str, changed_hlc: int, details: Details) -> None:
+    """Store a held change, unless it or a later one is stored."""
     place = f"{kind}/{details['subject']}" if kind == LOCK else kind
     known = read(bucket, place)
     if known is None or (known["hlc"] < changed_hlc and kind != LOCK):
-        value = {**details, "kind": kind, "hlc": changed_hlc, "state": WAITING}
-        value["incarnation"] = str(bucket.incarnation)
-        put_register(
-            scope=SCOPE, name=register_name(bucket, place), value=value, author=str(value["region"])
-        )
+        value: HeldValue = {
+            **cast("HeldValue", details),
+            "kind": kind,
+            "hlc": changed_hlc,
+            "state": WAITING,
+            "incarnation": str(bucket.incarnation),
+        }
+        write_register(HELD_CHANGES, register_name(bucket, place), value, author=value["region"])
 
 
-def read(bucket: Bucket, kind: str) -> Mapping[str, Any] | None:
+def read(bucket: Bucket, kind: str) -> HeldValue | None:
     """Return a bucket's latest held change of a kind, even if it no longer matters."""
     value = HELD_CHANGES.read(register_name(bucket, kind))
     return value if value and _is_for_this_incarnation(bucket, value) else None
 
 
-def _is_for_this_incarnation(bucket: Bucket, value: Mapping[str, Any]) -> bool:
+def _is_for_this_incarnation(bucket: Bucket, value: HeldValue) -> bool:
     """Return whether a change was held for this bucket, not for an earlier one of its name."""
     generations = bucket_state.undeleted_generations(bucket)
     return any(str(one.incarnation) == value["incarnation"] for one in generations)
@@ -128,33 +121,32 @@ def _is_for_this_incarnation(bucket: Bucket, value: Mapping[str, Any]) -> bool:
 
 def setting_hlc(bucket: Bucket, name: str) -> int:
     """Return the time of the change that a bucket's setting has its value from; 0 if none."""
-    register = setting_register(bucket, name)
-    return register.hlc if register else 0
+    last = setting_write(bucket, name)
+    return last.hlc if last else 0
 
 
-def setting_register(bucket: Bucket, name: str) -> Register | None:
-    """Return the register that decides a bucket's setting, even if it unsets it."""
-    scopes = list(map(setting_scope, bucket_state.undeleted_generations(bucket)))
-    return Register.objects.filter(scope__in=scopes, name=name).order_by("hlc", "actor").last()
+def setting_write(bucket: Bucket, name: str) -> registers.Write[registers.SettingValue] | None:
+    """Return the write that decides a bucket's setting, even if it unsets it."""
+    return registers.settings_of(*bucket_state.undeleted_generations(bucket)).last_write(name)
 
 
-def created_hlc(bucket: Bucket, deletion: Mapping[str, Any]) -> int:
+def created_hlc(bucket: Bucket, deletion: HeldValue) -> int:
     """Return when the original of a copy with a held deletion was last created."""
     generations = bucket_state.undeleted_generations(bucket)
-    return max(int(deletion.get("created_hlc", 0)), *(one.create_hlc for one in generations))
+    return max(deletion.get("created_hlc", 0), *(one.create_hlc for one in generations))
 
 
 def record_creation(bucket: Bucket, event: ReplicationEvent, *, region: str) -> None:
     """End a held deletion, because a region that did not make the bucket has created it again."""
     deletion = read(bucket, DELETION)
     if deletion is not None and created_hlc(bucket, deletion) < event.hlc:
-        value = {**deletion, "created_hlc": event.hlc}
-        put_register(scope=SCOPE, name=register_name(bucket, DELETION), value=value, author=region)
+        value: HeldValue = {**deletion, "created_hlc": event.hlc}
+        write_register(HELD_CHANGES, register_name(bucket, DELETION), value, author=region)
 
 
-def _is_still_relevant(bucket: Bucket, value: Mapping[str, Any]) -> bool:
+def _is_still_relevant(bucket: Bucket, value: HeldValue) -> bool:
     """Return whether a change has neither taken effect nor been replaced by a later one."""
-    kind, changed_hlc = value["kind"], int(value["hlc"])
+    kind, changed_hlc = value["kind"], value["hlc"]
     if not _is_for_this_incarnation(bucket, value):
         return False
     if kind == DELETION:
@@ -207,12 +199,12 @@ def write_hold_lookup() -> write_holds.HoldOf:
     hold_of = mirror_terms.write_hold_lookup()
 
     @functools.cache
-    def removals() -> dict[str, Any]:
+    def removals() -> dict[str, HeldValue | None]:
         # Each new copy asks, and most regions hold no change.
         if not any_held_change():
             return {}
-        rows = Register.objects.filter(scope=SCOPE, value__kind=DELETION, value__state=APPROVED)
-        return dict(rows.values_list("name", "value"))
+        approved = HELD_CHANGES.current(value__kind=DELETION, value__state=APPROVED)
+        return {one.name: one.value for one in approved}
 
     def unless_approved(bucket: Bucket, own_hold: str) -> str:
         region = hold_of(bucket, own_hold)
@@ -222,4 +214,4 @@ def write_hold_lookup() -> write_holds.HoldOf:
     return unless_approved
 
 
-HELD_CHANGES = registers.Kind(SCOPE, HeldValue, apply=_apply)
+HELD_CHANGES = replace(held_change_values.HELD_CHANGES, apply=_apply)

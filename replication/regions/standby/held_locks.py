@@ -3,15 +3,10 @@
 After a fail-over, that region is the only one where a client can end the lock.
 """
 
-from collections.abc import Mapping
-from typing import Any
-
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import registers
-from replication.models import Register
-from replication.regions.agreed.held_change_values import register_name
+from replication.regions.agreed.held_change_values import Details, register_name
 from replication.regions.standby import held_changes
-from replication.regions.standby.held_changes import APPROVED, LOCK, SCOPE, WAITING
+from replication.regions.standby.held_changes import APPROVED, HELD_CHANGES, LOCK, WAITING
 from rs3gw.storage.models import Bucket
 
 WAITING_MAX = 1000
@@ -26,9 +21,8 @@ def _subject(event: ReplicationEvent) -> str:
 
 
 def is_approved(bucket: Bucket, event: ReplicationEvent) -> bool:
-    value = registers.read(SCOPE, register_name(bucket, f"{LOCK}/{_subject(event)}"))
-    held: Mapping[str, Any] = value or {}
-    if held.get("state") != APPROVED:
+    held = HELD_CHANGES.read(register_name(bucket, f"{LOCK}/{_subject(event)}"))
+    if held is None or held["state"] != APPROVED:
         return False
     return _effect(ReplicationEvent.from_wire(held["event"])) == _effect(event)
 
@@ -39,13 +33,12 @@ def _effect(event: ReplicationEvent) -> object:
 
 
 def has_room() -> bool:
-    waiting = Register.objects.filter(scope=SCOPE, value__kind=LOCK, value__state=WAITING)
-    return waiting.count() < WAITING_MAX
+    return HELD_CHANGES.count(value__kind=LOCK, value__state=WAITING) < WAITING_MAX
 
 
 def hold(bucket: Bucket, event: ReplicationEvent, *, region: str) -> None:
     action = _ACTIONS.get(event.kind, "Bypass the governance retention, and delete")
-    details = {
+    details: Details = {
         "region": region,
         "author": "",
         "event": event.to_wire(),

@@ -9,14 +9,15 @@ from typing import NamedTuple
 
 from django.conf import settings
 
-from replication.models import AppliedActor, DeleteHold, HoldState, Register
+from replication.log.registers import SettingValue, Write
+from replication.models import AppliedActor, DeleteHold, HoldState
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
+from replication.regions.agreed.held_change_values import Details
 from replication.regions.delete_guard import delete_counts
 from replication.regions.standby import held_changes
 from replication.regions.standby.held_changes import APPROVED, DELETION, LIFECYCLE
 from rs3gw.common import hlc
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket, ObjectState, ObjectVersion
 
@@ -29,7 +30,7 @@ FOR_COPY = (
 class _Rules(NamedTuple):
     """A setting that deletes; `is_for_copy` if it was set here for a copy, before its mirror."""
 
-    register: Register
+    write: Write[SettingValue]
     region: str
     is_for_copy: bool
 
@@ -72,9 +73,8 @@ class ExpiryLimit:
         return not self.is_stopped
 
     def _stop(self, rules: _Rules, description: str) -> None:
-        author = rules.register.author
-        details = {"region": rules.region, "author": author, "description": description}
-        held_changes.store(self._bucket, LIFECYCLE, rules.register.hlc, details)
+        details = Details(region=rules.region, author=rules.write.author, description=description)
+        held_changes.store(self._bucket, LIFECYCLE, rules.write.hlc, details)
         self.is_stopped = True
 
     @cached_property
@@ -100,7 +100,7 @@ class ExpiryLimit:
 def _unapproved_rules(bucket: Bucket) -> _Rules | None:
     """Return the newest setting that deletes, and that needs an approval to do so freely."""
     names = ["lifecycle", *(["history"] * History.from_text(bucket.history).delete_older)]
-    found = filter(None, (held_changes.setting_register(bucket, name) for name in names))
+    found = filter(None, (held_changes.setting_write(bucket, name) for name in names))
     held = held_changes.read(bucket, LIFECYCLE)
     approved_hlc = held["hlc"] if held and held["state"] == APPROVED else 0
     for row in sorted(found, key=lambda row: -row.hlc):
@@ -112,7 +112,7 @@ def _unapproved_rules(bucket: Bucket) -> _Rules | None:
             mirror_terms.active_mirrors() or mirror_terms.mirror_history_with(writer.region)
         ):
             return _Rules(row, writer.region, is_for_copy=False)
-        if region_identity.load_own().has_lost(Stamp(row.actor, row.seq, row.hlc)):
+        if region_identity.load_own().has_lost(row.stamp):
             # They have come back from the other region.
             for mirror in mirror_terms.accepted_mirror_history():
                 return _Rules(row, mirror.region, is_for_copy=False)

@@ -9,7 +9,6 @@ from replication.core.rules import Rule
 from replication.core.setting_table import SETTINGS, Standby
 from replication.log import bucket_state, entry_conversion, registers
 from replication.log.writes import bucket_writes
-from replication.models import Register, RegisterRevision
 from replication.regions.agreed import lost_changes, mirror_terms
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, Mirror
 from rs3gw.common import hlc
@@ -44,14 +43,14 @@ def _replaced_values(event: ReplicationEvent, mirror: Mirror) -> list[list[objec
     setting = SETTINGS.get(str(event.payload.get("name", "")))
     if setting is None or setting.standby is not Standby.SAME_UNLESS_WEAKER:
         return []
-    revisions = RegisterRevision.objects.filter(
-        register__scope=f"bucket:{event.bucket_incarnation}",
-        register__name=setting.name,
+    newest = registers.BUCKET_SETTINGS.within(event.bucket_incarnation).history(
+        setting.name,
         hlc__range=(hlc.pack(mirror_terms.main_since_ms(mirror)), event.hlc - 1),
         is_deleted=False,
+        order_by=("-hlc",),
+        limit=REPLACED_VALUES_MAX,
     )
-    newest = revisions.order_by("-hlc").values_list("hlc", "value")[:REPLACED_VALUES_MAX]
-    return [[set_hlc, value["text"]] for set_hlc, value in newest if value]
+    return [[one.hlc, value["text"]] for one in newest if (value := one.value)]
 
 
 def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
@@ -77,11 +76,11 @@ def _does_mirror_send(event: ReplicationEvent, mirror: Mirror) -> bool:
     if changed_ms >= mirror_terms.counts_since_ms(mirror, place.bucket):
         return True
     # The log may reach back further than the mirror. The standby starts with the present state.
-    scope, name = f"bucket:{event.bucket_incarnation}", str(event.payload.get("name", ""))
     if event.kind == EventKind.DELETE_BUCKET or not roles.has_originals:
         # What was set for a copy before the mirror was not meant for its original.
         return False
-    return registers.last_write_hlc(scope, name) <= event.hlc
+    settings = registers.BUCKET_SETTINGS.within(event.bucket_incarnation)
+    return settings.last_write_hlc(str(event.payload.get("name", ""))) <= event.hlc
 
 
 def _is_left_from_main(event: ReplicationEvent, mirror: Mirror) -> bool:
@@ -116,11 +115,10 @@ def reset_earlier_settings(bucket: Bucket) -> None:
     """
     if not mirror_terms.mirrors_with_bucket(bucket):
         return
-    scopes = [f"bucket:{one}" for one in bucket_state.other_incarnations(str(bucket.incarnation))]
-    if not scopes:
-        return
-    earlier = Register.objects.filter(scope__in=scopes, is_deleted=False)
-    names = set(earlier.values_list("name", flat=True))
+    earlier = bucket_state.other_incarnations(str(bucket.incarnation))
+    names = {
+        one.name for one in registers.BUCKET_SETTINGS.within(*earlier).current(is_deleted=False)
+    }
     for name, setting in SETTINGS.items():
         # Versioning cannot be unset, and the copy may have versions.
         if name in names and setting.standby is not Standby.OWN and name != "versioning":

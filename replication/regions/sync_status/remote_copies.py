@@ -5,7 +5,7 @@ It looks at what those regions have confirmed: a backlog is reported by the link
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import IntEnum
@@ -14,15 +14,14 @@ from django.db.models import QuerySet
 
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
+from replication.log import registers
 from replication.log.status import rule_index
-from replication.log.writes import bucket_writes
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
     CopyKind,
     JobState,
     RefusedBucket,
-    Register,
     ReplicationRegion,
 )
 from replication.regions.agreed import mirror_terms, receipts
@@ -184,19 +183,13 @@ def _awaiting_mirror_rule(served: QuerySet[Bucket], region: str) -> list[str]:
 
 def _buckets_needing_no_copy() -> set[str]:
     """Return the marked buckets, with two queries however many they are."""
-    registers = Register.objects.filter(name=SETTING, scope__startswith="bucket:")
-    rows = list(registers.order_by("hlc", "actor", "seq").values_list("scope", "value"))
-    if not rows:
+    writes = registers.BUCKET_SETTINGS.current(name=SETTING)
+    if not writes:
         return set()
-    names = _names_by_scope(
-        Bucket.objects.filter(delete_hlc=None).exclude(state=BucketState.RENAMED)
-    )
-    newest = {names[scope]: value for scope, value in rows if scope in names}
-    return {name for name, value in newest.items() if value and _needs_no_copy(str(value["text"]))}
-
-
-def _names_by_scope(buckets: Iterable[Bucket]) -> dict[str, str]:
-    return {bucket_writes.setting_scope(bucket): bucket.name for bucket in buckets}
+    buckets = Bucket.objects.filter(delete_hlc=None).exclude(state=BucketState.RENAMED)
+    names = {str(one): name for one, name in buckets.values_list("incarnation", "name")}
+    newest = {names[one.part]: one.value for one in writes if one.part in names}
+    return {name for name, value in newest.items() if value and _needs_no_copy(value["text"])}
 
 
 def _needs_no_copy(text: str) -> bool:

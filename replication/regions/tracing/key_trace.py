@@ -60,7 +60,7 @@ from replication.regions.tracing.core.trace_summary import (
     summarise,
 )
 from replication.regions.transforms.core.event_rewriting import bucket_mapping, destination_key
-from rs3gw.common import clock, hlc, identity
+from rs3gw.common import clock, hlc, identity, json_codec
 from rs3gw.common.logs.request_ids import request_id_of_event
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
@@ -123,7 +123,7 @@ def local_report(question: TraceQuery) -> dict[str, Any]:
     entry = find_traced_entry(selectors.find_bucket(question.bucket), question)
     local = () if entry is None or entry.headers.tier else entry.bodies()[:BODIES_MAX]
     return {
-        "served": None if entry is None else served_version_of(entry).to_json(),
+        "served": None if entry is None else json_codec.encode(served_version_of(entry)),
         "bodies": {"total": len(local), "here": sum(bodies.has_body(name) for name, _ in local)},
         "events": _events(question),
     }
@@ -296,7 +296,7 @@ def handle_region_query(region: str, query: Mapping[str, object]) -> dict[str, o
         )
     else:
         entry = _newest_written_by_region(region, bucket, key, version_id)
-    return {"served": None if entry is None else served_version_of(entry).to_json()}
+    return {"served": None if entry is None else json_codec.encode(served_version_of(entry))}
 
 
 def _newest_written_by_region(
@@ -409,7 +409,7 @@ def _parse_report(name: str, report: Json | str) -> KeyReport:
     try:
         served = report["served"]
         return KeyReport(
-            name=name, served=None if served is None else ServedVersion.from_json(served)
+            name=name, served=None if served is None else json_codec.decode(ServedVersion, served)
         )
     except (ValueError, TypeError, KeyError, AttributeError):
         return KeyReport(name=name, problem=UNREADABLE)
@@ -423,7 +423,8 @@ def _readable_events(report: Json) -> list[Json]:
 
 
 def _version_json(entry: Entry) -> dict[str, Any]:
-    return served_version_of(entry).to_json() | {
+    return {
+        **json_codec.encode(served_version_of(entry)),
         "is_latest": entry.is_latest,
         "written_at": entry.last_modified.isoformat(),
         "written_by": entry.as_written().origin_node,
@@ -431,7 +432,7 @@ def _version_json(entry: Entry) -> dict[str, Any]:
 
 
 def _location_json(answer: KeyReport) -> dict[str, Any]:
-    served = None if answer.served is None else answer.served.to_json()
+    served = None if answer.served is None else json_codec.encode(answer.served)
     return {"name": answer.name, "problem": answer.problem, "served": served}
 
 

@@ -49,7 +49,7 @@ class Tally:
     deletes: int = 0
     older: int = 0
     size_bytes: int = 0
-    sample: Sequence[str] = ()
+    sample: tuple[str, ...] = ()
     is_unusual: bool = False
     settled_ms: int = 0
 

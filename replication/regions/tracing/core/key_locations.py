@@ -1,7 +1,7 @@
 """Combines the responses of nodes and regions about where a key is."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any
@@ -44,22 +44,6 @@ class ServedVersion:
     def order_key(self) -> tuple[int, int, int]:
         """Return the total order of versions."""
         return self.hlc, self.actor, self.seq
-
-    def to_json(self) -> dict[str, Any]:
-        return asdict(self) | {"kind": self.kind.value}
-
-    @classmethod
-    def from_json(cls, value: Mapping[str, Any]) -> "ServedVersion":
-        """Parse a version; raises `ValueError`, `TypeError` or `KeyError` for a malformed one."""
-        return cls(
-            actor=int(value["actor"]),
-            seq=int(value["seq"]),
-            hlc=int(value["hlc"]),
-            version_id=str(value["version_id"]),
-            kind=ServedKind(value["kind"]),
-            etag=str(value["etag"]),
-            size_bytes=int(value["size_bytes"]),
-        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

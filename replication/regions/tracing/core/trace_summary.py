@@ -12,6 +12,7 @@ from replication.regions.tracing.core.key_locations import (
     ServedKind,
     ServedVersion,
 )
+from rs3gw.common import json_codec
 
 Json = Mapping[str, Any]
 NO_RESPONSE = "it does not answer"
@@ -150,7 +151,7 @@ def summarise(report: Json) -> Summary:
 
 
 def _parse_served_version(place: Json) -> ServedVersion | None:
-    return None if place["served"] is None else ServedVersion.from_json(place["served"])
+    return None if place["served"] is None else json_codec.decode(ServedVersion, place["served"])
 
 
 def _node_state(place: Json, newest: ServedVersion | None) -> Place:

@@ -18,7 +18,7 @@ from replication.regions.connections import region_writes
 from replication.regions.region_endpoints import TRACE
 from replication.regions.rules import rule_writes
 from replication.regions.tracing.key_trace import TraceQuery, find_traced_entry, served_version_of
-from rs3gw.common import clock, process_state
+from rs3gw.common import clock, json_codec, process_state
 from rs3gw.storage.models import ClockShard
 from tests.answers import peers_answer
 
@@ -68,7 +68,7 @@ def trace(api, **query):
 
 def test_trace_covers_members_regions_rules_and_events(api, region, photos, west):
     first = region.put(photos, "a", "one")
-    west.served = served_version_of(first).to_json()
+    west.served = json_codec.encode(served_version_of(first))
     region.put(photos, "a", "two")
     region.add("node-2", MEMBER)
     Lane.objects.filter(destination="eu-west-1").update(
@@ -92,7 +92,7 @@ def test_trace_covers_members_regions_rules_and_events(api, region, photos, west
 
 
 def test_trace_reports_fully_replicated_key_as_completed(api, region, photos, west):
-    west.served = served_version_of(region.put(photos, "a")).to_json()
+    west.served = json_codec.encode(served_version_of(region.put(photos, "a")))
     for shard, position in ClockShard.objects.values_list("shard", "position"):
         Lane.objects.filter(shard=shard).update(cursor=position)
     found = trace(api, key="a").json()
@@ -116,7 +116,7 @@ def test_trace_reports_unreadable_region_response(api, region, photos, west):
 
 
 def test_trace_command_prints_verdict_as_text_and_json(region, photos, west):
-    west.served = served_version_of(region.put(photos, "a")).to_json()
+    west.served = json_codec.encode(served_version_of(region.put(photos, "a")))
     out = io.StringIO()
     call_command("trace", "photos", "a", stdout=out)
     lines = out.getvalue().splitlines()
@@ -160,7 +160,7 @@ def test_remote_region_traces_a_key_only_in_a_bucket_that_it_shares(region, phot
     west = Peer("pair:eu-west-1", PAIRING_KEY)
     place = {"bucket": "photos", "account": "root", "incarnation": str(photos.incarnation)}
     question = {**place, "key": "a", "version_id": None}
-    assert west.ask(question).json() == {"served": served_version_of(entry).to_json()}
+    assert west.ask(question).json() == {"served": json_codec.encode(served_version_of(entry))}
     assert west.ask(question | {"key": "b"}).json() == {"served": None}
     guessed = question | {"bucket": "hidden", "incarnation": "0" * 32}
     assert west.ask(guessed).json() == {"served": None}

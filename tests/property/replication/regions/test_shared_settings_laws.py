@@ -22,7 +22,7 @@ from replication.regions.core.shares import (
     exported_name,
     local_name,
     refusal_reason,
-    register_key,
+    register_name,
     resolve_shared_regions,
     resolve_shared_rules,
     share_needed_to_receive,
@@ -63,9 +63,13 @@ offered = st.lists(offers, max_size=6, unique_by=lambda offer: (offer.home, offe
 
 @given(kinds, names)
 def test_shared_register_name_round_trips_between_regions(share, name):
-    at_home = register_key(share, name, "")
+    at_home = HOMED[share], register_name(share, name, "")
     abroad = exported_name(*at_home, own=OWN)
-    assert abroad == register_key(share, name, OWN) == local_name(*abroad, own=OTHER)
+    assert (
+        abroad
+        == (f"shared:{OWN}", register_name(share, name, OWN))
+        == local_name(*abroad, own=OTHER)
+    )
     assert local_name(*exported_name(*abroad, own=OTHER), own=OWN) == at_home
     assert share_needed_to_receive(shared_scopes(), *abroad, own=OTHER, sender=OWN) is share
     assert share_needed_to_receive(shared_scopes(), *abroad, own=OWN, sender=OTHER) is share

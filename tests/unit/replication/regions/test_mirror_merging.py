@@ -5,8 +5,10 @@ from itertools import product
 
 import pytest
 
+from replication.regions.core.mirror_agreement import Offer, Offers
 from replication.regions.mirrors import core
-from replication.regions.mirrors.core import Offer, State, make_terms
+from replication.regions.mirrors.core import State, make_terms
+from rs3gw.common import json_codec
 
 US, EU = "us", "eu"
 NAMES = ("app", "app-1", "app-12", "logs", "tmp-1")
@@ -29,8 +31,8 @@ def test_intersection_of_mirror_terms_includes_only_buckets_in_both():
 
 
 def offered(state, offer_id, **terms):
-    offer = Offer(offer_id=offer_id, origin=US, terms=make_terms(**terms), offered_ms=int(offer_id))
-    return replace(state, offer=offer)
+    offer = Offer(offer_id=offer_id, origin=US, offered_ms=int(offer_id))
+    return replace(state, offer=offer.with_terms(make_terms(**terms)))
 
 
 def accepted(state):
@@ -76,3 +78,25 @@ def test_concurrent_bucket_exclusions_from_mirror_are_both_kept(states):
     )
 
     assert [covered(state.mirror) for state in exchanged(origin, standby)] == [{"app-12"}] * 2
+
+
+def test_state_has_the_json_that_807d75d1_stores_and_sends():
+    terms = {"include": ["app-*"], "exclude": [], "writes": "main", "since_ms": 0}
+    offer = {**terms, "offer_id": "2", "origin": US, "offered_ms": 2, "is_declined": False}
+    mirror = {**terms, "origin": US, "mirror_id": "1", "offer_id": "1", "revisions": [terms]}
+    mirror |= {"adopted": ["a", "b", "c"], "foreign": [], "inherited": ["ap"], "unrelated": []}
+    mirror |= {"standbys": [{**terms, "region": "ap"}], "announced_standbys": []}
+    stored = {"mirror": None, "offer": offer, "ended": ["0"]}
+    sent = {**stored, "mirror": mirror, "last_mirror_ms": 5, "is_unfilled": False}
+
+    state = core.parse_state(US, sent)
+
+    assert (state.mirror.region, state.to_json()) == (US, sent)
+    assert json_codec.encode(Offers(offer=state.offer, ended=state.ended)) == stored
+
+
+@pytest.mark.parametrize("wrong", [{"offer_id": "x"}, {"include": ["A/b"]}, {"writes": "none"}])
+def test_invalid_offer_of_another_region_is_refused(wrong):
+    offer = {"offer_id": "2", "origin": US, "offered_ms": 2, **wrong}
+    with pytest.raises(ValueError, match=r"hexadecimal|pattern|writes"):
+        core.parse_state(US, {"offer": offer})

@@ -12,6 +12,7 @@ from replication.regions.tracing.core.key_locations import (
 )
 from replication.regions.tracing.core.timeline import build_timeline, is_readable
 from replication.regions.tracing.core.trace_summary import summarise
+from rs3gw.common import json_codec
 
 OLD = ServedVersion(actor=256, seq=1, hlc=1 << 16, version_id="v1", kind=ServedKind.OBJECT)
 NEW = ServedVersion(actor=256, seq=2, hlc=2 << 16, version_id="v2", kind=ServedKind.OBJECT)
@@ -19,7 +20,7 @@ NEWER = ServedVersion(actor=512, seq=1, hlc=3 << 16, version_id="v3", kind=Serve
 
 
 def place(name, served=None, problem=""):
-    return {"name": name, "problem": problem, "served": served and served.to_json()}
+    return {"name": name, "problem": problem, "served": json_codec.encode(served)}
 
 
 def rule(*, is_chosen=True, reason="", bucket="photos"):

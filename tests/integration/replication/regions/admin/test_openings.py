@@ -10,7 +10,7 @@ from django.urls import reverse
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import write_register
-from replication.models import Register, RegisterRevision, ReplicationRegion
+from replication.models import ReplicationRegion
 from replication.regions.connections import region_writes
 from replication.regions.openings import selectors
 from replication.regions.openings import services as openings
@@ -38,7 +38,7 @@ def open_to_bob(bucket):
 
 
 def refusal_writes():
-    return RegisterRevision.objects.filter(register__scope="refusal").count()
+    return len(refusals.REFUSALS.history())
 
 
 def later(monkeypatch, **time):
@@ -134,7 +134,7 @@ def test_refusals_are_capped_and_expire_after_a_week(region, monkeypatch):
     refuse()
 
     assert [one.bucket for one in selectors.refused_changes()] == ["photos"]
-    assert Register.objects.filter(scope="refusal").count() == SLOTS
+    assert len(refusals.REFUSALS.current()) == SLOTS
 
 
 def test_accepted_batch_clears_permission_refusal_but_not_lock_refusal(

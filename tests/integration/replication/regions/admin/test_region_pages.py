@@ -6,8 +6,8 @@ from unittest.mock import ANY
 import pytest
 from django.urls import reverse
 
-from replication.log import registers
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
+from replication.regions.agreed import definitions
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.rules import rule_writes
 from replication.regions.s3_endpoints import connection_test
@@ -77,10 +77,10 @@ def test_region_connection_is_tested_by_rest(console, found):
 
 
 def test_all_links_to_a_region_are_paused_on_every_node(console, region):
-    before = registers.read("region", region.name)
+    before = definitions.REGIONS.read(region.name)
     steered = console.post(reverse("admin:region_steer", args=[region.name, "pause"]), follow=True)
     assert "Resume all links" in steered.content.decode()
-    assert registers.read("region", region.name) == {**before, "is_enabled": False, "pause": ANY}
+    assert definitions.REGIONS.read(region.name) == {**before, "is_enabled": False, "pause": ANY}
     assert console.post(f"/api/regions/{region.name}/pause/").status_code == 400
     assert console.post(f"/api/regions/{region.name}/resume/").json()["is_enabled"]
 

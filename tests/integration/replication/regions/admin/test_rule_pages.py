@@ -12,7 +12,8 @@ from django.urls import reverse
 
 from replication.core.filters import ReplicationFilter
 from replication.log.sending.lanes import ensure_lanes
-from replication.models import BucketReplicationConfig, RegisterRevision
+from replication.models import BucketReplicationConfig
+from replication.regions.agreed import definitions
 from replication.regions.region_endpoints import SPACE
 from replication.regions.rules import rule_revisions, rule_writes
 from rs3gw.s3.replication_rules.core.replication_xml import parse_replication
@@ -139,7 +140,7 @@ def test_rule_is_reverted_by_rest_and_in_admin(console, rule, region):
     assert "Go back to this" in page
     console.post(url_of("restore", rule.pk), {"revision": now["name"]})
     assert BucketReplicationConfig.objects.get().priority == 7
-    assert RegisterRevision.objects.filter(register__name="out").count() == 4
+    assert len(definitions.RULES.history("out")) == 4
 
 
 def test_reverting_rule_asks_how_to_handle_replicas(console, rule, region, put_object, bucket):

@@ -3,9 +3,10 @@
 import pytest
 from django.urls import reverse
 
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import BucketReplicationConfig, RegionPairing
 from replication.regions import region_endpoints
+from replication.regions.agreed import definitions
 from replication.regions.connections.region_writes import S3Options, save_s3_region
 from tests.answers import peers_answer
 
@@ -39,7 +40,7 @@ def test_shared_sections_are_selected_on_page_and_by_rest(console, api, region, 
     for name, home in (("mine", "eu-west-1"), ("theirs", "")):
         value = {"bucket": "photos", "region": "archive" if home else "eu-west-1"}
         value["region_home"] = home
-        put_register(scope="shared:eu-west-1", name=f"rule/{name}", value=value)
+        write_register(*definitions.rule_register(name, "eu-west-1"), value)
     text = console.get(page).content.decode()
     assert "Another region" in text and "In effect" in text
     rule = BucketReplicationConfig.objects.get(name="theirs")

@@ -6,7 +6,8 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OnDeselect, OnExit
 from replication.log.errors import ObjectsLeave
 from replication.log.writes import bucket_writes, object_writes
-from replication.models import CopyJob, DeleteHold, RegisterRevision
+from replication.models import CopyJob, DeleteHold
+from replication.regions.agreed import definitions
 from replication.regions.delete_guard import held_deletes
 from replication.regions.rules import rule_writes
 from rs3gw.storage.core.attribute_merging import TAGGING
@@ -48,7 +49,7 @@ def test_narrowing_a_rule_requires_choice_about_unmatched_copies(regions, copied
     save(ONE, OnDeselect.KEEP)
     assert not CopyJob.objects.filter(name=LEAVE).exists()
     assert there(regions) == ALL
-    revision = RegisterRevision.objects.filter(register__name="out").latest("pk")
+    revision = definitions.RULES.history("out")[-1]
     assert revision.value["left"] == "keep"
     # Nothing more is left behind by these.
     save(ONE, priority=3)

@@ -2,12 +2,11 @@
 
 import pytest
 
-from replication.log import registers
 from replication.log.errors import ControlError
 from replication.log.sending import drain, lanes
 from replication.log.writes import object_writes
 from replication.models import DeleteHold, Delivery, HeldDelete, Lane, ReplicationRegion
-from replication.regions.delete_guard import held_deletes
+from replication.regions.delete_guard import held_deletes, hold_registers
 from replication.regions.rules import rule_writes
 from rs3gw.common import identity
 from rs3gw.storage.models import Bucket
@@ -113,7 +112,7 @@ def test_delete_hold_is_replicated_and_any_node_can_decide(regions, paired):
     with regions.at(WEST):
         held_deletes.apply_decisions()
         hold = DeleteHold.objects.get()
-        told = registers.read("delete-hold", hold.name)
+        told = hold_registers.HOLDS.read(hold.name)
         assert (told["held"], told["state"]) == (3, "held")
         # On another node the row says who holds them, and deciding is a register too.
         DeleteHold.objects.update(node_id="west-2")
@@ -123,7 +122,7 @@ def test_delete_hold_is_replicated_and_any_node_can_decide(regions, paired):
         DeleteHold.objects.update(node_id=identity.load().node_id)
         held_deletes.apply_decisions()
         assert len(texts("photos")) == 2
-        assert registers.read("delete-hold", hold.name)["state"] == "released"
+        assert hold_registers.HOLDS.read(hold.name)["state"] == "released"
 
 
 def test_deletes_may_be_held_before_they_are_sent(regions, paired, settings):

@@ -10,14 +10,15 @@ from replication.core.events import EventKind
 from replication.core.job_state import JobSpec
 from replication.core.rules import OnDeselect
 from replication.jobs import controls, turns
-from replication.log import bucket_state, event_log, registers
+from replication.log import bucket_state, event_log
 from replication.log.errors import ControlError
 from replication.log.sending import throttling
 from replication.log.status import selectors
 from replication.log.writes import bandwidth_limits, bucket_writes, object_writes
-from replication.log.writes.register_writes import put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import BucketReplicationConfig, DeleteHold, ReplicationRegion
 from replication.regions.agreed import rule_owners
+from replication.regions.agreed.definitions import RULES
 from replication.regions.connections import region_writes
 from replication.regions.delete_guard import delete_counts, held_deletes
 from replication.regions.read_through import (
@@ -61,9 +62,9 @@ def save_rule(name, **options):
     )
 
 
-def save_as_earlier_release(name, **changes):
-    value = {k: v for k, v in registers.read("rule", name).items() if not k.startswith("owner")}
-    put_register(scope="rule", name=name, value=value | changes)
+def save_as_319fd02(name, **changes):
+    value = {k: v for k, v in RULES.read(name).items() if not k.startswith("owner")}
+    write_register(RULES, name, value | changes)
 
 
 def sent():
@@ -121,7 +122,7 @@ def test_rule_keeps_its_owner_when_edited_after_bucket_changes_owner(rule):
     rule_writes.pause_rule(rule, author="ann")
     rule_writes.resume_rule(rule, author="ann")
     edited = save_rule("first", destination_bucket="elsewhere")
-    save_as_earlier_release("first", priority=3)
+    save_as_319fd02("first", priority=3)
     oldest = rule_revisions.rule_revisions(edited)[-1].name
     assert rule_revisions.restore_rule(edited, oldest, author="ann").owner == "alice"
     assert sent() == {"of-alice": "first"}
@@ -136,9 +137,9 @@ def test_new_bucket_owner_cannot_restore_former_owners_rule_revision(rule):
 
 
 def test_legacy_rule_is_assigned_to_the_bucket_owner_of_its_time(rule):
-    value = {k: v for k, v in registers.read("rule", "first").items() if not k.startswith("owner")}
+    value = {k: v for k, v in RULES.read("first").items() if not k.startswith("owner")}
     put(recreate_for("bob"), "of-bob")
-    put_register(scope="rule", name="old", value=value | {"priority": 9})
+    write_register(RULES, "old", value | {"priority": 9})
     BucketReplicationConfig.objects.update(owner="")
     rule_owners.after_migration(apps)
     assert sent() == {"of-alice": "old"}

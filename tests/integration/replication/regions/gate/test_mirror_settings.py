@@ -7,7 +7,7 @@ import pytest
 
 from replication.core.events import MIRRORED
 from replication.log.writes import bucket_writes, history_period, object_writes
-from replication.log.writes.register_writes import delete_register
+from replication.log.writes.register_writes import write_register
 from replication.models import CopyJob, ReplicationEventRecord, ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from replication.regions.copying.job_scheduler import start_resync
@@ -274,7 +274,7 @@ def test_standby_keeps_default_retention_after_mirror_ends(mirrored):
     deliver(WEST)
     for here, there in ((WEST, EAST), (EAST, WEST)):
         with mirrored.at(here):
-            delete_register(scope=mirror_terms.SCOPE, name=there)
+            write_register(mirror_terms.MIRRORS, there, None)
     lock()
     deliver(WEST)
     put(photos(), "new")
