@@ -141,19 +141,21 @@ def test_each_site_of_two_nodes_is_rebuilt_under_load_and_becomes_main():
                 wait_for_level(machine, "ok", SECONDS)
 
 
-def test_mirror_of_the_last_release_is_upgraded_and_then_survives_a_rebuild(tmp_path):
+def test_stopped_mirror_of_1901a5e7_is_upgraded_and_then_survives_a_rebuild(tmp_path):
     with new_regions(manage=code_of(FORMAT_3, tmp_path)) as machines:
         east, west = machines.values()
         key = set_up(east, west)
+        west.kill()
+        write_objects(east.s3(key), "unsent")
+        east.kill()
         for machine in (west, east):
-            machine.kill()
             machine.install(MANAGE)
             machine.start(SERVE)
             machine.wait_until_ready()
-            write_objects(east.s3(key), f"upgraded-{machine.node['region']}")
-            wait_until_equal([east, west], key)
-            for one in (east, west):
-                wait_for_level(one, "ok", SECONDS)
+        write_objects(east.s3(key), "upgraded")
+        wait_until_equal([east, west], key)
+        for machine in (east, west):
+            wait_for_level(machine, "ok", SECONDS)
         wanted = contents(east.s3(key))
         east.rebuild()
         refill_and_promote(west, east)
