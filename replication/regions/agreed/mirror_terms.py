@@ -27,8 +27,6 @@ from rs3gw.storage.models import Bucket
 
 __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
 
-SCOPE = "mirror"
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MainSite:
@@ -48,7 +46,7 @@ def _apply_third_copy(name: str, _: mirror_buckets.ThirdCopy | None) -> None:
 
 # The protection of copies outlasts a mirror, so its earlier values are kept.
 MIRRORS = registers.Kind(
-    SCOPE, Mirror, apply=lambda *_: apply_change(), permanent="", encode=Mirror.to_json
+    "mirror", Mirror, apply=lambda *_: apply_change(), permanent="", encode=Mirror.to_json
 )
 # By the other region.
 OFFERS = registers.Kind("mirror-offer", Offers)

@@ -9,7 +9,6 @@ from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.bucket_state import SHARD_MASK
 from replication.log.status.selectors import frontiers
-from replication.log.visibility.promise_table import FEATURE
 from replication.log.writes.register_writes import (
     write_local_register,
     write_register,
@@ -45,11 +44,6 @@ def load_own() -> Identity:
 @cache.cached
 def load(region: str) -> Identity:
     return IDENTITIES.read(region) or Identity()
-
-
-def older_nodes() -> list[str]:
-    """Return the members whose release knows no identities, and gives no changes back."""
-    return list(cluster.nodes_without(FEATURE))
 
 
 def remember(region: str, reported: Identity, author: str = AUTHOR) -> None:

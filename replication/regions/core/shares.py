@@ -41,7 +41,6 @@ PERSON_SCOPE = "person"
 TOKEN_SCOPE = "api_token"  # noqa: S105  (names a kind of register)
 USED_CODE_SCOPE = "used_code"
 TARGET_SCOPE = "notification_target"
-FEATURE = "people-shares"
 _NAME = re.compile(r"[^/\x00-\x1f]{1,63}")
 # The kinds of settings that a region offers to share, each with its start in ms since 1970.
 Shares = Mapping[str, int]

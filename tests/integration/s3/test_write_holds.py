@@ -5,7 +5,7 @@ from uuid import uuid4
 import pytest
 from botocore.exceptions import ClientError
 
-from replication.log import bucket_state, registers, write_holds
+from replication.log import bucket_state, write_holds
 from replication.log.errors import WritesHeld
 from replication.log.writes import object_writes
 from replication.log.writes.register_writes import write_register
@@ -115,7 +115,7 @@ def test_s3_client_cannot_change_or_delete_mirrored_bucket_in_standby_region(s3,
 @pytest.mark.parametrize(
     "change",
     [
-        lambda: write_register(registers.kind_of(mirror_terms.SCOPE), MAIN, None),
+        lambda: write_register(mirror_terms.MIRRORS, MAIN, None),
         lambda: activate_mirror(MAIN, origin=MAIN, exclude=("copy", "new")),
         lambda: activate_mirror(MAIN, origin=MAIN, writes="both"),
         lambda: fail_over(MAIN, main="us-east-1"),
