@@ -40,7 +40,7 @@ def main() -> None:
         from rs3gw.server import command_start
 
         command_start.run_on_machine(args)
-    elif routing.uses_api(args, os.environ):
+    elif routing.uses_api(args):
         from rs3gw.remote import commands
 
         commands.run(args, _refuse_without_linux)

@@ -3,6 +3,7 @@
 import io
 import os
 import shlex
+import sys
 from contextlib import redirect_stderr, redirect_stdout
 from unittest import mock
 
@@ -47,7 +48,7 @@ def run(line, *, api=None, screen=Terminal, errors=None):
             if (
                 api
                 or routing.needs_no_node(words, {}, has_own_help=True)
-                or routing.uses_api(words, {})
+                or routing.uses_api(words)
             ):
                 commands.run(words, api or LocalApi)
             else:
@@ -58,6 +59,21 @@ def run(line, *, api=None, screen=Terminal, errors=None):
         except SystemExit as end:
             status = end.code
     return status, output.getvalue()
+
+
+class CommandFailed(Exception):
+    def __init__(self, status, errors):
+        super().__init__(errors)
+        self.status = status
+
+
+def call_rs3gw(*words, stdout=None):
+    """Run a command on this node as a script does; raise `CommandFailed` unless its status is 0."""
+    errors = io.StringIO()
+    status, output = run(shlex.join(map(str, words)), screen=Pipe, errors=errors)
+    (stdout or sys.stdout).write(output)
+    if status:
+        raise CommandFailed(status, errors.getvalue())
 
 
 def described(schema, operation):

@@ -80,7 +80,7 @@ class Story:
 
     def __init__(self, name, way):
         self.is_on_node, self.is_json = way.startswith("node"), way.endswith("json")
-        self.names = {}
+        self.names, self._differences = {}, []
         self._way, self._file = way, FOLDER / f"{way}.txt"
         self._expected = _read(self._file, name)
         self._is_recording = not self._expected and bool(os.environ.get("RECORD_COMMANDS"))
@@ -103,11 +103,16 @@ class Story:
         if not self._is_recording:
             expected = self._expected.pop(0)
             found = self._without_additions(found, expected[2])
-            assert (line, status, found) == expected, errors.getvalue()
+            if (line, status, found) != expected:
+                self._differences.append(
+                    "$ {}  # status {}\n{}".format(*expected)
+                    + f"is now: status {status}\n{found}{errors.getvalue()}"
+                )
         return output
 
     def end(self):
-        assert self._expected == []
+        assert not self._differences, "\n".join(self._differences)
+        assert not self._expected, f"{self._expected[0][0]} was not run"
 
     def _comparable(self, output, only):
         if not (self.is_json and output):

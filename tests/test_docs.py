@@ -69,8 +69,8 @@ def test_every_event_kind_is_in_the_wire_protocol(kind):
 
 def test_manual_and_hints_use_todays_names_of_commands():
     former = re.compile(rf"rs3gw ({'|'.join(FORMER_NAMES)})(?![\w-])")
-    # Management commands keep what they print into a pipe.
-    sources = [path for path in code() if path.parent.name != "commands"]
+    # These keep what they print into a pipe.
+    sources = [path for path in code() if not {"commands", "node_formats.py"} & {*path.parts[-2:]}]
     paths = [*sources, *(ROOT / "docs").rglob("*.md"), *(ROOT / "templates").rglob("*.html")]
     assert [path for path in paths if former.search(path.read_text(encoding="utf-8"))] == []
 

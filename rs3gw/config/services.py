@@ -131,9 +131,8 @@ def apply(
     *,
     secret_of: Callable[[str], str | None],
     author: str,
-    report: Callable[[Change], None] = lambda change: None,
 ) -> None:
-    """Make the changes of a fresh plan, and call `report` after each.
+    """Make the changes of a fresh plan.
 
     Raises:
         BadConfiguration: A secret is missing; nothing was changed.
@@ -152,7 +151,6 @@ def apply(
             _apply_change(replace(change, secret=secret, token=token, key=key), author)
         except Rs3gwError as error:
             raise ApplyStopped(change, error, done=done, total=len(wanted.changes)) from error
-        report(change)
 
 
 def _apply_change(change: Change, author: str) -> None:

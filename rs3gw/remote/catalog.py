@@ -111,29 +111,6 @@ ON_MACHINE: Mapping[str, str] = {
 # Where the management command is not simply the name with underscores.
 MANAGEMENT_WORDS = {"unknown-files paths": ("unknown", "--paths")}
 
-# On a node, the management command of the same name carries out these commands and steps, because
-# programs read what it prints. All other commands and steps call the REST API there too.
-NODE_HANDLERS: Mapping[str, str] = {
-    "alerts": "mute unmute test",
-    "audit": "list check export",
-    "compare": "",
-    "config": "export plan apply",
-    "confirm": "",
-    "conflicts": "list show resolve dismiss",
-    "disks": "add drain replace remove lost",
-    "drill": "list show stop schedule",
-    "failover": "promote cancel compare hand-over release",
-    "jobs": "show start pause resume cancel",
-    "leave": "",
-    "mirror": "show invite join offer accept decline change leave-out compare send-again end",
-    "outage": "",
-    "rebalance": "",
-    "scrub": "",
-    "trace": "",
-}
-# Released as commands that ignore RS3GW_URL: on a node, `leave` must not remove another node.
-PREFER_OWN_NODE = frozenset("audit compare confirm leave outage rebalance scrub".split())  # noqa: SIM905
-
 # Released names that keep their options and output, and today's name of each.
 FORMER_NAMES: Mapping[str, str] = {
     "cluster_ca": "cluster-ca",
@@ -154,3 +131,34 @@ FORMER_NAMES: Mapping[str, str] = {
     "unknown": "unknown-files",
     "what_if": "rules preview",
 }
+# The former names that are today's command under another name, apart from the output.
+SAME_AS: Mapping[str, str] = {
+    **{name: FORMER_NAMES[name] for name in ("region_test", "sync_status", "what_if")},
+    **{
+        f"{name} {step}": f"{FORMER_NAMES[name]} {step}"
+        for name, steps in (
+            ("cluster_secret", "status rotate export take"),
+            ("import_bucket", "start finish pause resume cancel"),
+            ("join_token", "create list approve refuse revoke"),
+        )
+        for step in steps.split()
+    },
+}
+
+# Released as commands that ignore RS3GW_URL: on a node, `leave` must not remove another node.
+PREFER_OWN_NODE = frozenset(
+    {
+        *("audit", "compare", "confirm", "leave", "outage", "rebalance", "scrub"),
+        *("cluster_secret", "import_bucket", "import_minio", "join_token", "list_users"),
+        *("region_pair", "region_test", "sync_status", "what_if"),
+    }
+)
+# Released as Django's management commands. Scripts on a node read their `node_formats`, and may
+# spell them as argparse allowed. The list is closed.
+MANAGEMENT_NAMES = PREFER_OWN_NODE | {
+    *("alerts", "config", "conflicts", "disks", "drill", "failover", "jobs", "mirror", "trace")
+}
+
+
+def has_management_name(command: str) -> bool:
+    return command.partition(" ")[0] in MANAGEMENT_NAMES

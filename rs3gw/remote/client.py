@@ -17,14 +17,16 @@ RESPONSE_BYTES_MAX = 2**28
 CHUNK_BYTES = 2**16
 ACCEPT = "application/json, */*;q=0.5"
 HINT = "Is this the address of the node's S3 port?"
+NO_SUCH_PATH = "NotFound"
 
 
 class RemoteError(Rs3gwError):
     """The node does not answer, or refuses the request."""
 
-    def __init__(self, message: str, *, code: str = "") -> None:
+    def __init__(self, message: str, *, code: str = "", status: int = 0) -> None:
         super().__init__(message)
         self.code = code
+        self.status = status
 
 
 class Api(Protocol):
@@ -41,6 +43,12 @@ class Api(Protocol):
         body: Any = None,
         allows_bytes: bool = False,
     ) -> Any: ...
+
+
+class LocalNode(Api, Protocol):
+    """The node of this machine, whose work a command can also do itself."""
+
+    def work(self, name: str, *job_id: int) -> None: ...
 
 
 class _NoRedirects(HTTPRedirectHandler):
@@ -151,7 +159,9 @@ def error_from_response(status: int, text: bytes) -> RemoteError:
         return RemoteError(
             f"The server answered with status {status}, but not like an rs3gw node. {HINT}"
         )
-    return RemoteError("\n  ".join(lines), code=str(problem.get("code")))
+    if problem.get("code") == NO_SUCH_PATH:
+        lines.append("If the names are right, the node's release lacks this request: upgrade it.")
+    return RemoteError("\n  ".join(lines), code=str(problem.get("code")), status=status)
 
 
 def _field_errors(fields: Any, path: str = "") -> list[str]:

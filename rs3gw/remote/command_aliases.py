@@ -1,13 +1,38 @@
-"""Lets commands for another node be spelled as the management commands of a node are."""
+"""Other spellings of a command line: switches, steps as options, and what argparse accepted."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
 
 import click
 
-from rs3gw.common.typed_values import FALSE_WORDS, TRUE_WORDS
+from rs3gw.common import typed_fields
+from rs3gw.common.typed_values import FALSE_WORDS, TRUE_WORDS, Unreadable
+from rs3gw.remote import catalog
 
 # The value of a switch that has none. Not "": `--force="$UNSET"` must not turn it on.
 NO_VALUE = "<alone>"
+# In `Context.meta`: the step was written as an option.
+STEP_AS_OPTION = "rs3gw.step_as_option"
+_IGNORED: Mapping[str, Any] = {"hidden": True, "expose_value": False}
+_DJANGO_FLAGS = ("--no-color", "--force-color", "--skip-checks", "--traceback")
+# Options that each step of a command takes, also where they mean nothing.
+_OF_EVERY_STEP = {"failover": ("--yes", "--hold-seconds"), "drill": ("--other-region",)}
+# The values that a command of `catalog.MANAGEMENT_NAMES` reads itself, by `command option`.
+_VALUES: Mapping[str, typed_fields.Unit | tuple[str, ...]] = {
+    **dict.fromkeys(
+        ("alerts seconds", "alerts for", "join_token expires"), typed_fields.SETTING_SECONDS
+    ),
+    **dict.fromkeys(
+        ("drill rpo_seconds", "drill rto_seconds", "failover hold_seconds"), typed_fields.SECONDS
+    ),
+    "mirror expires_seconds": typed_fields.SECONDS,
+    **dict.fromkeys(("import_bucket limit", "import_minio limit"), typed_fields.SETTING_RATE),
+    **dict.fromkeys(("disks limit", "what_if limit"), typed_fields.RATE),
+    **dict.fromkeys(("disks after", "conflicts limit"), typed_fields.COUNT),
+    "conflicts state": ("", "open", "auto", "resolved"),
+    "import_bucket addressing": ("path", "virtual"),
+    "mirror writes": ("main", "both"),
+}
 
 
 class Switch(click.Option):
@@ -18,18 +43,70 @@ class SwitchCommand(click.Command):
     """A command whose switches need no value."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        # The words after a step are the step's.
+        has_step = isinstance(self, click.Group) and args and args[0] in self.commands
+        if catalog.has_management_name(ctx.command_path.partition(" ")[2]) and not has_step:
+            args = _spell_out(args, self.params)
         switches = {param.opts[0] for param in self.params if isinstance(param, Switch)}
         return super().parse_args(ctx, _fill_switch_values(args, switches))
 
 
-class SubcommandGroup(click.Group):
+class SubcommandGroup(click.Group, SwitchCommand):
     """A group whose subcommand may follow options, or be written as one: `jobs --pause NAME`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         params = [one for command in self.commands.values() for one in command.params]
         options = [one for one in params if isinstance(one, click.Option)]
         flags = {one.opts[0] for one in options if one.is_flag or isinstance(one, Switch)}
-        return super().parse_args(ctx, _move_subcommand_first(args, self.commands, flags))
+        moved = _move_subcommand_first(args, self.commands, flags)
+        ctx.meta[STEP_AS_OPTION] = bool(moved) and moved[0] not in args
+        return super().parse_args(ctx, moved)
+
+
+def ignored_options(command: str, params: Sequence[click.Parameter]) -> list[click.Parameter]:
+    """Return the options without effect that a command of `catalog.MANAGEMENT_NAMES` takes."""
+    own = {name for param in params for name in param.opts}
+    shared = [
+        name for name in _OF_EVERY_STEP.get(command.split(maxsplit=1)[0], ()) if name not in own
+    ]
+    return [
+        click.Option(names, is_flag=names[0] in (*_DJANGO_FLAGS, "--yes"), **_IGNORED)
+        for names in (["--verbosity", "-v"], *([name] for name in (*_DJANGO_FLAGS, *shared)))
+    ]
+
+
+def read_values(command: str, params: Mapping[str, Any]) -> dict[str, Any]:
+    """Read the `_VALUES` of a line; a wrong one ends the command with status 2, not the API's 1."""
+    read = dict(params)
+    for name, text in params.items():
+        kind = _VALUES.get(f"{command.split(maxsplit=1)[0]} {name}")
+        if kind is None or not isinstance(text, str):
+            continue
+        try:
+            if kind is typed_fields.SETTING_SECONDS:
+                read[name] = str(typed_fields.SETTING_SECONDS.number(text))
+            elif not isinstance(kind, tuple):
+                read[name] = str(kind.whole_number(text))
+            elif text not in kind:
+                raise Unreadable(f"Write one of {', '.join(filter(None, kind))}.")
+        except Unreadable as error:
+            raise click.BadParameter(str(error), param_hint=name.replace("_", "-")) from None
+    return read
+
+
+def _spell_out(args: Sequence[str], params: Sequence[click.Parameter]) -> list[str]:
+    """Complete each option that is the beginning of only one: `--dry` is `--dry-run`."""
+    words = list(args)
+    shown = (one for one in params if isinstance(one, click.Option) and not one.hidden)
+    options = [name for one in shown for name in one.opts]
+    for at, word in enumerate(args):
+        if word == "--":
+            break
+        name, equals, value = word.partition("=")
+        meant = [one for one in options if one.startswith(name)]
+        if name.startswith("--") and len(meant) == 1:
+            words[at] = meant[0] + equals + value
+    return words
 
 
 def _fill_switch_values(args: Sequence[str], switches: Collection[str]) -> list[str]:

@@ -1,6 +1,5 @@
 """The tree of all commands, made from operations, procedures and the catalog."""
 
-import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from inspect import getdoc
@@ -12,11 +11,12 @@ from rs3gw.common import terminal
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import (
     catalog,
+    command_aliases,
     help_page,
     invocation,
     operation_commands,
 )
-from rs3gw.remote.client import Api
+from rs3gw.remote.client import LocalNode
 from rs3gw.remote.command_aliases import SubcommandGroup, SwitchCommand
 from rs3gw.remote.declaring import Procedure, common_options
 from rs3gw.remote.operations import OPERATIONS
@@ -25,7 +25,10 @@ from rs3gw.remote.procedures import (
     backup_commands,
     bucket_commands,
     config_commands,
+    failover_commands,
     finding_commands,
+    former_commands,
+    job_commands,
     node_commands,
     repair_commands,
 )
@@ -36,7 +39,10 @@ PROCEDURES: Sequence[Procedure] = (
     *backup_commands.COMMANDS,
     *bucket_commands.COMMANDS,
     *config_commands.COMMANDS,
+    *failover_commands.COMMANDS,
     *finding_commands.COMMANDS,
+    *former_commands.COMMANDS,
+    *job_commands.COMMANDS,
     *node_commands.COMMANDS,
     *repair_commands.COMMANDS,
 )
@@ -62,10 +68,7 @@ class _Commands(click.Group):
         try:
             return super().invoke(ctx)
         except Rs3gwError as error:
-            message = error.message
-            if message == "Not Found" and sys.stderr.isatty():
-                message = f"Nothing has this name. See `rs3gw {ctx.invoked_subcommand}`."
-            raise click.ClickException(_fitted(message)) from None
+            raise click.ClickException(_fitted(error.message)) from None
         except click.UsageError as error:
             is_help = isinstance(error, click.exceptions.NoArgsIsHelpError)
             shown = (
@@ -82,6 +85,14 @@ def _fitted(message: str) -> str:
     return terminal.wrap_error(f"Error: {message}").removeprefix("Error:").removeprefix(" ")
 
 
+def _call(function: Callable[..., None], /, **params: Any) -> None:
+    if click.get_current_context().invoked_subcommand:
+        return
+    if invocation.is_management_line():
+        params = command_aliases.read_values(invocation.command_name(), params)
+    function(**params)
+
+
 def _refuse_elsewhere(name: str, **_: Any) -> None:
     invocation.refuse_elsewhere(name)
 
@@ -91,13 +102,13 @@ def _declarations() -> dict[str, dict[str, Any]]:
     found: dict[str, dict[str, Any]] = {}
     for operation in OPERATIONS:
         found[operation.command] = {
-            "callback": partial(operation_commands.run, operation),
+            "callback": partial(_call, partial(operation_commands.run, operation)),
             "params": operation_commands.params_of(operation),
             "help": operation.help,
         }
     for one in PROCEDURES:
         found[one.command] = {
-            "callback": one.function,
+            "callback": partial(_call, one.function),
             "params": one.params,
             "help": getdoc(one.function),
         }
@@ -108,7 +119,7 @@ def _declarations() -> dict[str, dict[str, Any]]:
             "context_settings": {"ignore_unknown_options": True, "allow_extra_args": True},
             "add_help_option": False,
         }
-    return found
+    return found | {former: found[name] for former, name in catalog.SAME_AS.items()}
 
 
 def _add_commands(parent: click.Group, prefix: str, declared: Mapping[str, dict[str, Any]]) -> None:
@@ -117,6 +128,8 @@ def _add_commands(parent: click.Group, prefix: str, declared: Mapping[str, dict[
         name = prefix + word
         given = dict(declared.get(name) or {"help": f"{catalog.SUMMARIES.get(name, name)}."})
         given["params"] = [*given.get("params", ()), *common_options()]
+        if catalog.has_management_name(name):
+            given["params"] += command_aliases.ignored_options(name, given["params"])
         given["hidden"] = name in catalog.FORMER_NAMES
         given["short_help"] = given["help"].partition("\n")[0]
         if any(other.startswith(f"{name} ") for other in declared):
@@ -141,7 +154,7 @@ remote = _Commands(
 _add_commands(remote, "", _declarations())
 
 
-def run(args: Sequence[str], open_local: Callable[[str], Api] | None) -> None:
+def run(args: Sequence[str], open_local: Callable[[str], LocalNode] | None) -> None:
     """Run a command. `open_local` gives the API of this machine's node, if no other is named."""
     remote.main(
         args=list(args),

@@ -12,7 +12,7 @@ from rs3gw.common import terminal
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.remote.printing import field_at, format_cell
 
-_TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
+TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
 _TIME_ENDINGS = ("at", "since", "until", "seen", "oldest", "newest")
 _IMPLIED = re.compile(r"^is_|_(bytes_per_second|bytes|seconds|percent|at)$")
 _LABELS = {
@@ -38,7 +38,7 @@ def label(field: str) -> str:
 
 def cell(name: str, value: Any) -> str:
     """Return the value of a field as one line with its unit."""
-    if isinstance(value, str) and name.endswith(_TIME_ENDINGS) and _TIME.fullmatch(value):
+    if isinstance(value, str) and name.endswith(_TIME_ENDINGS) and TIME.fullmatch(value):
         value = datetime.fromisoformat(value)
     match value:
         case datetime():

@@ -1,8 +1,11 @@
 """What a running command needs: its common options, the node's API, input and output."""
 
 import json
+import os
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from enum import Enum, auto
 from pathlib import Path
 from typing import Any, BinaryIO, NoReturn
 from urllib.parse import parse_qsl, urlsplit
@@ -12,17 +15,28 @@ import click
 from rs3gw.common import clock, terminal
 from rs3gw.common.environment import env
 from rs3gw.common.text_files import UnreadableFile, decode_text, read_text
-from rs3gw.remote.client import Api, Client, RemoteError
+from rs3gw.remote import catalog, node_formats
+from rs3gw.remote.client import Api, Client, LocalNode, RemoteError
 from rs3gw.remote.printing import format_cell
-from rs3gw.remote.routing import URL
+from rs3gw.remote.routing import URL, is_on_node
 
 ROWS = 1000
 POLL_SECONDS = 0.5
 STALL_SECONDS = 600
+SILENCE_SECONDS = 30
 SPECIFY_NODE = f"Specify the node: --url https://node:9000, or set {URL}."
 # In `options()`: the function that opens the API of this machine's node for a named command.
 OPEN_LOCAL = "open_local"
 Lines = Callable[[Any], Iterable[str]]
+_PROGRESS = ("step", "steps", "phase", "done", "done_objects", "done_bytes")
+
+
+class Reader(Enum):
+    """Who reads the output. Some commands were released with one format for each kind of script."""
+
+    PERSON = auto()
+    SCRIPT_ON_NODE = auto()
+    SCRIPT_WITH_URL = auto()
 
 
 def options() -> dict[str, Any]:
@@ -34,27 +48,60 @@ def is_json() -> bool:
     return bool(options().get("json"))
 
 
+def command_name() -> str:
+    return click.get_current_context().command_path.partition(" ")[2]
+
+
+def is_local() -> bool:
+    """Return whether the command acts on this machine's node."""
+    given = options()
+    # Decided once: the node's settings, which are loaded later, may have a URL.
+    if "is_local" not in given:
+        # `--url "$UNSET"` or a limited token must not end up here with all rights.
+        is_elsewhere = given.keys() & {"url", "token", "token_file"} or _url_of_environment()
+        given["is_local"] = given.get(OPEN_LOCAL) and not is_elsewhere
+    return bool(given["is_local"])
+
+
+def _url_of_environment() -> str | None:
+    is_pinned = command_name().partition(" ")[0] in catalog.PREFER_OWN_NODE
+    has_own = options().get(OPEN_LOCAL) and is_on_node(os.environ)
+    return None if is_pinned and has_own else env.raw_value(URL)
+
+
+def is_management_line() -> bool:
+    """Return whether a management command was released for this command line."""
+    return catalog.has_management_name(command_name()) and (is_local() or _has_former_name())
+
+
+def _has_former_name() -> bool:
+    name = command_name().partition(" ")[0]
+    return name in catalog.FORMER_NAMES and name in catalog.MANAGEMENT_NAMES
+
+
+def reader() -> Reader:
+    if terminal.is_terminal() and not is_json() and not _has_former_name():
+        return Reader.PERSON
+    return Reader.SCRIPT_ON_NODE if is_management_line() else Reader.SCRIPT_WITH_URL
+
+
 def api(*, seconds: float = 60) -> Api:
     """Return the API of the node that the options name, or else of this machine's node."""
+    return local_node() if is_local() else client(seconds=seconds)
+
+
+def local_node() -> LocalNode:
     given = options()
-    # `--url "$UNSET"` or a limited token must not end up here with all rights.
-    is_elsewhere = given.keys() & {"url", "token", "token_file"} or env.raw_value(URL)
     if "local" not in given:
-        if is_elsewhere or not given.get(OPEN_LOCAL):
-            return client(seconds=seconds)
-        given["local"] = given[OPEN_LOCAL](_command_name())
-    local: Api = given["local"]
+        given["local"] = given[OPEN_LOCAL](command_name())
+    local: LocalNode = given["local"]
     return local
-
-
-def _command_name() -> str:
-    return click.get_current_context().command_path.partition(" ")[2]
 
 
 def client(*, needs_token: bool = True, seconds: float = 60) -> Client:
     """Return a client with the address and token from options, files or the environment."""
     given, token = options(), ""
-    url = given.get("url") or env.raw_value(URL)
+    url = given.get("url") or _url_of_environment()
     if not url:
         raise click.UsageError(SPECIFY_NODE)
     if needs_token:
@@ -88,29 +135,83 @@ def all_pages(path: str, filters: Mapping[str, Any], *, seconds: float = 60) -> 
     return rows[:limit]
 
 
-def wait(path: str, has_ended: Callable[[Any], bool]) -> Any:
-    """Ask for a job until it has ended, and return it; give up if it stands still."""
-    node, last_done, deadline = api(), None, 0.0
-    while not has_ended(job := node.send("GET", path)):
-        done = [job.get(name) for name in ("step", "phase", "done", "done_objects", "done_bytes")]
-        if done != last_done:
-            last_done, deadline = done, clock.monotonic() + STALL_SECONDS
-        elif clock.monotonic() > deadline:
-            raise RemoteError("The job makes no progress. It stays open; `rs3gw work` shows it.")
+@contextmanager
+def looking_for(name: str, *, listed_by: str) -> Iterator[None]:
+    """Say what was not found, and which command lists what there is."""
+    try:
+        yield
+    except RemoteError as error:
+        if error.code != "not_found":
+            raise
+        raise RemoteError(f"Nothing has the name {name!r}. See `rs3gw {listed_by}`.") from None
+
+
+def follow(
+    path: str,
+    query: Mapping[str, Any] | None = None,
+    *,
+    seconds: float = STALL_SECONDS,
+    start_seconds: float | None = None,
+) -> Iterator[Any]:
+    """Yield a job again and again; give up if it does not start, or stands still for `seconds`."""
+    job, deadline = _poll(path, query), clock.monotonic() + (start_seconds or seconds)
+    while clock.monotonic() <= deadline:
+        yield job
         clock.sleep(POLL_SECONDS)
-    return job
+        before, job = job, _poll(path, query)
+        if any(job.get(name) != before.get(name) for name in _PROGRESS):
+            deadline = clock.monotonic() + seconds
+    reason = job.get("last_error") or "Is `rs3gw worker` running?"
+    raise RemoteError(f"The work makes no progress, and stays open. {reason}")
+
+
+def _poll(path: str, query: Mapping[str, Any] | None) -> Any:
+    """Try again for a while: the work goes on when a web process restarts."""
+    deadline = clock.monotonic() + SILENCE_SECONDS
+    while True:
+        try:
+            return api().send("GET", path, query=query)
+        except RemoteError as error:
+            if is_local() or clock.monotonic() > deadline:
+                raise RemoteError(
+                    f"{error.message}\nThe work goes on without this command."
+                ) from None
+        clock.sleep(POLL_SECONDS)
+
+
+def wait(path: str, has_ended: Callable[[Any], bool]) -> Any:
+    """Ask for a job until it has ended, and return it."""
+    return next(filter(has_ended, follow(path)))
 
 
 def show(response: Any, lines: Lines, for_people: Lines | None = None) -> None:
     """Print a response: as JSON, for a pipe, or for a person at a terminal."""
+    who = reader()
+    if who is Reader.SCRIPT_ON_NODE and (own := node_formats.FORMATS.get(command_name())):
+        response = api().send("GET", own.instead) if own.instead else response
+        response, lines = own.value(response) if is_json() else response, own.lines or lines
     if is_json():
         click.echo(json.dumps(response, indent=2, ensure_ascii=False))
-    elif terminal.is_terminal():
-        text = "" if response is None else "\n".join((for_people or lines)(response))
-        printable = (line and format_cell(line) for line in text.split("\n"))
-        click.echo(terminal.wrap("\n".join(printable)) or "Done.")
+    elif who is Reader.PERSON:
+        tell([*(() if response is None else (for_people or lines)(response))] or ["Done."])
     elif response is not None:
-        click.echo("\n".join(lines(response)))
+        tell(lines(response))
+
+
+def tell(lines: Iterable[str]) -> None:
+    """Print lines at once, unless the output is JSON."""
+    if is_json() or not (listed := list(lines)):
+        return
+    text = "\n".join(listed)
+    if terminal.is_terminal():
+        text = terminal.wrap("\n".join(line and format_cell(line) for line in text.split("\n")))
+    click.echo(text)
+
+
+def progress(lines: Iterable[str]) -> None:
+    """Say how far the work is. Scripts with `--url` get only the result."""
+    if reader() is not Reader.SCRIPT_WITH_URL:
+        tell(lines)
 
 
 def ask(question: str) -> None:
@@ -121,10 +222,17 @@ def ask(question: str) -> None:
         raise RemoteError("Nothing was changed.")
 
 
-def refuse_both(first: str, second: str) -> None:
+def wrong_line(message: str) -> Exception:
+    """Return the error for options that do not fit together; a management command's status is 1."""
+    return RemoteError(message) if is_management_line() else click.UsageError(message)
+
+
+def refuse_both(
+    first: str, second: str, error: Callable[[str], Exception] = click.UsageError
+) -> None:
     given = click.get_current_context().params
     if given[first] and given[second]:
-        raise click.UsageError(f"Give --{first} or --{second}, not both.".replace("_", "-"))
+        raise error(f"Give --{first} or --{second}, not both.".replace("_", "-"))
 
 
 def refuse_elsewhere(command: str) -> NoReturn:

@@ -3,12 +3,13 @@
 import base64
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import nullcontext
+from pathlib import PurePosixPath
 from typing import Any, BinaryIO, cast
 from urllib.parse import quote
 
 import click
 
-from rs3gw.common import typed_fields
 from rs3gw.common.text_files import BOM
 from rs3gw.remote import (
     invocation,
@@ -16,10 +17,10 @@ from rs3gw.remote import (
     printing,
     terminal_views,
 )
-from rs3gw.remote.client import Api, RemoteError
+from rs3gw.remote.client import RemoteError
 from rs3gw.remote.command_aliases import NO_VALUE, Switch
 from rs3gw.remote.declaring import YES, flag
-from rs3gw.remote.operations import Operation
+from rs3gw.remote.operations import OPERATIONS, Operation
 from rs3gw.remote.routing import OPTIONS
 
 # With `--check`, these commands exit with status 1 unless all is well.
@@ -37,12 +38,7 @@ def params_of(operation: Operation) -> list[click.Parameter]:
     return [
         *map(_argument, [*operation.in_path(), *operation.needs.split()]),
         *(click.Argument([field], required=False) for field in operation.optional.split()),
-        *(
-            described(
-                click.Option, name, type=_parse_count if field == "limit" else None, metavar="VALUE"
-            )
-            for name, field in operation.options().items()
-        ),
+        *(described(click.Option, name, metavar="VALUE") for name in operation.options()),
         *(described(Switch, name, metavar="[yes|no]") for name in operation.switches.split()),
         *([YES] if "force" in operation.switches else []),
         *([_CHECK] if operation.command in CHECKS else []),
@@ -52,38 +48,50 @@ def params_of(operation: Operation) -> list[click.Parameter]:
 
 def run(operation: Operation, /, **params: Any) -> None:
     ctx = click.get_current_context()
-    if ctx.invoked_subcommand:
-        return
     given = {name.rstrip("_"): value for name, value in params.items()}
     is_confirmed, is_checked = given.pop("yes", False), given.pop("check", False)
-    # Only a bare `--force` prompts, as on a node. Scripts say `--force true` and never did.
+    # Only a bare `--force` asks. Scripts say `--force true`.
     if given.get("force") == NO_VALUE and not is_confirmed and sys.stdin.isatty():
         invocation.ask("Writes may be lost. Force it?")
     # Files are read first: on a node, root then becomes the node's user.
     response = _send(operation, _request_fields(operation, given))
     invocation.show(response, _piped_view(operation), terminal_views.of(operation))
+    # Their former names always check.
+    is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command
     if is_checked and not CHECKS[operation.command](response):
         ctx.exit(1)
 
 
 def _send(operation: Operation, fields: dict[str, Any]) -> Any:
-    api, path = invocation.api(seconds=operation.seconds), operation.path
+    api, path, names = invocation.api(seconds=operation.seconds), operation.path, []
     if path.startswith("/api/disks/{id}") and "/" in fields["id"]:
-        fields["id"] = _disk_at(api, fields["id"])
-    for name in operation.in_path():
-        path = path.replace(f"{{{name}}}", quote(fields.pop(name), safe=""))
-    if operation.columns:
-        return invocation.all_pages(path, fields, seconds=operation.seconds)
-    if operation.method == "GET":
-        return api.send("GET", path, query=fields)
-    return api.send(operation.method, path, body=fields)
+        fields["id"] = find_disk(fields["id"])["id"]
+    for field in operation.in_path():
+        names.append(fields.pop(field))
+        path = path.replace(f"{{{field}}}", quote(names[-1], safe=""))
+    listing = _listing_of(operation) if names else ""
+    with invocation.looking_for(" ".join(names), listed_by=listing) if listing else nullcontext():
+        if operation.columns:
+            return invocation.all_pages(path, fields, seconds=operation.seconds)
+        if operation.method == "GET":
+            return api.send("GET", path, query=fields)
+        return api.send(operation.method, path, body=fields)
 
 
-def _disk_at(api: Api, path: str) -> str:
-    disks = api.send("GET", "/api/disks/")["results"]
-    found = [str(disk["id"]) for disk in disks if disk["path"] == path.rstrip("/")]
-    if len(found) != 1:
-        raise RemoteError(f"{path} is not the path of one disk. Give its ID from `rs3gw disks`.")
+def _listing_of(operation: Operation) -> str:
+    """Return the command that lists what an operation's path names; "" if there is none."""
+    folder = operation.path.partition("{")[0].rstrip("/")
+    listings = (one for one in OPERATIONS if one.method == "GET" and one.path.rstrip("/") == folder)
+    return next((one.command for one in listings), "")
+
+
+def find_disk(name: str) -> Any:
+    """Return the disk with this ID or path."""
+    disks = invocation.api().send("GET", "/api/disks/")["results"]
+    path = str(PurePosixPath(name))
+    found = [disk for disk in disks if name == disk["id"] or path == disk["path"]]
+    if not found:
+        raise RemoteError(f"The node has no disk {name}. `rs3gw disks` lists them.")
     return found[0]
 
 
@@ -123,10 +131,6 @@ def _read_policy(given: str) -> str:
             return invocation.read_file(cast("BinaryIO", file))
     except OSError as error:
         raise RemoteError(f"Give the policy as JSON or as a file: {error}") from None
-
-
-def _parse_count(text: str) -> int:
-    return max(1, typed_fields.COUNT.whole_number(text))
 
 
 def _flag(field: str) -> str:

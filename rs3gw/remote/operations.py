@@ -58,9 +58,7 @@ def _post_operations(command: str, path: str, steps: Mapping[str, str]) -> list[
     ]
 
 
-_JOB = "name state percent seconds_left sent_objects sent_bytes differing last_error"
 _RULE = "name bucket region destination_bucket is_enabled is_paused waiting"
-_CONFLICT = "identity bucket key state strategy"
 _REGION = "name kind endpoints is_enabled"
 _TARGET = "/api/notification-targets/{name}/"
 _POLICY, _GROUP = "/api/s3-policies/{name}/", "/api/s3-groups/{name}/"
@@ -118,12 +116,6 @@ OPERATIONS: Sequence[Operation] = (
     Operation(
         "disks replace", "POST", "/api/disks/{id}/replace/", "Use a new disk in place of one.",
         takes="path limit=limit_bytes_per_second",
-    ),
-    Operation("disks remove", "DELETE", "/api/disks/{id}/", "Give up a drained or failed disk."),
-    Operation(
-        "disks lost", "GET", "/api/disks/lost-objects/", "List the objects of failed disks.",
-        takes="after",
-        columns="bucket key version_id size_bytes has_other_copy",
     ),
     Operation("unknown-files", "GET", "/api/unknown-files", "Show files that the index lacks."),
     Operation(
@@ -285,16 +277,10 @@ OPERATIONS: Sequence[Operation] = (
         "Compare the accounts, keys, policies, people and targets of both regions.",
     ),
     Operation("mirror send-again", "POST", f"{_MIRROR}/send-again", "Send those that differ."),
-    Operation("mirror end", "DELETE", _MIRROR, "End a mirror; copies stay and take writes."),
+    Operation("mirror end", "POST", f"{_MIRROR}/end", "End a mirror; copies stay and take writes."),
     Operation(
         "failover", "GET", "/api/failover", "Show main regions, and what a fail-over would lose.",
         takes="other_region buckets",
-    ),
-    Operation(
-        "failover promote", "POST", "/api/failover/promote", "Make this region the main region.",
-        needs="region",
-        takes="other_region buckets hold_seconds",
-        switches="force",
     ),
     *(
         Operation(command, "POST", f"/api/{path}", text, takes="other_region")
@@ -303,7 +289,6 @@ OPERATIONS: Sequence[Operation] = (
             ("failover compare", "failover/compare", "Look for keys that differ."),
             ("failover hand-over", "failover/hand-over", "Ask the other region to take over."),
             ("failover release", "failover/release", "Let both regions take writes."),
-            ("drill", "drills", "Start a fail-over drill."),
             ("drill stop", "drills/stop", "Stop the drill."),
         )
     ),
@@ -339,26 +324,16 @@ OPERATIONS: Sequence[Operation] = (
     *_post_operations(
         "storage-classes", _CLASS, {"confirm-restore": "Confirm the original node is gone."},
     ),
-    Operation("jobs", "GET", "/api/jobs/", "List copying and comparing jobs.", columns=_JOB),
-    Operation("jobs show", "GET", "/api/jobs/{name}/", "Show a job."),
     Operation(
         "jobs start", "POST", "/api/jobs/", "Start a job: backfill, verify or resync.",
         needs="kind region",
         takes="bucket rule",
-    ),
-    *_post_operations(
-        "jobs", "/api/jobs/{name}/",
-        {"pause": "Pause a job.", "resume": "Resume a job.", "cancel": "Cancel a job."},
     ),
     Operation(
         "imports", "GET", "/api/imports/", "List imports of buckets from other S3 servers.",
         columns="bucket region state phase percent differing last_error advice",
     ),
     Operation("imports show", "GET", "/api/imports/{bucket}/", "Show an import, and what differs."),
-    *_post_operations(
-        "imports", "/api/imports/{bucket}/",
-        {"pause": "Pause an import.", "resume": "Resume an import.", "cancel": "Cancel an import."},
-    ),
     *(
         Operation(
             f"imports {command}", "POST", f"/api/minio/{path}/", help,
@@ -386,12 +361,6 @@ OPERATIONS: Sequence[Operation] = (
         "failures", "GET", "/api/failures", "List changes that do not arrive, and why.",
         columns="destination title count since fix",
         rows="failures",
-    ),
-    Operation("conflicts", "GET", "/api/conflicts/", "List concurrent writes.", columns=_CONFLICT),
-    Operation(
-        "conflicts list", "GET", "/api/conflicts/", "List some of them, newest first.",
-        takes="bucket=bucket__name prefix=key__startswith state limit",
-        columns=_CONFLICT,
     ),
     Operation("conflicts show", "GET", "/api/conflicts/{identity}/", "Show a conflict."),
     Operation(

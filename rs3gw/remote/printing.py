@@ -7,6 +7,7 @@ from typing import Any
 
 NAMES_SHOWN = 10
 MARKS = {"create": "+", "change": "~", "delete": "-"}
+NOTHING_TO_CHANGE = "Nothing to change: everything is as the configuration says."
 
 
 def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> Iterator[str]:
@@ -64,10 +65,13 @@ def trace(response: Mapping[str, Any]) -> Iterator[str]:
         kind = served["kind"].replace("_", " ")
         version = f", version {served['version_id']}" if served.get("version_id") else ""
         yield format_cell(f"  {place['name']}: {place['problem'] or kind + version}")
-    for rule in response["rules"]:
-        verb = "sends it" if rule["is_chosen"] else "does not send it"
-        reason = f": {rule['reason']}" if rule["reason"] else ""
-        yield format_cell(f"  rule {rule['rule']} to {rule['region']} {verb}{reason}")
+    yield from (format_cell(rule_choice(rule)) for rule in response["rules"])
+
+
+def rule_choice(rule: Mapping[str, Any]) -> str:
+    verb = "sends it" if rule["is_chosen"] else "does not send it"
+    reason = f": {rule['reason']}" if rule["reason"] else ""
+    return f"  rule {rule['rule']} to {rule['region']} {verb}{reason}"
 
 
 def explanation(response: Mapping[str, Any]) -> Iterator[str]:
@@ -169,7 +173,7 @@ def plan(response: Mapping[str, Any]) -> Iterator[str]:
             old = f"{format_cell(value['before'])} -> " if action == "change" else ""
             yield f"    {name}: {old}{format_cell(value['after'])}"
     if not response["changes"]:
-        yield "Nothing to change: everything is as the configuration says."
+        yield NOTHING_TO_CHANGE
     if response["unnamed"]:
         yield f"Not in the file, and kept without --prune: {format_cell(response['unnamed'])}"
     yield from (f"Warning: {format_cell(warning)}" for warning in response.get("warnings", ()))
@@ -201,7 +205,6 @@ def field_at(row: Any, path: str) -> Any:
     return row
 
 
-# The commands whose responses are not printed field by field.
 def new_channel(channel: Mapping[str, Any]) -> Iterator[str]:
     yield f"Added the channel {channel['name']}. {channel['place']} accepted a test."
     if channel["secret"]:
@@ -210,6 +213,7 @@ def new_channel(channel: Mapping[str, Any]) -> Iterator[str]:
         yield f"Alerts of {region} may reach nobody yet. Run `rs3gw alerts channels` there."
 
 
+# The commands whose responses are not printed field by field.
 BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "overview": overview,
     "alerts add": new_channel,
@@ -218,7 +222,7 @@ BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "failover": failover_fields,
     **{
         f"failover {step}": failover_fields
-        for step in ("promote", "cancel", "compare", "hand-over", "release")
+        for step in ("cancel", "compare", "hand-over", "release")
     },
     "regions invite": lambda made: [format_cell(made["token"])],
     "regions pair": lambda region: [
@@ -230,7 +234,9 @@ BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "mirror": mirrors,
     "mirror compare": mirror_differences,
     "mirror invite": mirror_invitation,
-    "mirror decline": lambda response: [f"Done. {response['problem']}".strip()],
+    **dict.fromkeys(
+        ("mirror decline", "mirror end"), lambda result: [f"Done. {result['problem']}".strip()]
+    ),
     **{
         f"mirror {step}": mirror
         for step in ("show", "join", "offer", "accept", "change", "leave-out")

@@ -13,14 +13,16 @@ COMPLETION_VARIABLE = "_RS3GW_COMPLETE"
 URL = "RS3GW_URL"
 OPTIONS = frozenset({"--url", "--token", "--token-file", "--ca-file", "--timeout", "--json"})
 HELP = frozenset({"-h", "--help"})
-COMMANDS = frozenset({*catalog.SUMMARIES, *(one.command.split()[0] for one in OPERATIONS)})
+COMMANDS = frozenset(
+    {*catalog.SUMMARIES, *catalog.MANAGEMENT_NAMES, *(one.command.split()[0] for one in OPERATIONS)}
+)
 _NODE_SETTINGS = ("RS3GW_ENV_FILE", "RS3GW_DATA_DIR", "RS3GW_DATABASE_URL", "RS3GW_SECRET_KEY")
 
 
 def in_usual_order(args: Sequence[str], *, moves_help: bool) -> list[str]:
     """Put the command first: `help disks` is `disks --help`, `--json disks` is `disks --json`."""
     first, rest = list(args[:1]), list(args[1:])
-    if first == ["help"] and moves_help and rest != ["--commands"]:
+    if first == ["help"] and (moves_help or uses_api(rest)) and rest != ["--commands"]:
         return [*rest, "--help"]
     if first == ["--json"] and rest and rest[0] in COMMANDS and "--" not in rest:
         return [*rest, "--json"]
@@ -39,17 +41,12 @@ def needs_no_node(
     return has_own_help and bool(options & HELP) and args[0] in COMMANDS and not needs_machine(args)
 
 
-def uses_api(args: Sequence[str], environment: Mapping[str, str]) -> bool:
+def uses_api(args: Sequence[str]) -> bool:
     """Return whether the REST API carries out a command: that of this node, or of another."""
     if "--url" in options_in(args):
         return True
     name = args[0].split("=")[0] if args else ""
-    if name not in COMMANDS | OPTIONS or needs_machine(args):
-        return False
-    if not _has_node_handler(args):
-        return True
-    is_pinned = name in catalog.PREFER_OWN_NODE and is_on_node(environment)
-    return bool(environment.get(URL)) and not is_pinned
+    return name in COMMANDS | OPTIONS and not needs_machine(args)
 
 
 def options_in(args: Sequence[str]) -> set[str]:
@@ -63,7 +60,7 @@ def needs_machine(args: Sequence[str]) -> bool:
     has_options_first = args[1:] and args[1].startswith("-")
     steps = args[1:] if has_options_first else args[1:2]
     names = [*args[:1], *(f"{args[0]} {step}" for step in steps)]
-    return any(name in catalog.ON_MACHINE for name in names)
+    return any(catalog.SAME_AS.get(name, name) in catalog.ON_MACHINE for name in names)
 
 
 def management_words(args: Sequence[str]) -> list[str]:
@@ -71,14 +68,6 @@ def management_words(args: Sequence[str]) -> list[str]:
     if words := catalog.MANAGEMENT_WORDS.get(" ".join(args[:2])):
         return [*words, *args[2:]]
     return [args[0].replace("-", "_"), *args[1:]] if needs_machine(args) else list(args)
-
-
-def _has_node_handler(args: Sequence[str]) -> bool:
-    if args[0] not in catalog.NODE_HANDLERS:
-        return False
-    steps = catalog.NODE_HANDLERS[args[0]].split()
-    step = next((word for word in args[1:] if word != "--json"), "-")
-    return not steps or step in steps or step.startswith("-")
 
 
 def is_on_node(environment: Mapping[str, str]) -> bool:

@@ -1,4 +1,4 @@
-"""Reports that a node's management commands and the REST API's responses both fill."""
+"""Reports that are the same for people and for scripts, or for some of the scripts."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -6,8 +6,11 @@ from typing import Any
 from rs3gw.common import terminal
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.remote.for_people import cell, details
+from rs3gw.remote.printing import rule_choice
 
 Report = Mapping[str, Any]
+NO_DISKS = "All objects are in the data directory. `rs3gw disks add PATH` adds a disk."
+NOTHING_LOST = "No object lacks a copy because of a failed disk."
 _FAILOVER_HEAD = (
     *("bucket", "main region", "missing here"),
     *("writes at risk", "estimated since", "missing there"),
@@ -16,8 +19,8 @@ _FAILOVER_HEAD = (
 
 def failover(plan: Report) -> Iterator[str]:
     """Yield the main region of the mirror and of each other bucket, and what a switch loses."""
-    units = {row["bucket"]: row for row in plan["buckets"] if not row.get("is_mirrored")}
-    if plan.get("mirror"):
+    units = {row["bucket"]: row for row in plan["buckets"] if not row["is_mirrored"]}
+    if plan["mirror"]:
         count = len(plan["buckets"]) - len(units)
         units = {f"mirror ({count:,} bucket{'' if count == 1 else 's'})": plan["mirror"], **units}
     rows = (
@@ -34,12 +37,12 @@ def failover(plan: Report) -> Iterator[str]:
     yield from terminal.table_for_reader(_FAILOVER_HEAD, rows)
     for name, row in units.items():
         yield from (f"{name}: {note}" for note in _failover_notes(row) if note)
-    ending = [*plan.get("conflicts", ()), *plan["notes"], plan["problem"], plan["loss"]]
+    ending = [*plan["conflicts"], *plan["notes"], plan["problem"], plan["loss"]]
     yield from list(filter(None, ending)) or [""]
 
 
 def _failover_notes(row: Report) -> Iterator[str]:
-    if row["decision"] or row.get("is_mirrored"):
+    if row["decision"] or row["is_mirrored"]:
         yield row["status"]
     yield from (row["unfit"], row["blocker"], *row["notes"])
     if row["conflicts"]:
@@ -59,7 +62,36 @@ def drill(report: Report) -> Iterator[str]:
         *("no_writes_on_the_way_back=return_seconds", "written_objects"),
         *("lost_in_the_end=lost_objects", "keys_different"),
     )
-    return details(report, fields)
+    yield from details(report, fields)
+    if report["state"] == "running":
+        yield f"Follow it with: rs3gw drill show {report['name']}"
+
+
+def sync(response: Report) -> Iterator[str]:
+    for link in response["links"]:
+        yield f"{link['destination']}: {'' if link['is_in_sync'] else 'not '}in sync"
+        yield from (f"  {text}" for text in (*link["reasons"], *link["notes"]))
+    if not response["links"]:
+        yield "This node sends to no other node or region."
+
+
+def trace(result: Report) -> Iterator[str]:
+    yield result["verdict"]
+    for place in [*result["members"], *result["regions"]]:
+        yield f"  {place['name']}: {place['problem'] or _served_version(place['served'])}"
+    for event in result["events"][-1:]:
+        request = event.get("request_id") or "not known"
+        kind = event["kind"].replace("_", " ")
+        at = cell("at", event["written_at"]) if terminal.is_terminal() else event["written_at"]
+        yield f"  newest change: {kind}, {at}, request {request}"
+    yield from map(rule_choice, result["rules"])
+
+
+def _served_version(served: Report | None) -> str:
+    if served is None:
+        return "nothing"
+    kind = served["kind"].replace("_", " ")
+    return f"{kind}, version {served['version_id']}, {served['etag'] or 'no entity tag'}"
 
 
 def region_checks(checks: Iterable[Mapping[str, str]]) -> Iterator[str]:

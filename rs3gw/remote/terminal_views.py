@@ -4,7 +4,6 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from rs3gw.common import terminal
 from rs3gw.common.build_info import format_release
 from rs3gw.remote import printing, shared_reports
 from rs3gw.remote.for_people import cell, details, table
@@ -38,7 +37,7 @@ def _steps(group: str, steps: str, view: View) -> dict[str, View]:
 
 
 def _status(status: Response) -> Iterator[str]:
-    health, promise = status["health"], status.get("durability")
+    health, promise = status["health"], status["durability"]
     release = format_release(status["version"], status["commit"])
     can = "can" if status["quorum_available"] else "cannot"
     lines = [
@@ -48,14 +47,11 @@ def _status(status: Response) -> Iterator[str]:
         f"{health['failed_nodes']} failed; quorum writes {can} be confirmed.",
     ]
     yield from map(format_cell, lines)
-    # Nodes of older releases do not say what a write survives.
-    if not promise:
-        return
     lines = [
         f"Writes are {status['mode']}: {_survives(promise)}.",
         *(
             f"Writes to {cell('', other['buckets'])} are {other['mode']}: {_survives(other)}."
-            for other in promise.get("other_modes", ())
+            for other in promise["other_modes"]
         ),
         promise["advice"],
     ]
@@ -76,16 +72,8 @@ def _nodes(response: Response) -> Iterator[str]:
         name = format_cell(node["node_id"])
         if node["liveness"] != "alive":
             yield f"{name} was last seen at {cell('at', node['last_seen'])}."
-        if reason := node.get("waits_because"):
+        if reason := node["waits_because"]:
             yield f"{name} is not a member yet. {format_cell(reason)}"
-
-
-def _sync(response: Response) -> Iterator[str]:
-    for link in response["links"]:
-        yield format_cell(f"{link['destination']}: {'' if link['is_in_sync'] else 'not '}in sync")
-        yield from (f"  {format_cell(text)}" for text in (*link["reasons"], *link.get("notes", ())))
-    if not response["links"]:
-        yield "This node sends to no other node or region."
 
 
 def _alerts(response: Response) -> Iterator[str]:
@@ -109,13 +97,6 @@ def _mirror_invitation(invitation: Response) -> Iterator[str]:
     yield from printing.mirror_invitation(invitation)
     yield "Or, on an empty machine:"
     yield format_cell(f"rs3gw setup {invitation['token']} --region NAME --systemd")
-
-
-def _drill(drill: Response) -> Iterator[str]:
-    yield from map(format_cell, drill["steps"])
-    yield from shared_reports.drill(drill)
-    if drill["state"] == "running":
-        yield format_cell(f"Follow it with: rs3gw drill show {drill['name']}")
 
 
 def _policy(policy: Response) -> Iterator[str]:
@@ -146,13 +127,6 @@ def _unreturned(page: Response) -> Iterator[str]:
     yield from table(page["keys"], fields)
     if page["next_start"]:
         yield f"There are more. Continue with --start {format_cell(page['next_start'])}"
-
-
-def _lost(page: Response) -> Iterator[str]:
-    fields = "bucket key version_id size_bytes other_copy=has_other_copy other_region"
-    yield from _list(fields, "No object lacks a copy because of a failed disk.")(page)
-    if page.get("next_after"):
-        yield f"There may be more. Continue with --after {format_cell(page['next_after'])}"
 
 
 def _unknown_files(found: Response) -> Iterator[str]:
@@ -188,22 +162,25 @@ _JOB = _one(
     "name state region bucket phase percent seconds_left sent_objects sent_bytes differing "
     "repaired unsettled=left started_at finished_at last_error advice sample"
 )
-_CONFLICTS = _list("conflict=identity state detected_at bucket key", "There are no conflicts.")
 # fmt: off
 VIEWS: Mapping[str, View] = {
     "status": _status,
     "nodes": _nodes,
-    "sync": _sync,
+    "sync": shared_reports.sync,
+    "trace": shared_reports.trace,
     "alerts": _alerts,
     **_steps("alerts", "mute unmute", _muted),
     "alerts test": lambda _: ["The channel accepted a test."],
     "disks": _list(
         "id path use state free_bytes size=total_bytes at_risk=objects_at_risk job_percent "
         "problem job_problem",
-        "All objects are in the data directory. `rs3gw disks add PATH` adds a disk.",
+        shared_reports.NO_DISKS,
     ),
     **_steps("disks", "add drain replace", lambda _: ["Started. `rs3gw disks` shows progress."]),
-    "disks lost": _lost,
+    "disks lost": _list(
+        "bucket key version_id size_bytes other_copy=has_other_copy other_region",
+        shared_reports.NOTHING_LOST,
+    ),
     "unknown-files": _unknown_files,
     "unknown-files delete": lambda _: ["The node deletes the files in the background."],
     "buckets": _list(
@@ -242,9 +219,8 @@ VIEWS: Mapping[str, View] = {
     ],
     "mirror invite": _mirror_invitation,
     "failover": shared_reports.failover,
-    **_steps("failover", "promote cancel compare hand-over release", shared_reports.failover),
-    "drill": _drill,
-    **_steps("drill", "show stop", _drill),
+    **_steps("failover", "cancel compare hand-over release", shared_reports.failover),
+    **_steps("drill", "show stop", lambda one: [*one["steps"], *shared_reports.drill(one)]),
     "drill list": _list(
         "name with=other_region started_at state rpo_seconds rto_seconds problem",
         "There was no drill yet. `rs3gw drill` starts one.",
@@ -253,14 +229,13 @@ VIEWS: Mapping[str, View] = {
     "jobs": _list(
         "job=name state percent seconds_left sent_bytes differing last_error", "There are no jobs."
     ),
-    **_steps("jobs", "show start pause resume cancel", _JOB),
-    **_steps("imports", "show start finish pause resume cancel", _JOB),
+    "jobs start": _JOB,
+    **_steps("imports", "show start", _JOB),
     **_steps("imports", "plan-minio start-minio", _minio),
     "work": _work,
     "tasks": _list("name state every=interval_seconds took=last_duration_seconds last_error"),
     "failures": _list("destination count since title fix", "Nothing has failed.", rows="failures"),
-    "conflicts": _CONFLICTS,
-    "conflicts list": _CONFLICTS,
+    "conflicts": _list("conflict=identity state detected_at bucket key", "There are no conflicts."),
     **_steps("conflicts", "show dismiss", _conflict),
     **_steps("keys", "create replace", _one(
         "owner name access_key_id secret_key policy_warnings", "The secret key is shown only now."
@@ -270,8 +245,3 @@ VIEWS: Mapping[str, View] = {
     "sessions": _sessions,
 }
 # fmt: on
-
-
-def or_piped(command: str, response: Any, piped: Iterable[str]) -> Iterable[str]:
-    """Return the lines for a management command: at a terminal, the same as with `--url`."""
-    return VIEWS[command](response) if terminal.is_terminal() else piped

@@ -17,7 +17,7 @@ from rs3gw.server import minio_command
 from rs3gw.server.devcluster import demo_node
 
 if TYPE_CHECKING:
-    from rs3gw.remote.client import Api
+    from rs3gw.remote.client import LocalNode
 
 NOT_RUNNING = "rs3gw: This node is not running. What it knows of other nodes may be out of date.\n"
 
@@ -29,7 +29,7 @@ def run_on_machine(args: list[str]) -> None:
         folder_node.use_node_settings(args[0])
     is_demo_shell = demo_node.is_active()
     demo_node.use_node_settings(args)
-    if routing.uses_api(args, os.environ):
+    if routing.uses_api(args):
         from rs3gw.remote import commands
 
         commands.run(args, partial(_open_local_api, is_demo_shell=is_demo_shell))
@@ -56,14 +56,15 @@ def _prepare_django(args: list[str], *, is_demo_shell: bool) -> None:
     sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
 
 
-def _open_local_api(command: str, *, is_demo_shell: bool) -> "Api":
+def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
     import click
     import django
     from django.conf import settings
 
     _prepare_django(command.split(), is_demo_shell=is_demo_shell)
+    refusal = click.ClickException if catalog.has_management_name(command) else click.UsageError
     if not routing.is_on_node(os.environ):
-        raise click.UsageError(_no_node_here())
+        raise refusal(_no_node_here())
     from rs3gw.common import data_location, data_owner, identity
 
     try:
@@ -71,7 +72,7 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "Api":
         data_owner.switch_user()
         identity.load()
     except Rs3gwError as error:
-        raise click.UsageError(f"{error.message}\nTo manage a remote node, use --url.") from None
+        raise refusal(f"{error.message}\nTo manage a remote node, use --url.") from None
     from rs3gw.server.local_api import LocalApi
 
     logging.disable(logging.INFO)
@@ -102,20 +103,14 @@ def _run_management_command(args: list[str]) -> None:
 
     # Django's `changepassword` asks for this name too.
     os.environ.setdefault("LOGNAME", system_user())
-    has_node = routing.is_on_node(os.environ)
     try:
         _refuse_unknown_command(args)
         with audit_command(args):
             execute_from_command_line(["rs3gw" if _is_module() else sys.argv[0], *args])
     except Rs3gwError as error:
-        message = error.message
-        if args[0] in catalog.NODE_HANDLERS:
-            message = (
-                f"{message}\nTo manage a remote node, use --url." if has_node else _no_node_here()
-            )
-        sys.exit(terminal.wrap_error(f"rs3gw: {message}"))
+        sys.exit(terminal.wrap_error(f"rs3gw: {error.message}"))
     if args in ([], ["help"], ["--help"]):
-        sys.stdout.write("\nFor a remote node: rs3gw --url https://node:9000 --help\n")
+        sys.stdout.write("\n`rs3gw --help` lists all commands, which manage.py runs too.\n")
 
 
 def _is_module() -> bool:

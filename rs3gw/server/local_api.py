@@ -16,11 +16,12 @@ from django.core.handlers.wsgi import WSGIRequest
 from django.db import DatabaseError
 from django.urls import Resolver404, resolve
 
-from rs3gw.audit.command_recording import record_command
+from rs3gw.audit.command_recording import audit_command, record_command
 from rs3gw.audit.middleware import QUERY_PATHS, READS
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.management_command import AUTHOR
 from rs3gw.remote.client import ACCEPT, RemoteError, encode_body, error_from_response
+from rs3gw.server.local_work import WORK
 from rs3gw.shared_people.middleware import share_people
 
 
@@ -67,6 +68,10 @@ class LocalApi:
         if not text or (allows_bytes and "json" not in response.get("Content-Type", "")):
             return text or None
         return json.loads(text)
+
+    def work(self, name: str, *job_id: int) -> None:
+        with audit_command([self._command]):
+            WORK[name](*job_id)
 
     def _respond_audited(self, request: WSGIRequest) -> Any:
         is_query = request.method in READS or request.path.rstrip("/").endswith(QUERY_PATHS)

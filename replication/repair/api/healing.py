@@ -183,7 +183,7 @@ class DamagedViewSet(ReadOnlyViewSet):
     @action(
         detail=False, methods=["post"], url_path="give-up-entries", access=Access(change=ADMIN_ONLY)
     )
-    def give_up_entries(self, request: Request) -> object:
+    def give_up_entries(self, request: Request) -> Any:
         """Remove the damaged index entries that no node has a good copy of; their objects are lost.
 
         The objects can then be written again. Each entry stays in quarantine.

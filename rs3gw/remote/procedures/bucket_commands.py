@@ -1,4 +1,4 @@
-"""Commands that create users, import buckets, preview rules and decide conflicts."""
+"""Commands that create users, import buckets, preview rules, and list and decide conflicts."""
 
 from collections.abc import Mapping
 from typing import Any, BinaryIO
@@ -6,12 +6,15 @@ from urllib.parse import quote
 
 import click
 
+from rs3gw.common import typed_fields
 from rs3gw.common.json_text import read_json
 from rs3gw.remote import for_people, invocation, printing, shared_reports
 from rs3gw.remote.client import RemoteError
-from rs3gw.remote.declaring import flag, option, procedure
+from rs3gw.remote.declaring import Procedure, flag, option, procedure
+from rs3gw.remote.invocation import Reader
 from rs3gw.remote.terminal_views import VIEWS
 
+CONFLICTS_SHOWN = 100
 _SECRET_FILE = click.Option(
     ["--secret-key-file"], type=click.File("rb"), help="Its secret key; - for standard input."
 )
@@ -79,7 +82,9 @@ def start_import(bucket: str, region: str, **given: Any) -> None:
 
 def _save_s3_region(name: str, given: Mapping[str, Any]) -> None:
     if not given["secret_key_file"]:
-        raise click.UsageError("Pass the secret key with --secret-key-file; use - to type it in.")
+        raise invocation.wrong_line(
+            "Pass the secret key with --secret-key-file; use - to type it in."
+        )
     region = {
         **{field: given[field] for field in ("access_key", "signing_region", "addressing")},
         "name": name,
@@ -93,34 +98,66 @@ def _save_s3_region(name: str, given: Mapping[str, Any]) -> None:
         invocation.api().send("POST", "/api/regions/", body={**region, "creates_buckets": False})
 
 
-@procedure(
-    "imports finish",
-    click.Argument(["bucket"]),
-    flag("--wait", "Wait until the import ends or is paused."),
-)
-def finish_import(bucket: str, *, wait: bool) -> None:
-    """Copy the last changes and finish."""
-    path = f"/api/imports/{quote(bucket, safe='')}/"
-    job = invocation.api().send("POST", f"{path}finish/", body={})
-    if wait:
-        job = invocation.wait(path, lambda now: now["state"] != "running" or bool(now["advice"]))
-    invocation.show(job, printing.field_lines, VIEWS["imports finish"])
+def _import_step(step: str, text: str) -> Procedure:
+    def run(bucket: str, *, wait: bool) -> None:
+        path = f"/api/imports/{quote(bucket, safe='')}/"
+        with invocation.looking_for(bucket, listed_by="imports"):
+            job = invocation.api().send("POST", f"{path}{step}/", body={})
+        if wait:
+            job = invocation.wait(path, lambda now: now["state"] != "running" or now["advice"])
+        invocation.show(job, printing.field_lines, VIEWS["imports show"])
+
+    run.__doc__ = text
+    waits = flag("--wait", "Wait until the import ends or is paused.")
+    return procedure(f"imports {step}", click.Argument(["bucket"]), waits)(run)
 
 
 @procedure(
     "rules preview",
     click.Argument(["bucket"]),
     click.Argument(["region"]),
-    option(
-        "--filter", 'Such as {"prefix": "logs/"}.', default="{}", type=read_json, metavar="JSON"
-    ),
+    option("--filter", 'Such as {"prefix": "logs/"}.', default="{}", metavar="JSON"),
     option("--limit", "Such as 10MB/s.", default="0", metavar="RATE"),
 )
 def preview_rule(limit: str, **rule: Any) -> None:
     """Count what a rule would send. Nothing is saved or sent."""
+    try:
+        rule["filter"] = read_json(rule["filter"])
+    except ValueError as error:
+        raise invocation.wrong_line(f"--filter is not JSON: {error}") from None
     body = {**rule, "bandwidth_bytes_per_second": limit}
     preview = invocation.api().send("POST", "/api/rules/preview", body=body)
     invocation.show(preview, shared_reports.rule_preview)
+
+
+def _parse_count(text: str) -> int:
+    return max(1, typed_fields.COUNT.whole_number(text))
+
+
+@procedure(
+    "conflicts list",
+    option("--bucket", "Only this bucket."),
+    option("--prefix", "Only keys with this prefix."),
+    option("--state", "Only those that are open, auto or resolved."),
+    click.Option(["--limit"], type=_parse_count, help="Maximum number to list.", metavar="NUMBER"),
+)
+def list_conflicts(
+    bucket: str = "", prefix: str = "", state: str = "", limit: int | None = None
+) -> None:
+    """List concurrent writes, newest first."""
+    # Scripts with --url get all of them, and none for a bucket that does not exist.
+    if invocation.reader() is not Reader.SCRIPT_WITH_URL:
+        limit = limit or CONFLICTS_SHOWN
+        if bucket:
+            invocation.api().send("GET", f"/api/buckets/{quote(bucket, safe='')}/")
+    given = {"bucket__name": bucket, "key__startswith": prefix, "state": state, "limit": limit}
+    found = invocation.all_pages("/api/conflicts/", {k: v for k, v in given.items() if v})
+    more = ["There may be more: rs3gw conflicts list --limit NUMBER"] * (len(found) == limit)
+    invocation.show(
+        found,
+        lambda rows: printing.table(rows, ("identity", "bucket", "key", "state", "strategy")),
+        lambda rows: [*VIEWS["conflicts"](rows), *more],
+    )
 
 
 @procedure(
@@ -135,16 +172,28 @@ def preview_rule(limit: str, **rule: Any) -> None:
 def resolve_conflicts(conflict: str, keep: str, others_to: str, **many: str) -> None:
     """Decide one conflict, or many in a bucket."""
     if bool(conflict) == bool(many["bucket"]):
-        raise click.UsageError("Name one conflict, or a bucket with --bucket.")
+        raise invocation.wrong_line("Name one conflict, or a bucket with --bucket.")
     if conflict:
         path, body = f"{quote(conflict, safe='')}/keep", {"write": keep, "others_to": others_to}
     else:
         path, body = "settle", {**many, "rule": keep}
-    response = invocation.api().send("POST", f"/api/conflicts/{path}/", body=body)
+    with invocation.looking_for(conflict, listed_by="conflicts"):
+        response = invocation.api().send("POST", f"/api/conflicts/{path}/", body=body)
     view = VIEWS["conflicts show"] if conflict else for_people.details
     invocation.show(response, printing.field_lines, view)
     if response.get("failed"):
         click.get_current_context().exit(1)
 
 
-COMMANDS = (create_user, start_import, finish_import, preview_rule, resolve_conflicts)
+COMMANDS = (
+    create_user,
+    start_import,
+    _import_step("pause", "Pause an import."),
+    _import_step("resume", "Resume an import."),
+    _import_step("cancel", "Cancel an import."),
+    _import_step("finish", "Copy the last changes and finish."),
+    preview_rule,
+    procedure("conflicts")(list_conflicts.function),
+    list_conflicts,
+    resolve_conflicts,
+)

@@ -1,14 +1,17 @@
 """`rs3gw config`: the region's configuration as a file."""
 
+import os
+import stat
 import sys
 from typing import BinaryIO
 
 import click
 
 from rs3gw.common.environment import env
-from rs3gw.remote import invocation, printing
+from rs3gw.remote import invocation, node_formats, printing
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import YES, procedure
+from rs3gw.remote.invocation import Reader
 
 DIFFERS_STATUS = 2
 _FILE = click.Argument(["file"], type=click.File("rb"))
@@ -25,12 +28,23 @@ _PRUNE = click.Option(["--prune"], is_flag=True, help="Remove what the file does
 )
 def export_file(output: str | None) -> None:
     """Write the configuration as YAML, without secrets."""
+    if output or not invocation.is_json():
+        _write_yaml(output or "-")
     if invocation.is_json():
         invocation.show(invocation.api().send("GET", "/api/config/"), printing.field_lines)
-        return
-    text = invocation.api().send("GET", "/api/config/", query={"format": "yaml"}, allows_bytes=True)
-    with click.open_file(output or "-", "wb") as target:
-        target.write(text)
+
+
+def _write_yaml(output: str) -> None:
+    try:
+        # Opened first: on a node, root then becomes the node's user. Emptied only after a success.
+        with click.open_file(output, "ab") as target:
+            query = {"format": "yaml"}
+            text = invocation.api().send("GET", "/api/config/", query=query, allows_bytes=True)
+            if output != "-" and stat.S_ISREG(os.fstat(target.fileno()).st_mode):
+                target.truncate(0)
+            target.write(text)
+    except OSError as error:
+        raise RemoteError(f"{output} cannot be written: {error}") from None
 
 
 @procedure("config plan", _FILE, _PRUNE)
@@ -46,16 +60,19 @@ def plan_file(file: BinaryIO, *, prune: bool) -> None:
 @procedure("config apply", _FILE, _PRUNE, YES)
 def apply_file(file: BinaryIO, *, prune: bool, yes: bool) -> None:
     """Show what a file would change, ask, and apply it."""
-    client = invocation.api()
     wanted = {"configuration": invocation.read_file(file), "prune": prune}
+    client = invocation.api()
     plan = client.send("POST", "/api/config/plan/", body=wanted)
-    if not invocation.is_json():
-        invocation.show(plan, printing.plan)
-    if plan["changes"] and not yes:
-        if invocation.is_json() or file is sys.stdin.buffer or not sys.stdin.isatty():
-            raise RemoteError("Cannot ask for confirmation. Check `config plan`, then add --yes.")
-        if not click.confirm(f"Make these changes at {client.url}?"):
-            raise RemoteError("Nothing was changed.")
+    is_on_node = invocation.reader() is Reader.SCRIPT_ON_NODE
+    plan_lines = node_formats.config_plan if is_on_node else printing.plan
+    must_ask = plan["changes"] and not yes
+    can_ask = sys.stdin.isatty() and file is not sys.stdin.buffer and not invocation.is_json()
+    if can_ask or not (must_ask and is_on_node):
+        invocation.tell(plan_lines(plan))
+    if must_ask and not can_ask:
+        raise RemoteError("Cannot ask for confirmation. Check `config plan`, then add --yes.")
+    if must_ask:
+        invocation.ask(f"Make these changes at {client.url}?")
     named = [
         change["values"].get(field)
         for change in plan["changes"]

@@ -10,7 +10,6 @@ import click
 
 from rs3gw.common import terminal
 from rs3gw.remote import for_people, invocation, printing
-from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import option, procedure
 
 _PREFIX = option("--prefix", "Only keys with this prefix, such as a folder.")
@@ -47,8 +46,6 @@ def _matches(path: str, query: Mapping[str, str]) -> Iterator[Any]:
     while True:
         page = api.send("GET", path, query=query)
         _show_progress("")
-        if "searched_count" not in page:
-            raise RemoteError("This node's release cannot search. Upgrade it, or use another node.")
         yield from page["objects"]
         if not page["is_truncated"]:
             return

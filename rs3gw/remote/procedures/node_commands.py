@@ -7,11 +7,18 @@ from urllib.parse import quote
 
 import click
 
-from rs3gw.common import typed_fields
-from rs3gw.remote import invocation, shared_reports
+from rs3gw.common import clock, typed_fields
+from rs3gw.remote import invocation, node_formats, shared_reports
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import YES, flag, option, procedure
 from rs3gw.remote.for_people import cell
+from rs3gw.remote.invocation import Reader
+
+# A leave that no worker has begun by then is carried out by a command on the node.
+WORKER_SECONDS = 10.0
+UNCONFIRMED = (
+    "It serves reads, but does not replicate, expire or move objects, or send notifications."
+)
 
 
 @procedure(
@@ -48,13 +55,32 @@ def leave(*, no_wait: bool, cancel: bool) -> None:
     run = api.send("DELETE" if cancel else "POST", path, body={})
     if cancel:
         outcome = "stays in its region"
+        on_node = "The leave was cancelled. The node stays in the cluster."
     elif no_wait:
         outcome = "is leaving. `rs3gw nodes` shows when it has left"
+        on_node = node_formats.LEAVING
     else:
-        run, outcome = invocation.wait(path, lambda now: bool(now["finished_at"])), "has left"
+        run, outcome = _wait_for_leave(path), "has left"
         if run["state"] != "done":
             raise RemoteError(f"{node_id} has not left: {run['error']}")
-    invocation.show(run, lambda _: [f"{node_id} {outcome}."])
+        told = ", ".join(sorted(run["told"])) or "none, there is no other node"
+        on_node = f"{node_id} has left. Informed nodes: {told}."
+    is_on_node = invocation.reader() is Reader.SCRIPT_ON_NODE
+    invocation.show(run, lambda _: [on_node if is_on_node else f"{node_id} {outcome}."])
+
+
+def _wait_for_leave(path: str) -> Any:
+    runs, shown, deadline = invocation.follow(path), "", clock.monotonic() + WORKER_SECONDS
+    while not (run := next(runs))["finished_at"]:
+        is_waiting = run["state"] == "waiting"
+        amounts = f"{run['done']} of {run['total']}, {run['rate_per_second']:.0f}/s"
+        text = f"{'Waiting for the worker' if is_waiting else 'Running'}: {run['step']}, {amounts}"
+        if run["step"] and text != shown:
+            invocation.progress([shown := text])
+        if is_waiting and invocation.is_local() and clock.monotonic() >= deadline:
+            invocation.progress(["No worker is running, so this command removes the node itself."])
+            invocation.local_node().work("leave")
+    return run
 
 
 @procedure(
@@ -90,16 +116,19 @@ def confirm(*, dry_run: bool, force: bool, yes: bool) -> None:
     api = invocation.api()
     status = api.send("GET", "/api/confirmation")
     if not status["is_confirmed"] and not dry_run:
-        if not invocation.is_json():
-            invocation.show(status, _confirmation_lines)
+        invocation.tell(_confirmation_lines(status))
         if not yes:
             invocation.ask("Does this node replace the original for good?")
-        status = api.send("POST", "/api/confirmation", body={"force": force})
+        confirmed = api.send("POST", "/api/confirmation", body={"force": force})
+        # Scripts on a node are told what the confirmation has started.
+        is_on_node = invocation.reader() is Reader.SCRIPT_ON_NODE
+        status = {**status, "is_confirmed": True} if is_on_node else confirmed
     invocation.show(status, _confirmation_lines)
 
 
 def _confirmation_lines(status: Mapping[str, Any]) -> Iterator[str]:
-    return shared_reports.confirmation(status, effect="")
+    is_short = invocation.reader() is Reader.SCRIPT_WITH_URL
+    return shared_reports.confirmation(status, effect="" if is_short else UNCONFIRMED)
 
 
 @procedure(

@@ -8,11 +8,13 @@ from urllib.parse import quote
 import click
 
 from rs3gw.common import clock
-from rs3gw.remote import invocation, shared_reports
+from rs3gw.remote import invocation, operation_commands, printing, shared_reports
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import flag, option, procedure
+from rs3gw.remote.terminal_views import VIEWS
 
 HEALING_JOBS = "/api/cluster/healing/jobs/"
+COMPARISONS = "/api/comparisons/"
 
 
 @procedure(
@@ -29,8 +31,8 @@ def compare(peer: str, region: str, bucket: str, *, repair: bool, **_: bool) -> 
 
     The exit status is 1 if something differs and was not repaired.
     """
-    invocation.refuse_both("repair", "dry_run")
-    invocation.refuse_both("peer", "region")
+    invocation.refuse_both("repair", "dry_run", invocation.wrong_line)
+    invocation.refuse_both("peer", "region", invocation.wrong_line)
     api, wanted = invocation.api(), {"bucket": bucket, "is_dry_run": not repair}
     if region:
         job = api.send("POST", "/api/jobs/", body={**wanted, "kind": "verify", "region": region})
@@ -38,12 +40,18 @@ def compare(peer: str, region: str, bucket: str, *, repair: bool, **_: bool) -> 
         invocation.show(job, shared_reports.region_comparison)
         is_clean = job["state"] == "done" and not job["left"]
     else:
-        started = api.send("POST", "/api/comparisons/", body={**wanted, "peer": peer})
-        paths = [f"/api/comparisons/{run['id']}/" for run in started]
-        runs = [_with_outcome(invocation.wait(path, _has_stopped)) for path in paths]
+        started = api.send("POST", COMPARISONS, body={**wanted, "peer": peer})
+        runs = [_with_outcome(_finish_comparison(run["id"])) for run in started]
         invocation.show(runs, shared_reports.peer_comparisons)
         is_clean = all(run["outcome"] in ("equal", "repaired") for run in runs)
     click.get_current_context().exit(0 if is_clean else 1)
+
+
+def _finish_comparison(job_id: int) -> Any:
+    if invocation.is_local():
+        # So it needs no worker. One that is faster keeps the job.
+        invocation.local_node().work("compare", job_id)
+    return invocation.wait(f"{COMPARISONS}{job_id}/", _has_stopped)
 
 
 def _has_stopped(job: Mapping[str, Any]) -> bool:
@@ -51,7 +59,7 @@ def _has_stopped(job: Mapping[str, Any]) -> bool:
 
 
 def _with_outcome(run: Mapping[str, Any]) -> dict[str, Any]:
-    """Add the fields that `compare --json` has on a node."""
+    """Add what the comparison has found in a word, and how long it took."""
     is_repaired = run["is_control_equal"] and run["keys_repaired"] == run["keys_differing"]
     outcome = "equal" if run["is_equal"] else "repaired" if is_repaired else "different"
     started = datetime.fromisoformat(run["started_at"] or run["created_at"])
@@ -69,15 +77,20 @@ def _with_outcome(run: Mapping[str, Any]) -> dict[str, Any]:
     flag("--now", "On the machine: check in this process, at full speed."),
     flag(
         "--give-up-entries",
-        "On the machine: remove damaged index entries that have no good copy on any node, so that "
+        "Remove damaged index entries that have no good copy on any node, so that "
         "their objects can be written again. Each entry is kept in quarantine.",
     ),
 )
 def scrub(*, now: bool, give_up_entries: bool) -> None:
     """Have the worker check all objects of the node for damage."""
-    if now or give_up_entries:
-        invocation.refuse_elsewhere("scrub --now" if now else "scrub --give-up-entries")
-    api = invocation.api()
+    if now and not invocation.is_local():
+        invocation.refuse_elsewhere("scrub --now")
+    api = invocation.api(seconds=invocation.STALL_SECONDS if give_up_entries else 60)
+    if give_up_entries:
+        result = api.send("POST", "/api/cluster/healing/damaged/give-up-entries/", body={})
+        line = f"{result['removed_entries']} damaged index entries were removed"
+        invocation.show(result, lambda _: [line])
+        return
     newest = invocation.all_pages(HEALING_JOBS, {"kind": "scrub", "limit": 1})
     if newest and newest[0]["state"] == "paused":
         job = api.send("POST", f"{HEALING_JOBS}{newest[0]['id']}/resume/", body={})
@@ -85,6 +98,9 @@ def scrub(*, now: bool, give_up_entries: bool) -> None:
         job = newest[0]
     else:
         job = api.send("POST", HEALING_JOBS, body={"kind": "scrub"})
+    if now:
+        invocation.local_node().work("scrub", job["id"])
+        job = api.send("GET", f"{HEALING_JOBS}{job['id']}/")
     invocation.show(job, shared_reports.scrub)
 
 
@@ -109,4 +125,25 @@ def rebalance(leaving: str, weight: str, *, dry_run: bool) -> None:
     invocation.show(preview, lambda _: lines)
 
 
-COMMANDS = (compare, scrub, rebalance)
+@procedure("disks remove", click.Argument(["name"], metavar="ID"))
+def remove_disk(name: str) -> None:
+    """Give up a drained or failed disk."""
+    disk = operation_commands.find_disk(name)
+    invocation.api().send("DELETE", f"/api/disks/{quote(disk['id'], safe='')}/", body={})
+    invocation.show({"removed": disk["id"]}, lambda _: [f"Removed {disk['path'] or disk['id']}."])
+
+
+@procedure("disks lost", option("--after", "Skip to this position.", default="0", metavar="NUMBER"))
+def list_lost_objects(after: str) -> None:
+    """List the objects of failed disks."""
+    lost: dict[str, Any] = {"results": [], "next_after": after}
+    while lost["next_after"] is not None:
+        query = {"after": lost["next_after"]}
+        page = invocation.api().send("GET", "/api/disks/lost-objects/", query=query)
+        lost["results"] += page["results"]
+        lost["next_after"] = page["next_after"]
+    columns = ("bucket", "key", "version_id", "size_bytes", "has_other_copy")
+    invocation.show(lost, lambda _: printing.table(lost["results"], columns), VIEWS["disks lost"])
+
+
+COMMANDS = (compare, scrub, rebalance, remove_disk, list_lost_objects)

@@ -14,6 +14,7 @@ from rs3gw.common.environment import env_file
 from rs3gw.common.environment.offline_commands import is_offline
 from rs3gw.common.environment.systemd_node import SETTINGS as SYSTEMD_SETTINGS
 from rs3gw.common.installation import HOME, IS_INSTALLED
+from rs3gw.remote.catalog import MANAGEMENT_NAMES
 from rs3gw.remote.routing import URL, uses_api
 
 DIRECTORY = "rs3gw-demo"
@@ -41,8 +42,8 @@ def use_node_settings(args: Sequence[str]) -> None:
     settings = os.environ[env_file.VARIABLE]
     if not Path(settings).exists():
         sys.exit("rs3gw: this shell uses a demo that was moved or deleted. Start the demo again.")
-    # Only now: with RS3GW_URL, `jobs` and others would use REST instead of the node's own command.
-    if uses_api(args, os.environ):
+    # The settings have RS3GW_URL, with which `jobs` and others would not print as on a node.
+    if uses_api(args) and args[0] not in MANAGEMENT_NAMES:
         env_file.load(settings)
 
 

@@ -9,7 +9,6 @@ from io import StringIO
 import pytest
 from django.contrib.auth import get_user_model
 from django.core import mail
-from django.core.management import call_command
 from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
@@ -23,6 +22,7 @@ from rs3gw.common import clock
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import services as people
+from tests.command_lines import call_rs3gw
 from tests.integration.alerts.receivers import Receiver
 
 SECRET = "a secret that both know"
@@ -236,7 +236,7 @@ def test_alerts_are_managed_by_rest_and_by_command(api, receiver):
     assert received_notifications(receiver) == ["test"]
     assert "T0KEN" not in call("GET", "alert-channels/").content.decode()
     out = StringIO()
-    call_command("alerts", "--unmute", "Late", "--json", stdout=out)
+    call_rs3gw("alerts", "--unmute", "Late", "--json", stdout=out)
     assert json.loads(out.getvalue())["rules"][-1]["muted_until"] is None
     assert call("DELETE", "alert-channels/ops/").status_code == 204
     assert call("DELETE", "alerts/Late/").status_code == 204

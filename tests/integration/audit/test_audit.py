@@ -5,7 +5,6 @@ from datetime import timedelta
 
 import pytest
 from django.core.cache import cache
-from django.core.management import CommandError, call_command
 from django.test import Client
 
 from rs3gw.audit import services, tasks
@@ -14,6 +13,7 @@ from rs3gw.audit.models import AuditChain, AuditEntry
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.fixtures.operator_node import PASSWORD
 
 
@@ -86,8 +86,8 @@ def test_tampering_with_audit_log_is_detected(node, harm):
     harm()
 
     assert services.verify_chain().broken_at in (2, 3, 4)
-    with pytest.raises(CommandError):
-        call_command("audit", "check")
+    with pytest.raises(CommandFailed):
+        call_rs3gw("audit", "check")
 
 
 def test_pruning_old_entries_keeps_audit_log_verifiable(node, settings, monkeypatch):

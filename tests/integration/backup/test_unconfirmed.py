@@ -8,7 +8,6 @@ from types import SimpleNamespace
 
 import pytest
 from django.contrib.auth import get_user_model
-from django.core.management import CommandError, call_command
 from django.test import Client
 from django.urls import get_resolver, reverse
 
@@ -25,6 +24,7 @@ from rs3gw.notifications import webhook_and_broker_clients
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.tasks import expire_objects
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.fixtures.operator_node import api, bucket, console, no_worker_wakeups, node, operator  # noqa: F401
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.integration.replication.regions.region_pair import put, texts
@@ -177,16 +177,16 @@ def test_unconfirmed_node_shows_banner_and_only_admins_can_confirm_it(expiring, 
 
 def test_confirm_command_requires_yes_flag(expiring, settings):
     said = io.StringIO()
-    call_command("confirm", "--dry-run", "--json", stdout=said)
+    call_rs3gw("confirm", "--dry-run", "--json", stdout=said)
     assert json.loads(said.getvalue())["effects"]["expiring_buckets"] == ["photos"]
-    with pytest.raises(CommandError, match="--yes"):
-        call_command("confirm", stdout=said)
+    with pytest.raises(CommandFailed, match="--yes"):
+        call_rs3gw("confirm", stdout=said)
     settings.RS3GW_STAY_UNCONFIRMED = True
-    with pytest.raises(CommandError, match="RS3GW_STAY_UNCONFIRMED"):
-        call_command("confirm", "--yes", "--force", stdout=said)
+    with pytest.raises(CommandFailed, match="RS3GW_STAY_UNCONFIRMED"):
+        call_rs3gw("confirm", "--yes", "--force", stdout=said)
     settings.RS3GW_STAY_UNCONFIRMED = False
     assert not node_confirmation.is_confirmed()
-    call_command("confirm", "--yes", stdout=said)
+    call_rs3gw("confirm", "--yes", stdout=said)
     assert node_confirmation.is_confirmed()
 
 

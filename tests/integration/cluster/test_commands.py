@@ -4,20 +4,21 @@ import json
 from io import StringIO
 
 import pytest
-from django.core.management import CommandError, call_command
 
 from cluster import checks, selectors, services, tasks
 from cluster.conf import cluster_config
 from cluster.core.config import ClusterConfig, ConfigError
 from cluster.core.node import Lifecycle, NodeState
-from cluster.management.commands import leave
 from cluster.models import LeaveRun, Node
 from cluster.services import member_table
+from rs3gw.common import clock
+from rs3gw.remote.procedures import node_commands
+from tests.command_lines import CommandFailed, call_rs3gw
 
 
 def _run(*words):
     out = StringIO()
-    call_command(*words, stdout=out)
+    call_rs3gw(*words, stdout=out)
     return out.getvalue()
 
 
@@ -57,7 +58,7 @@ def test_status_reports_mismatched_replication_settings(seeded):
 
 def test_leave_and_join_commands_remove_and_readmit_node(seeded, ticker, state_of, monkeypatch):
     seeded("node-2")
-    monkeypatch.setattr(leave, "WORKER_SECONDS", 0)
+    monkeypatch.setattr(node_commands, "WORKER_SECONDS", 0)
 
     said = _run("leave")
     assert said.endswith(
@@ -72,7 +73,7 @@ def test_leave_and_join_commands_remove_and_readmit_node(seeded, ticker, state_o
 def test_leave_waits_for_worker_and_shows_progress(seeded, ticker, monkeypatch):
     seeded("node-2")
     turns = iter([_record_leave_progress, lambda: ticker.run(1)])
-    monkeypatch.setattr(leave.clock, "sleep", lambda _: next(turns)())
+    monkeypatch.setattr(clock, "sleep", lambda _: next(turns)())
 
     said = _run("leave")
 
@@ -87,7 +88,7 @@ def _record_leave_progress():
 
 def test_leave_command_with_cancel_keeps_node_active(seeded, ticker, state_of):
     seeded("node-2")
-    with pytest.raises(CommandError, match="This node is not leaving"):
+    with pytest.raises(CommandFailed, match="never asked to leave"):
         _run("leave", "--cancel")
 
     assert "worker" in _run("leave", "--no-wait")
@@ -101,7 +102,7 @@ def test_command_reports_that_clustering_is_off(settings):
     settings.RS3GW_CLUSTER_ENABLED = False
 
     for command in ("leave", "join"):
-        with pytest.raises(CommandError, match="Clustering is off"):
+        with pytest.raises(CommandFailed, match="Clustering is off"):
             _run(command)
 
 

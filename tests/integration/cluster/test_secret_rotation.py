@@ -5,7 +5,6 @@ import sys
 
 import pytest
 from django.contrib.auth.models import User
-from django.core.management import CommandError, call_command
 from django.urls import reverse
 
 from cluster import conf, selectors
@@ -13,13 +12,14 @@ from cluster.core.signing_secrets import SecretUsage
 from cluster.models import ClusterSecret, Node
 from cluster.services import secret_rotation
 from rs3gw.common.environment import join_grant
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.cluster.peer_caller import PeerCaller
 from tests.unit.cluster.nodes import record
 
 
 def run_command(*args):
     out = io.StringIO()
-    call_command("cluster_secret", *args, stdout=out)
+    call_rs3gw("cluster_secret", *args, stdout=out)
     return out.getvalue()
 
 
@@ -46,7 +46,7 @@ def test_secret_rotation_waits_for_all_members_at_each_step(seeded, ticker, sett
     told = [data["sections"]["secrets"] for _, data in peer.received if "sections" in data]
     assert {each["name"] for each in told[-1]} == {first, newest}
     assert old not in str(told)
-    with pytest.raises(CommandError, match="not finished"):
+    with pytest.raises(CommandFailed, match="not finished"):
         run_command("rotate")
 
     ticker.gossip()
@@ -103,7 +103,7 @@ def test_node_that_missed_rotation_accepts_secret_manually(seeded, settings, mon
     assert conf.keys.signing() != settings.RS3GW_CLUSTER_SECRET
     for text in ("nonsense", "[]", '[{"name": "abcdefgh", "sealed": "v1.x"}]'):
         monkeypatch.setattr(sys, "stdin", io.StringIO(text))
-        with pytest.raises(CommandError, match="cluster-secret export"):
+        with pytest.raises(CommandFailed, match="cluster-secret export"):
             run_command("take")
 
 

@@ -5,12 +5,12 @@ from io import StringIO
 
 import pytest
 from django.contrib.auth.models import Permission, User
-from django.core.management import CommandError, call_command
 from django.urls import reverse
 from rest_framework.test import APIClient
 
 from cluster.core.token_states import parse_token, region_and_seeds
 from cluster.models import JoinToken
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.cluster.newcomer import Newcomer
 
 LIST = "admin:cluster_jointoken_changelist"
@@ -31,7 +31,7 @@ def administrator():
 
 def _run(*words):
     out = StringIO()
-    call_command("join_token", *words, stdout=out)
+    call_rs3gw("join_token", *words, stdout=out)
     return out.getvalue()
 
 
@@ -152,5 +152,5 @@ def test_token_command_prints_join_command_and_errors(seeded):
     token_id = JoinToken.objects.get(is_preapproved=True).token_id
     assert "revoked" in _run("revoke", token_id)
     for words in (["create", "--expires", "soon"], ["refuse", token_id], ["approve", "none"]):
-        with pytest.raises(CommandError):
+        with pytest.raises(CommandFailed):
             _run(*words)

@@ -9,5 +9,6 @@ urlpatterns = [
     path("admin/account/", include("rs3gw.people.urls")),
     path("admin/", admin.site.urls),
     path("api/cluster/", include("cluster.api.urls")),
+    path("api/", include("rs3gw.api.urls")),
     path("_cluster/", include("cluster.peer.urls")),
 ]

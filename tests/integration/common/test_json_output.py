@@ -5,7 +5,9 @@ import json
 from io import StringIO
 
 import pytest
-from django.core.management import call_command, get_commands, load_command_class
+from django.core.management import get_commands, load_command_class
+
+from tests.command_lines import call_rs3gw
 
 OURS = {name for name, app in get_commands().items() if app in ("cluster", "replication")}
 OURS |= {name for name, app in get_commands().items() if app.startswith("rs3gw.")}
@@ -14,8 +16,7 @@ SILENT = {"serve", "worker", "reader", "demo", "join"}
 # Steps of commands whose other actions have reports.
 STEPS = {
     *(f"cluster_ca {step}" for step in ("init", "issue", "retire", "rotate")),
-    *(f"cluster_secret {step}" for step in ("export", "rotate", "take")),
-    *(f"join_token {step}" for step in ("approve", "refuse", "revoke")),
+    *(f"cluster_secret {step}" for step in ("export", "take")),
 }
 # Django's own command, with Django's options.
 DJANGOS = {"migrate"}
@@ -62,6 +63,6 @@ def test_every_reporting_command_supports_json():
 @pytest.mark.parametrize("asked", ASKED)
 def test_json_output_contains_only_json(node, asked):
     out = StringIO()
-    call_command(*asked.split(), "--json", stdout=out)
+    call_rs3gw(*asked.split(), "--json", stdout=out)
 
     assert isinstance(json.loads(out.getvalue()), dict | list)

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
-from django.core.management import CommandError, call_command, get_commands, load_command_class
+from django.core.management import get_commands, load_command_class
 from drf_spectacular.generators import SchemaGenerator
 
 from replication.models import ReplicationRegion
@@ -15,7 +15,7 @@ from rs3gw.common.environment import env
 from rs3gw.common.typed_arguments import Number
 from rs3gw.config import services
 from rs3gw.config.core.document import BadConfiguration, coerce_fields
-from tests.command_lines import management_commands
+from tests.command_lines import CommandFailed, call_rs3gw, management_commands
 
 # Numbers without a unit. The name of any other numeric field must end in its unit.
 PLAIN = {
@@ -207,11 +207,11 @@ def test_configuration_accepts_utf16_and_refuses_cp1252(node, tmp_path, capsys):
     file = tmp_path / "region.yaml"
     text = "users:\r\n  bob: {display_name: Björn}\r\n"
     file.write_bytes(text.encode("utf-16"))
-    call_command("config", "apply", str(file), "--yes")
+    call_rs3gw("config", "apply", str(file), "--yes")
     assert "Björn" in capsys.readouterr().out
     file.write_bytes(text.encode("cp1252"))
-    with pytest.raises(CommandError, match="line 2, column 25: this character is not UTF-8"):
-        call_command("config", "plan", str(file))
+    with pytest.raises(CommandFailed, match="line 2, column 25: this character is not UTF-8"):
+        call_rs3gw("config", "plan", str(file))
 
 
 def options_of(parser):
@@ -234,7 +234,7 @@ def test_every_numeric_command_option_uses_the_shared_parser():
                 with_unit[option.dest] = option.type("1 week")
                 assert with_unit[option.dest] == unit.number("7d")
     assert bare <= {"verbosity", "base_port", "port", "replication_factor", "disks"}
-    assert {"minutes": 10_080, "expires_hours": 168, "days": 7}.items() <= with_unit.items()
+    assert {"days": 7}.items() <= with_unit.items()
 
 
 def test_every_setting_with_a_unit_uses_its_parser():

@@ -4,19 +4,19 @@ import json
 
 import pytest
 import yaml
-from django.core.management import CommandError, base, call_command
+from django.core.management import base
 
 from replication.log.writes import bandwidth_limits, bucket_writes
 from replication.models import BucketReplicationConfig, Register, ReplicationRegion
 from replication.regions.rules import rule_writes
 from rs3gw.config import services
 from rs3gw.config.core.document import BadConfiguration
-from rs3gw.config.management.commands.config import Command
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage.models import Bucket
+from tests.command_lines import CommandFailed, call_rs3gw
 
 SECRETS = {"ALICE_KEY": "alice's own secret", "EU_KEY": "k" * 40, "COLD_KEY": "cold secret"}
 READING = {
@@ -100,11 +100,11 @@ def wanted(tmp_path, node, monkeypatch):
 
 
 def run(capsys, *arguments):
-    """Return the status and the output of `manage.py config`."""
+    """Return the status and the output of `rs3gw config`."""
     try:
-        Command().run_from_argv(["manage.py", "config", *map(str, arguments)])
-    except SystemExit as stop:
-        return stop.code, capsys.readouterr().out
+        call_rs3gw("config", *arguments)
+    except CommandFailed as stop:
+        return stop.status, capsys.readouterr().out
     return 0, capsys.readouterr().out
 
 
@@ -221,15 +221,15 @@ def test_invalid_file_reports_all_errors_and_changes_nothing(node, wanted, capsy
 
 def test_failed_apply_reports_progress_and_resumes_on_next_run(wanted, capsys, monkeypatch):
     monkeypatch.delenv("EU_KEY")
-    with pytest.raises(CommandError, match="The secret EU_KEY is missing; nothing was changed"):
-        call_command("config", "apply", str(wanted), "--yes")
+    with pytest.raises(CommandFailed, match="The secret EU_KEY is missing; nothing was changed"):
+        call_rs3gw("config", "apply", str(wanted), "--yes")
     assert Bucket.objects.count() == 0
 
     monkeypatch.setenv("EU_KEY", "too short")
     with pytest.raises(
-        CommandError, match="region eu-west-1: A pairing key has .* 6 of 12 changes"
+        CommandFailed, match="region eu-west-1: A pairing key has .* 6 of 12 changes"
     ):
-        call_command("config", "apply", str(wanted), "--yes")
+        call_rs3gw("config", "apply", str(wanted), "--yes")
     monkeypatch.setenv("EU_KEY", SECRETS["EU_KEY"])
     assert run(capsys, "apply", wanted, "--yes")[0] == 0
     assert run(capsys, "plan", wanted)[0] == 0
@@ -239,8 +239,8 @@ def test_replicated_bucket_keeps_versioning_until_its_rules_are_removed(wanted, 
     assert run(capsys, "apply", wanted, "--yes")[0] == 0
     suspended = WANTED.replace("versioning: Enabled", "versioning: Suspended")
     wanted.write_text(suspended)
-    with pytest.raises(CommandError, match="rules first: photos-to-cold, photos-to-eu. 0 of 1"):
-        call_command("config", "apply", str(wanted), "--yes")
+    with pytest.raises(CommandFailed, match="rules first: photos-to-cold, photos-to-eu. 0 of 1"):
+        call_rs3gw("config", "apply", str(wanted), "--yes")
     before, _, rest = suspended.partition("rules:\n")
     wanted.write_text(f"{before}rules: {{}}\nbandwidth:{rest.partition('bandwidth:')[2]}")
     assert run(capsys, "apply", wanted, "--yes", "--prune")[0] == 0
@@ -276,8 +276,8 @@ def test_config_fields_keep_released_order_types_and_defaults(section, released)
 def test_usage_errors_exit_with_1_and_apply_needs_confirmation(wanted, capsys):
     assert run(capsys, "plan", wanted, "--prnue")[0] == 1
     assert run(capsys, "plan", "nowhere.yaml")[0] == 1
-    with pytest.raises(CommandError, match="then add --yes"):
-        call_command("config", "apply", str(wanted))
+    with pytest.raises(CommandFailed, match="then add --yes"):
+        call_rs3gw("config", "apply", str(wanted))
 
 
 def test_shared_region_can_be_referenced_but_not_changed(node):

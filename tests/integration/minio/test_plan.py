@@ -6,7 +6,6 @@ from io import BytesIO, StringIO
 
 import pytest
 from botocore.exceptions import ClientError
-from django.core.management import call_command
 
 from replication.log import notification_hooks
 from replication.models import Register, RegisterRevision
@@ -19,6 +18,7 @@ from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys, groups_and_policies, users
 from rs3gw.storage import selectors
+from tests.command_lines import call_rs3gw
 from tests.crash.client import SECRET_KEY
 from tests.integration.s3.in_process import client_of_views
 from tests.minio_server import HOOK_TOKEN
@@ -241,7 +241,7 @@ def test_command_prints_each_item_with_its_notes(move, minio, tmp_path):
     (tmp_path / "secret").write_text(SECRET_KEY)
     words = [minio.url, "--access-key", "minio-root", "--secret-key-file", tmp_path / "secret"]
     said = StringIO()
-    call_command(
+    call_rs3gw(
         "import_minio", *words, "--bucket-export", minio.export("bucket"), "--dry-run", stdout=said
     )
     assert re.search(

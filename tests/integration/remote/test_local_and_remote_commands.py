@@ -7,21 +7,32 @@ from urllib.parse import urlencode
 import click
 import pytest
 from click.testing import CliRunner
-from django.core.management import call_command, get_commands, load_command_class
 
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
 from replication.regions.failover import drills, report_exchange
 from rs3gw.alerts import selectors
 from rs3gw.common import clock
-from rs3gw.remote.client import Client
+from rs3gw.remote.client import Client, RemoteError, error_from_response
 from rs3gw.remote.commands import remote
 from rs3gw.s3.models import S3Policy
+from tests.command_lines import call_rs3gw
 
 ELSEWHERE = ["--url", "http://127.0.0.1:9", "--token", "secret"]
 
 
-def local_parser(name):
-    return load_command_class(get_commands()[name], name).create_parser("rs3gw", name)
+def plan(phase, at_ms=2):
+    """Return the plan of a fail-over of one bucket from us to eu."""
+    row = {
+        **dict.fromkeys(("missing_changes", "missing_bytes", "seconds_at_risk"), 0),
+        **dict.fromkeys(("unsent_changes", "conflicts", "is_mirrored", "is_left_out"), 0),
+        **dict.fromkeys(("unfit", "blocker", "notes", "differences"), ""),
+        "bucket": "photos",
+        "main_site": "eu" if phase == "switched" else "us",
+        "status": f"It is {phase}.",
+        "decision": {"phase": phase, "at_ms": at_ms},
+    }
+    texts = dict.fromkeys(("conflicts", "notes", "problem", "loss"), "")
+    return {"other_region": "us", "is_reachable": True, "mirror": None, "buckets": [row], **texts}
 
 
 @pytest.fixture
@@ -29,8 +40,10 @@ def sent(monkeypatch):
     requests = []
 
     def ask(_, method, path, *, query=None, body=None):
-        requests.append((path, body if query is None else query))
-        return {"results": [], "drills": []}
+        is_promoting = click.get_current_context().info_name == "promote"
+        if method != "GET" or not is_promoting:
+            requests.append((path, body if query is None else query))
+        return {"region": "eu", **plan("switched")} if is_promoting else {"results": []}
 
     monkeypatch.setattr(Client, "send", ask)
     return requests
@@ -45,6 +58,8 @@ PROMOTE = "/api/failover/promote"
         ("failover promote eu --force --yes", PROMOTE, {"region": "eu", "force": True}),
         ("failover --force promote eu", PROMOTE, {"region": "eu", "force": True}),
         ("failover promote eu --hold-seconds 2m", PROMOTE, {"region": "eu", "hold_seconds": "2m"}),
+        ("failover promote eu --forc -v 0 --no-color", PROMOTE, {"region": "eu", "force": True}),
+        ("failover release --yes", "/api/failover/release", {}),
         ("failover --buckets a,cancel", "/api/failover", {"buckets": "a,cancel"}),
         ("drill --other-region eu stop", "/api/drills/stop", {"other_region": "eu"}),
         ("alerts test mail", "/api/alert-channels/mail/test/", {}),
@@ -59,10 +74,8 @@ PROMOTE = "/api/failover/promote"
         ("conflicts resolve 1f", "/api/conflicts/1f/keep/", {"write": "newest", "others_to": ""}),
     ],
 )
-def test_local_command_line_also_works_with_url(sent, line, path, fields):
-    name, *words = line.split()
-    local_parser(name).parse_args(words)
-    assert CliRunner().invoke(remote, [name, *words, *ELSEWHERE]).exit_code == 0
+def test_released_spellings_send_the_same_request(sent, line, path, fields):
+    assert CliRunner().invoke(remote, [*line.split(), *ELSEWHERE]).exit_code == 0
     assert sent == [(path, fields)]
 
 
@@ -100,7 +113,7 @@ def with_url(api, monkeypatch):
 
 @pytest.fixture(params=["on the node", "with --url"])
 def run(request, with_url):
-    start = call_command if request.param == "on the node" else with_url
+    start = call_rs3gw if request.param == "on the node" else with_url
     return lambda line: start(*shlex.split(line))
 
 
@@ -150,6 +163,50 @@ def test_forced_failover_prompts_at_a_terminal(sent, monkeypatch):
     for more in ("--yes", "true"):
         remote.main([*words, more], standalone_mode=False)
     assert len(sent) == 2
+
+
+@pytest.fixture
+def answers(monkeypatch):
+    """What the node answers, in turn; an error is raised."""
+
+    def answer(*_, **__):
+        if isinstance(found := queue.pop(0), Exception):
+            raise found
+        return found
+
+    queue = []
+    monkeypatch.setattr(Client, "send", answer)
+    monkeypatch.setattr(clock, "sleep", lambda _: None)
+    return queue
+
+
+@pytest.mark.parametrize(("phase", "status"), [("switched", 0), ("cancelled", 1)])
+def test_promotion_with_url_waits_for_its_own_outcome(answers, phase, status):
+    earlier = plan("cancelled", at_ms=1)
+    answers += [{"region": "eu"}, earlier, plan("comparing"), earlier, RemoteError("Restarting.")]
+    answers += [plan("holding"), plan(phase)]
+    done = CliRunner().invoke(remote, ["failover", "promote", "eu", *ELSEWHERE])
+    assert (done.exit_code, answers) == (status, [])
+    assert f"It is {phase}." in done.output
+
+
+@pytest.mark.parametrize(("state", "status"), [("passed", 0), ("failed", 1)])
+def test_drill_with_url_waits_for_its_report(answers, state, status):
+    answers += [{"name": "d", "state": one, "steps": []} for one in ("running", "running", state)]
+    done = CliRunner().invoke(remote, ["drill", "--json", *ELSEWHERE])
+    assert (done.exit_code, json.loads(done.stdout)["state"]) == (status, state)
+
+
+def test_drill_that_no_worker_starts_is_not_waited_for_for_ever(answers, monkeypatch):
+    answers += [{"name": "d", "state": "running", "steps": []}] * 10
+    monkeypatch.setattr(clock, "monotonic", lambda: -50.0 * len(answers))
+    done = CliRunner().invoke(remote, ["drill", *ELSEWHERE])
+    assert (done.exit_code, "Is `rs3gw worker` running?" in done.stderr) == (1, True)
+
+
+def test_request_that_the_node_does_not_know_says_to_upgrade(api):
+    response = api.post("/api/mirrors/eu/step-of-a-later-release")
+    assert "upgrade it" in error_from_response(response.status_code, response.content).message
 
 
 def test_policy_is_read_from_a_file_or_an_argument(with_url, tmp_path):

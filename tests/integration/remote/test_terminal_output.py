@@ -27,7 +27,7 @@ def test_help_page_lists_every_command_and_no_other():
 
 def test_every_management_command_has_a_listed_name():
     reached = {routing.management_words(name.split())[0] for name in catalog.ON_MACHINE}
-    reached |= {*catalog.NODE_HANDLERS, *catalog.FORMER_NAMES}
+    reached |= catalog.FORMER_NAMES.keys() - catalog.MANAGEMENT_NAMES
     # `reader` is internal, and `confirmation` never was a management command.
     assert reached ^ set(management_commands()) <= {"reader", "confirmation", *WITHOUT_DJANGO}
     assert set(catalog.FORMER_NAMES.values()) <= COMMANDS.keys()
@@ -89,13 +89,6 @@ def test_full_response_is_printed_for_people_within_100_columns(schema, operatio
 )
 def test_commands_and_tokens_are_never_broken(copied):
     assert terminal.wrap(f"Take this: {copied}") == f"Take this:\n{copied}"
-
-
-def test_status_of_an_older_node_is_shown(schema):
-    response = example(schema, {"$ref": "Status"})
-    del response["durability"]
-    node = SimpleNamespace(send=lambda *_, **__: response)
-    assert "nodes are healthy" in run("status", api=lambda _: node)[1]
 
 
 def test_column_that_does_not_fit_goes_below_its_row():

@@ -18,6 +18,7 @@ from rs3gw.common import identity
 from rs3gw.common.cache import forget
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage import clock_shards
+from tests import command_lines
 from tests.integration.s3.node_process import ROOT
 from tests.servers import wait_until
 
@@ -154,11 +155,14 @@ def test_users_are_listed(quiet_node):
     create(**ALICE)
     create(id="bob", account="alice")
 
-    found = json.loads(run("list_users", json=True))
+    found = json.loads(command_lines.run("list_users --json")[1])
     assert [row["user_id"] for row in found] == ["alice", "bob", "root"]
     assert found[1]["account_id"] == "alice"
     assert found[1]["access_keys"] == 1
-    assert "bob    alice    enabled  1     bob" in run("list_users")
+    assert (
+        "bob    alice    enabled  1     bob"
+        in command_lines.run("list_users", screen=io.StringIO)[1]
+    )
 
 
 def test_running_node_accepts_user_created_by_command(node, s3):

@@ -213,7 +213,9 @@ def test_disk_is_named_by_its_path_and_limited_by_a_rate(node, run):
 
 def test_leave_waits_and_reports_a_failure(node, run):
     failed = {"finished_at": "now", "state": "failed", "error": "No room."}
-    node.answers = list(map(answer, [{"node_id": "a"}, {}, {"finished_at": None}, failed]))
+    running = {"finished_at": None, "state": "running", "step": "copying"}
+    running |= {"done": 1, "total": 2, "rate_per_second": 1}
+    node.answers = list(map(answer, [{"node_id": "a"}, {}, running, failed]))
     done = run("leave")
     assert (done.exit_code, done.stderr) == (1, "Error: a has not left: No room.\n")
 

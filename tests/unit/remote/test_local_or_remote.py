@@ -1,37 +1,55 @@
+import click
 import pytest
 
-from rs3gw.remote import routing
+from rs3gw.remote import commands, invocation, routing
 
 NODE = {"RS3GW_URL": "https://node:9000"}
+ON_NODE = {**NODE, "RS3GW_DATA_DIR": "data"}
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("--url https://node:9000 trace photos a.jpg", True),
+        ("trace photos a.jpg", True),
+        ("completion bash", True),
+        ("--json status", True),
+        ("alerts --test channels", True),
+        ("backup status", True),
+        ("cluster_secret status", True),
+        ("serve", False),
+        ("migrate", False),
+        ("backup create file", False),
+        ("backup -v 0 create file", False),
+        ("cluster_secret take", False),
+        ("create_user -- --url", False),
+    ],
+)
+def test_command_uses_the_api_unless_it_needs_the_machine(line, expected):
+    assert routing.uses_api(line.split()) is expected
 
 
 @pytest.mark.parametrize(
     ("line", "environment", "expected"),
     [
-        ("--url https://node:9000 trace photos a.jpg", {}, True),
-        ("trace photos a.jpg --url=https://node:9000", {}, True),
-        ("trace photos a.jpg", {}, False),
-        ("trace photos a.jpg", NODE, True),
-        ("buckets", {}, True),
-        ("completion bash", {}, True),
-        ("--json status", NODE, True),
-        ("serve", NODE, False),
-        ("migrate", {}, False),
-        ("alerts --json mute Rule", {}, False),
-        ("alerts --test channels", {}, False),
-        ("alerts channels", {}, True),
-        ("backup create file", NODE, False),
-        ("backup -v 0 create file", {}, False),
-        ("backup status", {}, True),
-        ("trace photos -- --url", {}, False),
-        ("leave", {**NODE, "RS3GW_DATA_DIR": "data"}, False),
-        ("leave --url https://node:9000", {"RS3GW_DATA_DIR": "data"}, True),
-        ("leave", NODE, True),
-        ("cluster_status", NODE, False),
+        ("trace photos a.jpg", {}, "this node"),
+        ("trace photos a.jpg", ON_NODE, "https://node:9000"),
+        ("leave", ON_NODE, "this node"),
+        ("join_token list", ON_NODE, "this node"),
+        ("leave", NODE, "https://node:9000"),
+        ("leave --url https://other:9000", ON_NODE, "https://other:9000"),
+        ("leave --token secret", ON_NODE, invocation.SPECIFY_NODE),
     ],
 )
-def test_command_uses_the_api_unless_a_management_command_handles_it(
-    line, environment, expected, monkeypatch, tmp_path
+def test_only_some_commands_prefer_their_own_node_to_the_variable(
+    line, environment, expected, monkeypatch, tmp_path, capsys
 ):
+    def name_the_node(url, **_):
+        raise click.ClickException(url)
+
     monkeypatch.setattr(routing, "HOME", tmp_path)
-    assert routing.uses_api(line.split(), environment) is expected
+    monkeypatch.setattr(invocation, "Client", name_the_node)
+    monkeypatch.setattr("os.environ", {"RS3GW_TOKEN": "secret", **environment})
+    with pytest.raises(SystemExit):
+        commands.run(line.split(), lambda _: name_the_node("this node"))
+    assert capsys.readouterr().err.endswith(f"Error: {expected}\n")

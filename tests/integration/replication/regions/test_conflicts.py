@@ -3,7 +3,6 @@
 import json
 
 import pytest
-from django.core.management import CommandError, call_command
 
 from replication.core.bucket_config import BucketReplicationConfig
 from replication.core.events import EventKind
@@ -18,6 +17,7 @@ from rs3gw.common import clock
 from rs3gw.storage import selectors, versions
 from rs3gw.storage.core.conflict_winner import BadStrategy
 from rs3gw.storage.models import Bucket, ConflictRecord, ConflictState
+from tests.command_lines import CommandFailed, call_rs3gw
 
 MERGE = "vector_clock_merge"
 
@@ -165,7 +165,7 @@ def test_bulk_resolution_respects_limit(bucket, conflict):
 
 
 def run(capsys, *arguments):
-    call_command("conflicts", *arguments)
+    call_rs3gw("conflicts", *arguments)
     return capsys.readouterr().out
 
 
@@ -179,7 +179,7 @@ def test_conflicts_command_lists_shows_and_resolves(bucket, conflict, capsys):
     assert body_of(bucket, "k") == b"mine"
     assert json.loads(run(capsys, "resolve", "--bucket", bucket.name, "--json"))["done"] == 0
     for wrong in (["show", "x"], ["resolve"], ["list", "--bucket", "none"]):
-        with pytest.raises(CommandError):
+        with pytest.raises(CommandFailed):
             run(capsys, *wrong)
 
 

@@ -6,7 +6,6 @@ import secrets
 
 import pytest
 from django.contrib.auth import get_user_model
-from django.core.management import CommandError, call_command
 from django.test import Client
 
 from cluster import conf
@@ -21,6 +20,7 @@ from replication.regions.tracing.key_trace import TraceQuery, find_traced_entry,
 from rs3gw.common import clock, json_codec, process_state
 from rs3gw.storage.models import ClockShard
 from tests.answers import peers_answer
+from tests.command_lines import CommandFailed, call_rs3gw
 
 MEMBER = 7 << 8
 PAIRING_KEY = "k" * 40
@@ -118,15 +118,15 @@ def test_trace_reports_unreadable_region_response(api, region, photos, west):
 def test_trace_command_prints_verdict_as_text_and_json(region, photos, west):
     west.served = json_codec.encode(served_version_of(region.put(photos, "a")))
     out = io.StringIO()
-    call_command("trace", "photos", "a", stdout=out)
+    call_rs3gw("trace", "photos", "a", stdout=out)
     lines = out.getvalue().splitlines()
     assert lines[0] == "On 1 of 1 node. eu-west-1 has it."
     assert lines[-1] == "  rule to-west to eu-west-1 sends it"
     out = io.StringIO()
-    call_command("trace", "photos", "a", "--json", stdout=out)
+    call_rs3gw("trace", "photos", "a", "--json", stdout=out)
     assert json.loads(out.getvalue())["verdict"] == lines[0]
-    with pytest.raises(CommandError, match="does not exist"):
-        call_command("trace", "none", "a")
+    with pytest.raises(CommandFailed, match="does not exist"):
+        call_rs3gw("trace", "none", "a")
 
 
 class Peer:

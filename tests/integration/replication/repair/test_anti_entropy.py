@@ -8,7 +8,6 @@ import random
 from types import SimpleNamespace
 
 import pytest
-from django.core.management import CommandError, call_command
 from django.db import connection
 from django.http import JsonResponse
 
@@ -52,6 +51,7 @@ from rs3gw.storage.core.copy_wanted import encode_placing
 from rs3gw.storage.models import Bucket, InlineBody, ObjectVersion, VersionAttribute
 from rs3gw.storage.versions import merge_replica
 from tests.answers import own_response
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.replication.index_rows import LOST_WRITER, add_rows, put
 
 pytestmark = pytest.mark.long
@@ -336,19 +336,19 @@ def test_comparison_with_removed_node_fails(bucket, peer):
 
 
 def test_compare_command_reports_and_repairs_differences(bucket, peer, capsys):
-    call_command("compare")
+    call_rs3gw("compare")
     assert "equal" in capsys.readouterr().out
     ObjectVersion.objects.filter(key="k3").delete()
-    with pytest.raises(SystemExit) as ended:
-        call_command("compare", "--json")
-    assert ended.value.code == 1
+    with pytest.raises(CommandFailed) as ended:
+        call_rs3gw("compare", "--json")
+    assert ended.value.status == 1
     assert json.loads(capsys.readouterr().out)[0]["causes"] == {"missing_here": 1}
-    call_command("compare", "--repair")
+    call_rs3gw("compare", "--repair")
     assert "repaired" in capsys.readouterr().out
-    with pytest.raises(CommandError):
-        call_command("compare", "--repair", "--dry-run")
-    with pytest.raises(CommandError):
-        call_command("compare", "--peer", "nobody")
+    with pytest.raises(CommandFailed):
+        call_rs3gw("compare", "--repair", "--dry-run")
+    with pytest.raises(CommandFailed):
+        call_rs3gw("compare", "--peer", "nobody")
 
 
 def test_changes_of_lost_writer_are_fetched_from_peer(bucket, peer, settings):

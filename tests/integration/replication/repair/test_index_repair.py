@@ -5,7 +5,6 @@ from io import StringIO
 
 import pytest
 from django.conf import settings as django_settings
-from django.core.management import call_command
 from django.db import connection
 
 from replication.jobs.turns import run_time_slice
@@ -22,6 +21,7 @@ from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.models import ObjectVersion
 from tests.answers import members_answer
+from tests.command_lines import call_rs3gw
 from tests.integration.storage.row_damage import COLUMNS, corrupt_column
 
 FOREIGN = 77 << 8
@@ -152,7 +152,7 @@ def test_single_node_keeps_damaged_row_until_operator_removes_it(region, bucket,
     assert (kept["key"], kept["sha256"]) == ("k", entry.sha256)
 
     out = StringIO()
-    call_command("scrub", "--give-up-entries", stdout=out)
+    call_rs3gw("scrub", "--give-up-entries", stdout=out)
     assert out.getvalue() == "1 damaged index entries were removed\n"
     assert selectors.find_entry(bucket, "k") is None
     assert body_health.summary().damaged_entries == 0

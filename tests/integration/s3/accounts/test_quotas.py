@@ -6,7 +6,6 @@ import tarfile
 
 import pytest
 from botocore.exceptions import ClientError
-from django.core.management import CommandError, call_command
 from django.test import RequestFactory
 
 from replication.log.status import link_samples
@@ -17,6 +16,7 @@ from rs3gw.s3.objects import moving
 from rs3gw.s3.views import endpoint
 from rs3gw.storage import quota_usage, selectors, usage
 from rs3gw.storage.models import Bucket
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.s3.in_process import client_of_views
 from tests.servers import wait_until
 
@@ -318,12 +318,12 @@ def test_quota_applies_to_archives_and_rest_uploads(api, s3):
 def test_configuration_file_has_quotas(api, s3, tmp_path):
     def apply(text):
         (tmp_path / "c.yaml").write_text(text)
-        call_command("config", "apply", str(tmp_path / "c.yaml"), "--yes")
+        call_rs3gw("config", "apply", str(tmp_path / "c.yaml"), "--yes")
         return Bucket.objects.get().quota_bytes, S3User.objects.get(user_id="al").quota_objects
 
     assert apply("buckets: {photos: {quota_bytes: 9}}\nusers: {al: {quota_objects: 3}}") == (9, 3)
     assert apply("buckets: {photos: {}}\nusers: {al: {quota_objects: null}}") == (9, None)
-    with pytest.raises(CommandError, match="0 for no limit"):
+    with pytest.raises(CommandFailed, match="0 for no limit"):
         apply("buckets: {photos: {quota_bytes: -1}}")
 
 

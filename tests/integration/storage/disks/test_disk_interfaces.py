@@ -6,7 +6,6 @@ import re
 
 import pytest
 from django.contrib.auth import get_user_model
-from django.core.management import call_command
 from django.test import Client
 
 from cluster import conf
@@ -19,6 +18,7 @@ from rs3gw.monitoring.prometheus_metrics import render_metrics
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
 from rs3gw.storage.disks import disk_list
+from tests.command_lines import call_rs3gw
 from tests.integration.replication.repair.healing.region import create_row
 from tests.integration.storage.disks.disk_helpers import (
     checked,
@@ -46,7 +46,7 @@ def admin(mounts):
 
 def command(*words):
     out = io.StringIO()
-    call_command("disks", *words, stdout=out)
+    call_rs3gw("disks", *words, stdout=out)
     return out.getvalue()
 
 

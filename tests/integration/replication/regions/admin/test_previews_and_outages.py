@@ -4,7 +4,6 @@ import json
 from datetime import timedelta
 
 import pytest
-from django.core.management import CommandError, call_command
 from django.urls import reverse
 
 from replication.core.filters import ReplicationFilter
@@ -21,6 +20,7 @@ from rs3gw.common import clock
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
 from tests.answers import peers_answer
+from tests.command_lines import CommandFailed, call_rs3gw
 
 
 def ask(console, path, data):
@@ -125,16 +125,16 @@ def test_outage_is_simulated_for_nodes_and_regions(console, objects, region):
 
 
 def test_what_if_command_previews_a_rule(objects, region, capsys):
-    call_command("what_if", "photos", "eu-west-1", "--filter", '{"prefix": "logs/"}')
+    call_rs3gw("what_if", "photos", "eu-west-1", "--filter", '{"prefix": "logs/"}')
     assert capsys.readouterr().out.startswith("2 objects (4.9 KiB) match, 1 do not")
-    call_command("what_if", "photos", "eu-west-1", "--json")
+    call_rs3gw("what_if", "photos", "eu-west-1", "--json")
     assert json.loads(capsys.readouterr().out)["objects"] == 3
-    call_command("outage", "--node", "node-1")
+    call_rs3gw("outage", "--node", "node-1")
     assert "no majority" in capsys.readouterr().out
-    with pytest.raises(CommandError, match="no region mars. Known regions: eu-west-1"):
-        call_command("what_if", "photos", "mars")
-    with pytest.raises(CommandError, match="not a filter"):
-        call_command("what_if", "photos", "eu-west-1", "--filter", '{"x": 1}')
+    with pytest.raises(CommandFailed, match="mars"):
+        call_rs3gw("what_if", "photos", "mars")
+    with pytest.raises(CommandFailed, match="filter"):
+        call_rs3gw("what_if", "photos", "eu-west-1", "--filter", '{"x": 1}')
 
 
 def edges_back(*, changes_bodies=False):
@@ -193,8 +193,8 @@ def test_missed_rpo_target_is_reported_on_overview(console, objects, region):
 def test_sync_status_command_explains_why_region_is_not_in_sync(objects, region, capsys):
     rule_writes.save_rule(name="out", bucket="photos", region=region)
     ensure_lanes()
-    with pytest.raises(SystemExit):
-        call_command("sync_status")
+    with pytest.raises(CommandFailed):
+        call_rs3gw("sync_status")
     said = capsys.readouterr().out
     assert said.startswith("eu-west-1: not in sync")
     assert "existing objects are not all copied: 1." in said

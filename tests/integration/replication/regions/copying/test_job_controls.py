@@ -4,13 +4,13 @@ import json
 
 import pytest
 from django.contrib.auth import get_user_model
-from django.core.management import CommandError, call_command
 
 from replication.log.writes import object_writes
-from replication.management.commands import jobs
 from replication.models import CopyJob, DeleteHold
 from replication.regions.copying import job_scheduler
 from replication.regions.rules import rule_writes
+from rs3gw.common import clock
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.replication.regions.region_pair import WEST, deliver
 
 
@@ -96,17 +96,17 @@ def test_delete_guard_is_configured_via_rest(console, old):
 
 
 def test_commands_compare_buckets_and_control_jobs(regions, rule, finish, capsys, monkeypatch):
-    call_command("jobs", pause="backfill:out")
+    call_rs3gw("jobs", "--pause", "backfill:out")
     assert "paused" in capsys.readouterr().out
-    call_command("jobs", resume="backfill:out")
-    with pytest.raises(CommandError):
-        call_command("jobs", cancel="nothing")
+    call_rs3gw("jobs", "--resume", "backfill:out")
+    with pytest.raises(CommandFailed):
+        call_rs3gw("jobs", "--cancel", "nothing")
     finish("backfill:out")
     capsys.readouterr()
     # A worker would take the job up while the command waits.
-    monkeypatch.setattr(jobs.clock, "sleep", lambda _: job_scheduler.run_job_round())
-    call_command("compare", region=WEST, bucket="photos", json=True)
+    monkeypatch.setattr(clock, "sleep", lambda _: job_scheduler.run_job_round())
+    call_rs3gw("compare", "--region", WEST, "--bucket", "photos", "--json")
     told = json.loads(capsys.readouterr().out)
     assert (told["state"], told["done_objects"], told["differing"]) == ("done", 5, 0)
-    with pytest.raises(CommandError):
-        call_command("compare", region=WEST, bucket="unknown")
+    with pytest.raises(CommandFailed):
+        call_rs3gw("compare", "--region", WEST, "--bucket", "unknown")

@@ -3,7 +3,6 @@
 from dataclasses import asdict, replace
 
 import pytest
-from django.core.management import CommandError, call_command
 
 from cluster import selectors as cluster
 from cluster.errors import PeerError
@@ -39,6 +38,7 @@ from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.people import services as people
 from rs3gw.storage import selectors
+from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
 
 pytestmark = pytest.mark.long
@@ -255,16 +255,16 @@ def test_both_sites_accept_writes_after_failover_is_released_or_unshared(holding
         holding.share(EAST, [])
         supervision.supervise()
     else:
-        call_command("failover", "release")
+        call_rs3gw("failover", "release")
     assert holding.writable() == [EAST, WEST]
     assert holding.rules_on() == {EAST: [True], WEST: [True]}
 
 
 def test_invalid_failover_requests_are_rejected(sites, west):
-    with pytest.raises(CommandError, match=f"ask a node of {WEST}"):
-        call_command("failover", "promote", WEST)
-    with pytest.raises(CommandError, match="Add --yes"):
-        call_command("failover", "promote", EAST, "--json")
+    with pytest.raises(CommandFailed, match=f"ask a node of {WEST}"):
+        call_rs3gw("failover", "promote", WEST)
+    with pytest.raises(CommandFailed, match="Add --yes"):
+        call_rs3gw("failover", "promote", EAST, "--json")
     with pytest.raises(ControlError, match="No rule copies typo"):
         sites.promote(WEST, buckets=["typo"])
     rule_writes.pause_rule(BucketReplicationConfig.objects.get(), author="admin")

@@ -5,7 +5,6 @@ from io import StringIO
 
 import pytest
 from botocore.exceptions import ClientError
-from django.core.management import call_command
 
 from replication.jobs import controls, turns
 from replication.log.errors import ControlError, KeyClaimed
@@ -16,6 +15,7 @@ from replication.regions.importing import fetch_on_read, import_jobs
 from replication.regions.importing.core.import_plan import Options
 from rs3gw.storage import selectors
 from rs3gw.storage.models import ObjectVersion
+from tests.command_lines import call_rs3gw
 from tests.fixtures.s3_endpoint import Far
 from tests.integration.replication.import_steps import (
     entry_of,
@@ -189,7 +189,7 @@ def test_imports_are_controlled_by_rest_and_command_line(origin, admin_client, t
     said = StringIO()
     words = ["start", "there", "--from", "minio", "--endpoint", origin.server.url]
     words += ["--access-key", "k", "--secret-key-file", str(secret), "--limit", "1MiB", "--json"]
-    call_command("import_bucket", *words, stdout=said)
+    call_rs3gw("import_bucket", *words, stdout=said)
     assert '"bytes_per_second": 1048576' in said.getvalue()
     assert "another secret" not in said.getvalue()
 

@@ -5,17 +5,17 @@ import re
 
 import pytest
 from django.contrib.auth import get_user_model
-from django.core.management import call_command
 from django.test import Client
 
 from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
+from tests.command_lines import call_rs3gw
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
 
 
 def run(region, *words):
     with region.entered():
-        call_command("mirror", *words, stdout=(output := io.StringIO()), skip_checks=True)
+        call_rs3gw("mirror", *words, stdout=(output := io.StringIO()))
     return output.getvalue()
 
 

@@ -9,7 +9,6 @@ from allauth.mfa.recovery_codes.internal.auth import RecoveryCodes
 from allauth.mfa.totp.internal import auth as totp
 from django.contrib.auth import authenticate
 from django.contrib.auth.models import User
-from django.core.management import call_command
 from django.db import connection
 from django.test import Client, RequestFactory
 from django.urls import reverse
@@ -26,6 +25,7 @@ from rs3gw.s3.accounts import access_keys, groups_and_policies, sessions, users
 from rs3gw.shared_people.people_registers import publish_changes
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.storage.models import ClockShard
+from tests.command_lines import call_rs3gw
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     AP,
     EU,
@@ -253,7 +253,7 @@ def test_resend_repairs_lost_account_changes_in_both_directions(mirrored):
         browser, printed = Client(), StringIO()
         browser.force_login(person("admin"))
         assert "3 settings differ" in browser.get(reverse("admin:mirror-compare", args=[EU])).text
-        call_command("mirror", "compare", EU, stdout=printed)
+        call_rs3gw("mirror", "compare", EU, stdout=printed)
         assert "Different: alice, gone" in printed.getvalue()
     assert us.api("POST", f"mirrors/{EU}/send-again") == {"sent": 3}
     work(us, eu)

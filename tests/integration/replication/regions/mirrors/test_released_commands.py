@@ -10,12 +10,13 @@ from django.test import Client as Browser
 
 from cluster import selectors as cluster
 from cluster.services import joining, leaving
-from replication.models import Comparison
+from replication.models import Comparison, HealingJob
 from replication.regions.failover import drills, supervision
 from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock, node_confirmation
 from rs3gw.remote.client import Client
+from rs3gw.s3.accounts import users
 from rs3gw.storage.disks import disk_list, disk_probes
 from rs3gw.storage.models import ConflictRecord
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -54,6 +55,22 @@ def story(request, monkeypatch, tmp_path):
 
 
 @pytest.fixture
+def new_region(new_region):
+    """Regions that begin the same, whatever tests have used the database before."""
+
+    def make(name):
+        region = new_region(name)
+        for model in (HealingJob, Comparison, AuditEntry):
+            table = model._meta.db_table
+            region.database.execute("DELETE FROM sqlite_sequence WHERE name = ?", [table])
+        with region.entered():
+            users.ensure_account("root")
+        return region
+
+    return make
+
+
+@pytest.fixture
 def worker(monkeypatch):
     """Takes what the worker does whenever a command waits."""
 
@@ -61,12 +78,22 @@ def worker(monkeypatch):
         turns = iter(range(20))
         monkeypatch.setattr(clock, "sleep", lambda seconds: seconds < 0.5 or (next(turns), step()))
 
+    set_work(lambda: None)
     return set_work
 
 
 def test_alerts_audit_and_config(story, new_region, tmp_path):
     us, file = new_region(US), tmp_path / "region.yaml"
     story.run(us, "audit list")
+    us.api("POST", "buckets/", {"name": "logs"})
+    story.run(us, "audit list --limit 1")
+    story.run(us, "audit export")
+    with us.entered():
+        AuditEntry.objects.update(who="somebody else")
+    story.run(us, "audit check")
+    story.run(us, "audit")
+    us.api("DELETE", "buckets/logs/")
+
     for line in (
         *("", "mute Rs3gwDiskFull 8h", "--for 3h --mute Rs3gwDiskFull", "unmute Rs3gwDiskFull"),
         *("mute Nothing", "mute Rs3gwDiskFull soon", "test nobody"),
@@ -83,16 +110,6 @@ def test_alerts_audit_and_config(story, new_region, tmp_path):
         story.run(us, "config export", only="^buckets|photos")
         story.run(us, f"config export -o {file}")
         assert "photos" in file.read_text()
-
-    with us.entered():
-        AuditEntry.objects.all().delete()
-    us.api("POST", "buckets/", {"name": "logs"})
-    story.run(us, "audit list --limit 1")
-    story.run(us, "audit export")
-    with us.entered():
-        AuditEntry.objects.update(who="somebody else")
-    story.run(us, "audit check")
-    story.run(us, "audit")
 
 
 def test_disks_and_healing(story, new_region, tmp_path):
@@ -223,10 +240,12 @@ def test_failover_and_drill(story, regions, worker):
     story.run(us, "drill schedule 7d --rpo-seconds 5")
     story.run(us, "drill schedule 1m")
     worker(lambda: end_drill(state="passed", rpo_seconds=0.5, lost_objects=0))
-    story.run(us, "drill")
+    # With --url, the released command returned at once.
+    drill = "drill" if story.is_on_node else "drill --no-wait"
+    story.run(us, drill)
     us.rest("POST", "drills/stop")
     worker(lambda: end_drill(state="failed", problem="Too slow."))
-    story.run(us, f"drill --other-region {EU}")
+    story.run(us, f"{drill} --other-region {EU}")
     us.rest("POST", "drills/stop")
     name = us.api("POST", "drills")["name"]
     for line in (f"show {name}", "stop", "list", "show nothing"):

@@ -5,13 +5,13 @@ from io import StringIO
 
 import pytest
 from django.contrib.auth import get_user_model
-from django.core.management import call_command
 from django.urls import reverse
 
 from replication.models import RegionTest, ReplicationRegion
 from replication.regions.connections import region_writes
 from replication.regions.connections.connecting import overall_verdict, run_region_test
 from replication.regions.core.region_checks import Verdict
+from tests.command_lines import CommandFailed, call_rs3gw
 
 PASSWORD = "open sesame 42"
 
@@ -67,12 +67,12 @@ def test_wrong_credentials_and_dead_endpoints_are_reported(far, server):
 def test_command_prints_each_check_and_fails_for_broken_region(far):
     far.send()
     out = StringIO()
-    call_command("region_test", "far", "--json", stdout=out)
+    call_rs3gw("region_test", "far", "--json", stdout=out)
     assert json.loads(out.getvalue())["verdict"] == "warning"
     far.save(endpoints=["http://127.0.0.1:9"])
     out = StringIO()
-    with pytest.raises(SystemExit):
-        call_command("region_test", "far", stdout=out)
+    with pytest.raises(CommandFailed):
+        call_rs3gw("region_test", "far", stdout=out)
     assert "Nothing is sent through this endpoint." in out.getvalue()
 
 

@@ -4,7 +4,6 @@ import json
 from io import StringIO
 
 import pytest
-from django.core.management import call_command
 
 from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
@@ -25,6 +24,7 @@ from replication.regions.s3_endpoints import endpoint_connection, listing_compar
 from replication.regions.sync_status import canaries
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.models import ObjectVersion
+from tests.command_lines import call_rs3gw
 from tests.integration.replication.verify_jobs import verify, work
 
 KEYS = ("a", "b", "c", "d")
@@ -238,14 +238,11 @@ def test_scheduled_verify_marks_region_in_sync(copied, settings):
 
 
 def test_command_verifies_and_repairs_s3_region(copied, monkeypatch):
-    from replication.management.commands import compare
-
-    monkeypatch.setattr(
-        compare, "wait_for_job", lambda job: (work(job.name), job.refresh_from_db())
-    )
+    monkeypatch.setattr("rs3gw.remote.invocation.POLL_SECONDS", 0)
+    monkeypatch.setattr("rs3gw.common.clock.sleep", lambda seconds: seconds or work("verify:far"))
     copied.client.delete_object(Bucket=copied.bucket.name, Key="a")
     out = StringIO()
-    call_command("compare", region="far", repair=True, json=True, stdout=out)
+    call_rs3gw("compare", "--region", "far", "--repair", "--json", stdout=out)
     told = json.loads(out.getvalue())
     assert told["causes"] == {"missing_there": 1}
     assert texts(copied) == ALL

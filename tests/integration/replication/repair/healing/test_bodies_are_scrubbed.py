@@ -6,7 +6,6 @@ from io import StringIO
 
 import pytest
 from django.contrib.auth import get_user_model
-from django.core.management import CommandError, call_command
 
 from cluster import selectors
 from cluster.models import Node
@@ -21,6 +20,7 @@ from rs3gw.storage import blobs, body_upkeep, file_sums, rows, unknown_files, un
 from rs3gw.storage.disks import blind_periods
 from rs3gw.storage.errors import BodyLost, BodyMissing
 from rs3gw.storage.models import ClockShard, InlineBody, ObjectVersion
+from tests.command_lines import CommandFailed, call_rs3gw
 
 
 @pytest.fixture(autouse=True)
@@ -226,11 +226,11 @@ def test_scrub_command_runs_immediately_and_reports(region, put):
     sha256, _, _ = put("a")
     corrupt_file(sha256, flip)
     out = StringIO()
-    call_command("scrub", "--now", "--json", stdout=out)
+    call_rs3gw("scrub", "--now", "--json", stdout=out)
     found = json.loads(out.getvalue())
     assert (found["state"], found["done_bodies"], found["damaged_bodies"]) == ("done", 1, 1)
     out = StringIO()
-    call_command("scrub", stdout=out)
+    call_rs3gw("scrub", stdout=out)
     assert "is running: 0 of 0 files read" in out.getvalue()
 
 
@@ -292,8 +292,8 @@ def test_leave_preview_shows_bodies_to_move(region, put, client):
     assert client.get("/api/cluster/placement?node=nobody&leaving=true").status_code == 400
     assert client.get("/api/cluster/placement?node=node-1").status_code == 400
     out = StringIO()
-    call_command("rebalance", "--dry-run", "--leaving", "node-1", stdout=out)
+    call_rs3gw("rebalance", "--dry-run", "--leaving", "node-1", stdout=out)
     assert f"{50_000 * len(own) / 1024:.1f} KiB to move in total" in out.getvalue()
-    with pytest.raises(CommandError, match="for --dry-run"):
-        call_command("rebalance", "--leaving", "node-1")
+    with pytest.raises(CommandFailed, match="for --dry-run"):
+        call_rs3gw("rebalance", "--leaving", "node-1")
     assert Node.objects.count() == len(selectors.members()) == 3

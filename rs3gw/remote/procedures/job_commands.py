@@ -1,0 +1,77 @@
+"""Commands that show and control jobs: those of the region, and the open ones of the node."""
+
+from collections.abc import Iterator
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import quote
+
+import click
+
+from rs3gw.remote import invocation, printing
+from rs3gw.remote.client import RemoteError
+from rs3gw.remote.command_aliases import STEP_AS_OPTION
+from rs3gw.remote.declaring import Procedure, procedure
+from rs3gw.remote.invocation import Reader
+from rs3gw.remote.procedures.repair_commands import COMPARISONS, HEALING_JOBS
+from rs3gw.remote.terminal_views import VIEWS
+
+JOBS = "/api/jobs/"
+COLUMNS = "name state percent seconds_left sent_objects sent_bytes differing last_error"
+
+
+@procedure("jobs")
+def list_jobs() -> None:
+    """List copying and comparing jobs."""
+    jobs = invocation.all_pages(JOBS, {})
+    # Scripts with --url rely on the fields of the region's jobs.
+    if invocation.reader() is not Reader.SCRIPT_WITH_URL:
+        jobs += [job for _, job in _jobs_of_node()]
+    invocation.show(jobs, lambda rows: printing.table(rows, COLUMNS.split()), VIEWS["jobs"])
+
+
+def _jobs_of_node() -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield the path of each open repair and comparison, and the job."""
+    try:
+        for path in (HEALING_JOBS, COMPARISONS):
+            for job in invocation.all_pages(path, {}):
+                if job["state"] in ("waiting", "running", "paused"):
+                    yield f"{path}{job['id']}/", _named(job)
+    except RemoteError as error:
+        # Members of teams see only the jobs of their buckets.
+        if error.status != HTTPStatus.FORBIDDEN:
+            raise
+
+
+def _named(job: dict[str, Any]) -> dict[str, Any]:
+    job = {"kind": "compare", "last_error": job.get("error"), **job}
+    return {"name": f"{job['kind']}:{job['id']}", **job}
+
+
+def _step(step: str, text: str) -> Procedure:
+    def run(name: str) -> None:
+        own = _jobs_of_node() if name.partition(":")[2].isdigit() else ()
+        own_path = next((path for path, job in own if job["name"] == name), "")
+        path = own_path or f"{JOBS}{quote(name, safe='')}/"
+        with invocation.looking_for(name, listed_by="jobs"):
+            if step == "show":
+                job = invocation.api().send("GET", path)
+            else:
+                job = invocation.api().send("POST", f"{path}{step}/", body={})
+        is_option = click.get_current_context().meta[STEP_AS_OPTION]
+        if is_option and invocation.reader() is Reader.SCRIPT_ON_NODE:
+            list_jobs.function()
+        else:
+            shown = _named(job) if own_path else job
+            invocation.show(shown, printing.field_lines, VIEWS["jobs start"])
+
+    run.__doc__ = text
+    return procedure(f"jobs {step}", click.Argument(["name"]))(run)
+
+
+COMMANDS = (
+    list_jobs,
+    _step("show", "Show a job."),
+    _step("pause", "Pause a job."),
+    _step("resume", "Resume a job."),
+    _step("cancel", "Cancel a job."),
+)
