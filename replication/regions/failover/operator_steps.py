@@ -124,7 +124,7 @@ def _check_promotable_buckets(
     current: FailoverPlan, common: list[FailoverBucket], *, force: bool
 ) -> list[FailoverBucket]:
     here, region = settings.RS3GW_REGION, current.other_region
-    rows = common if force else current.movable
+    rows = common if force else [row for row in current.movable if row in common]
     if current.is_under_way and not force:
         raise ControlError("A fail-over is in progress. Wait for it, or cancel it.")
     if not rows:

@@ -100,3 +100,19 @@ def test_line_for_another_node_never_acts_on_this_one(new_region, option):
     us = new_region(US)
     assert "Specify the node" in run(us, f"buckets create photos {option}", status=2)
     assert us.get("photos") == 404
+
+
+def test_promotion_of_a_named_bucket_leaves_the_mirror_where_it_is(regions):
+    """The way back of a drill that the standby has started is such a promotion."""
+    us, eu = regions
+    for path in ("photos", "tmp-1", "tmp-1/cat"):
+        us.put(path)
+    mirror(us, eu, exclude=["tmp-*"])
+    us.api("POST", "rules/", {"name": "out", "bucket": "tmp-1", "region": EU})
+    work(us, eu)
+
+    run(eu, f"failover promote {EU} --buckets tmp-1 --yes --no-wait")
+
+    plan = eu.api("GET", "failover")
+    assert [row["bucket"] for row in plan["buckets"] if row["decision"]] == ["tmp-1"]
+    assert plan["mirror"]["decision"] is None
