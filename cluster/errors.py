@@ -19,14 +19,16 @@ class PeerError(Rs3gwError):
     default_message = "The other node sent an unexpected answer."
     cause: Cause | None = None
     advice = ""
+    _finding = ""
 
     @property
     def found(self) -> str:
         """The message without its advice."""
-        return self.message.removesuffix(self.advice).rstrip()
+        return self._finding or self.message
 
     def _explain(self, address: str, diagnosis: Diagnosis) -> None:
         self.cause, self.advice = diagnosis.cause, diagnosis.advice
+        self._finding = diagnosis.finding(address)
         super().__init__(diagnosis.message(address))
 
 
@@ -46,6 +48,10 @@ class PeerUnreachable(PeerError):
 
 class PeerTimeout(PeerUnreachable):
     """Another node was silent for the whole timeout."""
+
+
+class PeerTooOld(PeerUnreachable):
+    """Another node runs a release that this one exchanges nothing with but the membership."""
 
 
 class ConnectionWasClosed(PeerUnreachable):

@@ -12,6 +12,7 @@ import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from cluster.core.diagnoses import SignatureFault
 from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.errors import SignatureError
 from rs3gw.common.shared_state import ProcessLock
@@ -98,9 +99,12 @@ def sign(request: PeerRequest, secret: str) -> dict[str, str]:
     return headers
 
 
-def is_clock_refusal(message: str) -> bool:
-    """Return whether a peer's error says that `verify` refused the request for its time."""
-    return "The sender's clock is" in message
+class BadSignature(SignatureError):
+    """A refused signature, with the facts from which its sender words its own advice."""
+
+    def __init__(self, message: str, fault: SignatureFault, **more: int) -> None:
+        super().__init__(message)
+        self.facts = {"fault": fault, **more}
 
 
 def verify(
@@ -119,9 +123,9 @@ def verify(
             signature is wrong.
     """
     if not secret:
-        raise SignatureError("This node has no secret for that cluster.")
+        raise BadSignature("This node has no secret for that cluster.", SignatureFault.KEY)
     if not all(map(headers.get, HEADERS)):
-        raise SignatureError("The request carries no node signature.")
+        raise BadSignature("The request carries no node signature.", SignatureFault.CHANGED)
     try:
         unix_seconds = int(headers[HEADER_TIME])
     except ValueError:
@@ -139,10 +143,11 @@ def verify(
         epoch=epoch,
     )
     if not _constant_time_equal(_signature(request, secret), headers[HEADER_SIGNATURE]):
-        raise SignatureError("The request's signature does not match.")
+        raise BadSignature("The request's signature does not match.", SignatureFault.KEY)
     if abs(now - unix_seconds) > WINDOW_SECONDS:
-        raise SignatureError(f"The sender's clock is {unix_seconds - now:+.0f} s off.")
-    # Writer id and epoch have their own signature, so that older nodes can still verify the rest.
+        ahead = round(unix_seconds - now)
+        message = f"The sender's clock is {ahead:+} s off."
+        raise BadSignature(message, SignatureFault.CLOCK, ahead_seconds=ahead)
     if headers.get(HEADER_ACTOR):
         wanted = _writer_signature(request, headers[HEADER_SIGNATURE], secret)
         if not _constant_time_equal(wanted, headers.get(HEADER_PROOF, "")):

@@ -305,6 +305,11 @@ def nodes_without(feature: str) -> list[str]:
     return [n.node_id for n in others if feature not in n.metadata.get(LABEL_FEATURES, "").split()]
 
 
+def too_old_members() -> list[NodeInfo]:
+    """Return the other nodes that must be upgraded before they get or send changes."""
+    return [node for node in members() if node.is_too_old]
+
+
 def enforced_tls_mode() -> str:
     """Return `auto` or `require` if all members have that RS3GW_CLUSTER_TLS, else ""."""
     return tls_policy.enforced_mode(settings.RS3GW_CLUSTER_TLS, _peer_tls_modes(snapshot().rows))

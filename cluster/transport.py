@@ -28,8 +28,7 @@ from cluster import (
     round_trips,
 )
 from cluster.connections import pool
-from cluster.core import diagnoses
-from cluster.core import protocol_versions as protocol
+from cluster.core import announced_levels, diagnoses
 from cluster.core.diagnoses import TLS_ONLY_ANSWER, Link
 from cluster.core.node import NodeInfo
 from cluster.core.tls_policy import Plain
@@ -38,13 +37,15 @@ from cluster.errors import (
     ConnectionWasClosed,
     PeerError,
     PeerRefused,
+    PeerTooOld,
     PeerUnreachable,
 )
 from cluster.http_messages import ResponseReader, ResponseTooLarge, request_head
 from cluster.request_signing import HEADER_NONCE, UNSIGNED_BODY, PeerRequest, body_sha256, sign
-from rs3gw.common import clock, crowd, database, identity, node_confirmation, process_state
+from rs3gw.common import clock, crowd, database, identity, node_confirmation
 from rs3gw.common.errors import SettingError
 from rs3gw.common.logs import request_ids
+from rs3gw.common.releases import CURRENT
 from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
@@ -68,8 +69,10 @@ READ_BYTES = 256 * 1024
 SEND_BYTES = 256 * 1024
 NONCE_BYTES = 12
 SCOPE_JOIN = "join:"
+PING_PATH = "/_cluster/ping"
 # An unconfirmed node needs these to serve objects that are still in another region.
-READ_PATHS = ("/_cluster/ping", "/_cluster/read/entry", "/_cluster/read/piece")
+READ_PATHS = (PING_PATH, "/_cluster/read/entry", "/_cluster/read/piece")
+_OWN_LEVEL = {announced_levels.HEADER: str(CURRENT.value)}
 _STALE = (
     http.client.RemoteDisconnected,
     ConnectionResetError,
@@ -79,8 +82,6 @@ _STALE = (
 )
 _CONNECTION_ERRORS = (OSError, http.client.HTTPException, SettingError)
 
-# The protocol versions in the latest response from each address.
-protocol_versions: dict[str, str] = process_state.resettable({})
 # Called with the body when a member answers 421: this node may have been removed.
 refused_as_removed: Slot[[bytes], None] = Slot()
 
@@ -145,6 +146,7 @@ class PeerClient:
         waits_for_sync: False if its requests say nothing that a loss of power could undo here.
         signature: The headers of another node, whose request is passed on.
         needs_tls: The peer is another region that must never be called without TLS.
+        level: The peer's, if gossip has told it.
     """
 
     def __init__(  # noqa: PLR0913  (options)
@@ -158,7 +160,9 @@ class PeerClient:
         waits_for_sync: bool = True,
         signature: Mapping[str, str] | None = None,
         needs_tls: bool = False,
+        level: int = CURRENT,
     ) -> None:
+        self._level = level
         self._needs_tls = needs_tls
         self._given_signature = signature
         self._waits_for_sync = waits_for_sync
@@ -278,6 +282,13 @@ class PeerClient:
         ):
             raise PeerUnreachable(node_confirmation.NOTHING_SENT)
 
+    def _require_level(self, call: _Call, level: int) -> None:
+        if (
+            announced_levels.is_too_old(level)
+            and call.path not in announced_levels.MEMBERSHIP_PATHS
+        ):
+            raise PeerTooOld.at(self.name, diagnoses.too_old(level))
+
     def _exchange(
         self,
         call: _Call,
@@ -287,6 +298,7 @@ class PeerClient:
     ) -> tuple[http.client.HTTPConnection, T]:
         """Send a request over a pooled connection, or over a new one if that is stale."""
         self._require_confirmed(call.path)
+        self._require_level(call, self._level)
         idle = pool.take(self.address)
         if idle is not None:
             try:
@@ -332,6 +344,7 @@ class PeerClient:
         if self._waits_for_sync:
             database.wait_for_sync()
         headers = {**call.headers, **(self._given_signature or self._signature(call, self._key))}
+        headers |= _OWN_LEVEL
         if not self._is_in_region:
             call.receiver = node_affinity.receiver_at(self.address, call.path)
         if call.receiver:
@@ -394,25 +407,14 @@ class PeerClient:
             found = diagnoses.other_node(getattr(connection, "node_id", ""), self._node_id)
             raise PeerUnreachable.at(self.address, found)
         try:
-            is_trusted = not self._lacks_proof(connection) or self._ask_for_proof(connection)
+            if self._lacks_proof(connection):
+                self._ask_for_proof(connection)
         except BaseException:
             connection.close()
             raise
-        if not is_trusted:
-            connection.close()
-            return self._connect_to_earlier_release(timeout_seconds)
         if isinstance(connection, connections.TlsConnection) and connection.fingerprint:
             connections.record_tls_to_node(self.address)
         return connection
-
-    def _connect_to_earlier_release(self, timeout_seconds: float) -> http.client.HTTPConnection:
-        if self.address.startswith("https://"):
-            raise PeerUnreachable.at(self.address, diagnoses.unknown_authority(self._link))
-        if self._plain is not Plain.ALLOWED:
-            raise connections.TlsMissing
-        return connections.connect_plain(
-            self.address, timeout_seconds, is_member=self._is_in_region
-        )
 
     @property
     def _plain(self) -> Plain:
@@ -424,16 +426,16 @@ class PeerClient:
         fingerprint = connections.fingerprint_to_prove(connection, self._plain)
         return bool(fingerprint) and not certificate_proofs.is_proven(self._key, fingerprint)
 
-    def _ask_for_proof(self, connection: http.client.HTTPConnection) -> bool:
-        """Return True if the peer proves its certificate, False if its release cannot."""
+    def _ask_for_proof(self, connection: http.client.HTTPConnection) -> None:
+        """Raise unless the peer proves its certificate."""
         path, secret = certificate_proofs.PATH, self._key
         call = _Call(method="GET", path=path, headers={}, timeout_seconds=0)
         headers = self._signature(call, secret)
         connection.send(request_head(connection, call.method, path, headers))
         reader = ResponseReader()
         answer = reader.read(connection.sock, ERROR_BODY_BYTES_MAX)
-        if reader.status == HTTPStatus.NOT_FOUND:
-            return False
+        if reader.status == HTTPStatus.NOT_FOUND and not answer:
+            raise PeerTooOld.at(self.address, diagnoses.too_old())
         # Anybody may have answered, so no other status may have its usual meaning.
         if reader.status == HTTPStatus.UNAUTHORIZED:
             raise PeerRefused(self.address, reader.status, answer, link=self._link)
@@ -445,7 +447,6 @@ class PeerClient:
             raise PeerUnreachable.at(self.address, diagnoses.UNPROVEN_CERTIFICATE)
         if not reader.keeps_alive:
             raise ConnectionWasClosed(f"{self.address} closed the connection.")
-        return True
 
     def _switch_to_tls(self, status: int, body: bytes) -> bool:
         """Return whether another region has begun to require TLS, and use it there from now on."""
@@ -466,14 +467,23 @@ class PeerClient:
             node_affinity.record_response(
                 self.address, call.receiver, response.status, response.headers
             )
-        versions = response.headers.get(protocol.HEADER.lower(), "")
-        # A refusal may come from a proxy, which does not send the peer's versions.
-        if versions or response.status < 400:
-            protocol_versions[self.address] = versions
+        if level := announced_levels.level_of_answer(response.headers):
+            self._require_level(call, level)
+        elif call.path not in announced_levels.MEMBERSHIP_PATHS:
+            self._check_answer_without_level(call, response)
         if response.status >= 400:
             after = response.headers.get("retry-after", "")
             raise self._refused(response.status, response.body, after)
         return response
+
+    def _check_answer_without_level(self, call: _Call, response: PeerResponse) -> None:
+        """Raise if a release before 807d75d1 has sent it, and not a proxy or another server."""
+        if call.path == PING_PATH:
+            if response.status == HTTPStatus.OK and response.body.startswith(b'{"node_id"'):
+                raise PeerTooOld.at(self.name, diagnoses.too_old())
+        elif response.status <= HTTPStatus.BAD_REQUEST or response.status == HTTPStatus.NOT_FOUND:
+            with contextlib.suppress(PeerRefused):
+                self.request("GET", PING_PATH, timeout_seconds=call.timeout_seconds)
 
     def _refused(self, status: int, body: bytes, after: str = "") -> PeerRefused:
         self._switch_to_tls(status, body)
@@ -487,7 +497,7 @@ class PeerClient:
 
 
 def client(node: NodeInfo) -> PeerClient:
-    return PeerClient(node.address, node_id=node.node_id)
+    return PeerClient(node.address, node_id=node.node_id, level=node.level)
 
 
 def _read_whole(connection: http.client.HTTPConnection) -> tuple[PeerResponse, bool]:

@@ -14,8 +14,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from cluster import selectors
-from cluster.core.node import LABEL_COMMIT, LABEL_PROTOCOL, Liveness
-from cluster.core.protocol_versions import VERSION_1_ONLY
+from cluster.core.node import LABEL_COMMIT, Liveness
 from cluster.models import LeaveRun, Node, NodeTransition, PeerView, RemovedNode
 from cluster.services import foreign_seeds, reachability, secret_rotation
 from cluster.services.errors import ClusterConflict
@@ -105,7 +104,6 @@ class NodeAdmin(ReadOnlyModelAdmin):
         "s3_link",
         "admin_link",
         "release",
-        "protocol",
         "metadata",
         "shown_last_seen",
         "held_until",
@@ -130,10 +128,6 @@ class NodeAdmin(ReadOnlyModelAdmin):
     @admin.display(description="Why it is not a member yet")
     def waits_because(self, row: Node) -> str:
         return selectors.node_info_from_row(row).waits_because or "–"
-
-    @admin.display(description="protocol versions")
-    def protocol(self, row: Node) -> str:
-        return str(row.metadata.get(LABEL_PROTOCOL, VERSION_1_ONLY))
 
     @admin.display(description="S3 endpoint")
     def s3_link(self, row: Node) -> SafeString:

@@ -26,9 +26,8 @@ class NodeSerializer(serializers.Serializer[Any]):
     )
     version = serializers.CharField()
     commit = serializers.CharField(help_text="Source revision of its build; empty if unknown.")
-    protocol = serializers.CharField(
-        help_text="Oldest and newest wire protocol version that the node supports, such as 1-2."
-    )
+    level = serializers.IntegerField(help_text="The number of its release; 0.3.0 has 5.")
+    protocol = serializers.CharField(help_text="Use `level`. 1-1 below level 4, else 1-2.")
     metadata = serializers.DictField(child=serializers.CharField())
     region = serializers.CharField()
     liveness = serializers.ChoiceField(choices=[s.value for s in Liveness])

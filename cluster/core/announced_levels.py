@@ -9,6 +9,10 @@ HEADER = "X-Rs3gw-Level"
 # Releases before 0.3.0 announce no level. They can be told apart by these.
 _LABEL_FEATURES = "rs3gw.features"
 _HEADER_PROTOCOL = "X-Rs3gw-Protocol"
+# Nodes of any release keep each other's membership up to date, so that an upgrade is noticed.
+MEMBERSHIP_PATHS = frozenset(
+    f"/_cluster/{name}" for name in ("heartbeat", "gossip", "probe", "join", "leave")
+)
 
 
 def own_labels() -> dict[str, str]:
@@ -38,6 +42,10 @@ def level_of_answer(headers: Mapping[str, str]) -> int:
     return Level.V0_2_0_807D75D1 if _HEADER_PROTOCOL.lower() in headers else 0
 
 
+def protocol_range(level: int) -> str:
+    return "1-2" if level >= Level.V0_2_0_807D75D1 else "1-1"
+
+
 def parse(text: str) -> int:
     """Return the level in a label or a header; 0 for none."""
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 5 else 0
@@ -45,6 +53,17 @@ def parse(text: str) -> int:
 
 def is_too_old(level: int) -> bool:
     return level < OLDEST_NEIGHBOUR
+
+
+def describe_too_old(level: int = 0) -> str:
+    """Return what is wrong with a neighbour, in words that follow its name."""
+    oldest = OLDEST_NEIGHBOUR.release
+    release = Level(level).release if level else f"a release before {oldest}"
+    return f"runs {release}, which is too old to work beside {CURRENT.release}"
+
+
+def upgrade_advice(where: str = "there") -> str:
+    return f"Install {OLDEST_NEIGHBOUR.release} {where} first. Changes wait until then."
 
 
 @fallback_for(Level.V0_2_0_807D75D1)

@@ -1,12 +1,13 @@
-"""Names the cause of a failed request to another node, with the advice that fits it.
-
-It uses only what all releases answer, so it also explains the refusals of older nodes.
-"""
+"""Names the cause of a failed request to another node, with the advice that fits it."""
 
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
+
+from cluster.core import announced_levels
+from rs3gw.common.releases import Level, fallback_for
 
 TEXT_CHARS_MAX = 300
 # How a port with RS3GW_CLUSTER_TLS=require begins its answer to a plain request.
@@ -19,6 +20,14 @@ class Cause(StrEnum):
     KEY = "key"
     CLOCK = "clock"
     VERSION = "version"
+
+
+class SignatureFault(StrEnum):
+    """Why a signature was refused: `fault` in the answer `NotAPeer`."""
+
+    KEY = "key"
+    CLOCK = "clock"
+    CHANGED = "changed"
 
 
 class Link(StrEnum):
@@ -46,9 +55,12 @@ class Diagnosis:
     found: str
     advice: str = ""
 
-    def message(self, address: str) -> str:
+    def finding(self, address: str) -> str:
         label = _LABELS[self.cause] if self.cause else ""
-        return f"{label}{address} {self.found}. {self.advice}".rstrip()
+        return f"{label}{address} {self.found}."
+
+    def message(self, address: str) -> str:
+        return f"{self.finding(address)} {self.advice}".rstrip()
 
 
 # A message begins with its cause, because lanes and links store and pass on only its text.
@@ -75,8 +87,8 @@ OTHER_SERVER = Diagnosis(Cause.NETWORK, "answers, but not like a cluster port", 
 AUTO_TLS_MISSING = Diagnosis(
     Cause.TLS,
     "does not speak TLS, which is required here",
-    "Start that node with RS3GW_CLUSTER_TLS=auto. To allow plain traffic, as an earlier release "
-    "needs it, start this one with RS3GW_CLUSTER_TLS=auto-optional.",
+    "Start that node with RS3GW_CLUSTER_TLS=auto. To allow plain traffic, "
+    "start this one with RS3GW_CLUSTER_TLS=auto-optional.",
 )
 _UNTRUSTED = "has a TLS certificate that is not trusted here"
 UNPROVEN_CERTIFICATE = Diagnosis(
@@ -123,11 +135,17 @@ _BY_CODE = {
     "WrongCertificate": (Cause.TLS, "needs this node's own TLS certificate"),
     "WrongCluster": (Cause.KEY, "refuses this node's key"),
     "SecretReplaced": (Cause.KEY, "refuses this node's key"),
+    "ReleaseTooOld": (Cause.VERSION, "refuses this node's release"),
 }
 
 
 def no_answer(reason: str) -> Diagnosis:
     return Diagnosis(Cause.NETWORK, f"does not answer: {reason}", NO_ANSWER_ADVICE)
+
+
+def too_old(level: int = 0) -> Diagnosis:
+    found = announced_levels.describe_too_old(level)
+    return Diagnosis(Cause.VERSION, found, announced_levels.upgrade_advice())
 
 
 def unknown_authority(link: Link) -> Diagnosis:
@@ -175,27 +193,39 @@ def of_handshake(reason: str, link: Link) -> Diagnosis:
 
 def of_refusal(status: int, body: bytes, link: Link) -> Diagnosis:
     """Explain a response with an error status."""
-    code, text = _code_and_text(body)
+    code, text, facts = _read_refusal(body)
     if code in _BY_CODE:
         return Diagnosis(*_BY_CODE[code], text)
-    known = _of_signature(text, link) if code == "NotAPeer" else None
+    known = _of_signature(facts or _facts_in_text(text), link) if code == "NotAPeer" else None
     if not code:
         known = _of_bare_response(status, body, link)
     return known or Diagnosis(None, f"answered {status}: {text}".rstrip(".: "))
 
 
-def _of_signature(text: str, link: Link) -> Diagnosis | None:
-    if skew := re.search(r"clock is ([+-])(\d+) s off", text):
-        side = "behind" if skew[1] == "+" else "ahead of"
-        found = f"refuses requests, because its clock is {skew[2]} s {side} this node's"
+def _of_signature(facts: Mapping[str, object], link: Link) -> Diagnosis | None:
+    fault, ahead = facts.get("fault"), facts.get("ahead_seconds")
+    if fault == SignatureFault.CLOCK and isinstance(ahead, int):
+        side = "behind" if ahead > 0 else "ahead of"
+        found = f"refuses requests, because its clock is {abs(ahead)} s {side} this node's"
         return Diagnosis(Cause.CLOCK, found, _SET_CLOCKS)
-    if "signature does not match" in text or "has no secret" in text:
+    if fault == SignatureFault.KEY:
         what, advice = _WRONG_KEY[link]
         return Diagnosis(Cause.KEY, f"refuses {what}", advice)
-    if "no node signature" in text or "body does not match" in text:
+    if fault == SignatureFault.CHANGED:
         advice = "A proxy on this network must pass requests on unchanged."
         return Diagnosis(Cause.NETWORK, "got a request that was changed on its way", advice)
     return None
+
+
+@fallback_for(Level.V0_2_0_807D75D1)
+def _facts_in_text(text: str) -> dict[str, object]:
+    """Its refusals have only a message."""
+    if skew := re.search(r"clock is ([+-]\d+) s off", text):
+        return {"fault": SignatureFault.CLOCK, "ahead_seconds": int(skew[1])}
+    if "signature does not match" in text or "has no secret" in text:
+        return {"fault": SignatureFault.KEY}
+    is_changed = "no node signature" in text or "body does not match" in text
+    return {"fault": SignatureFault.CHANGED} if is_changed else {}
 
 
 def _of_bare_response(status: int, body: bytes, link: Link) -> Diagnosis | None:
@@ -214,14 +244,15 @@ def _of_bare_response(status: int, body: bytes, link: Link) -> Diagnosis | None:
     return OTHER_SERVER if is_markup and status in (400, 403, 404, 405) else None
 
 
-def _code_and_text(body: bytes) -> tuple[str, str]:
+def _read_refusal(body: bytes) -> tuple[str, str, dict[str, object]]:
+    """Return the code of a refusal, its message as one printable line, and its further facts."""
     try:
         answer = json.loads(body)
-        code, text = str(answer["code"]), str(answer["message"])
+        code, text, facts = str(answer["code"]), str(answer["message"]), answer.get("facts")
     except (ValueError, LookupError, TypeError, RecursionError):
-        code, text = "", body[:TEXT_CHARS_MAX].decode(errors="replace")
+        code, text, facts = "", body[:TEXT_CHARS_MAX].decode(errors="replace"), None
     words = " ".join(text[: 2 * TEXT_CHARS_MAX].split())
-    return code, "".join(filter(str.isprintable, words))
+    return code, "".join(filter(str.isprintable, words)), facts if isinstance(facts, dict) else {}
 
 
 def split_message(message: str) -> tuple[Cause | None, str]:
@@ -233,5 +264,5 @@ def split_message(message: str) -> tuple[Cause | None, str]:
 
 
 def is_same_failure(first: str, second: str) -> bool:
-    """Compare two messages without their numbers, such as the seconds that a clock is off."""
-    return re.sub(r"\d+", "", first) == re.sub(r"\d+", "", second)
+    """Return whether two messages report one failure; a clock is off by another time in each."""
+    return first == second or split_message(first)[0] is split_message(second)[0] is Cause.CLOCK

@@ -11,9 +11,8 @@ from enum import StrEnum
 
 from cluster.core import announced_levels
 from cluster.core.copy_sources import PendingSources, pending_sources_from_label
-from cluster.core.protocol_versions import VERSION_1_ONLY
 
-# Labels that nodes set on themselves. They are metadata, so older releases forward them unchanged.
+# Labels that nodes set on themselves. They are metadata, so all nodes forward them unchanged.
 LABEL_STOPPING = "rs3gw.stopping"
 LABEL_COUNTED = "rs3gw.counted"
 LABEL_AWAITS = "rs3gw.awaits"
@@ -22,7 +21,6 @@ LABEL_SET = "yes"
 SAME_DISK = "same disk"
 LABEL_SECRETS = "rs3gw.secrets"
 LABEL_TLS = "rs3gw.tls"
-LABEL_PROTOCOL = "rs3gw.protocol"
 LABEL_SETTINGS = "rs3gw.settings"
 LABEL_COMMIT = "rs3gw.commit"
 # Names of the features that this node supports and older releases do not.
@@ -118,12 +116,18 @@ class NodeInfo:
 
     @property
     def protocol(self) -> str:
-        return self.metadata.get(LABEL_PROTOCOL, VERSION_1_ONLY)
+        """The released field of the REST API that `level` has replaced."""
+        return announced_levels.protocol_range(self.level)
 
     @property
     def level(self) -> int:
         """The level of its release, to compare with `releases.Level`."""
         return announced_levels.level_of_member(self.version, self.metadata)
+
+    @property
+    def is_too_old(self) -> bool:
+        """Whether its release must be upgraded before it gets or sends changes."""
+        return not self.is_self and announced_levels.is_too_old(self.level)
 
     @property
     def commit(self) -> str:
@@ -184,7 +188,8 @@ class NodeInfo:
         """Whether requests may be sent to it now."""
         is_serving = self.lifecycle in {Lifecycle.ACTIVE, Lifecycle.LEAVING}
         stays = self.is_self or not self.is_stopping
-        return self.is_member and is_serving and stays and self.liveness == Liveness.ALIVE
+        is_up = is_serving and stays and self.liveness == Liveness.ALIVE
+        return self.is_member and is_up and not self.is_too_old
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

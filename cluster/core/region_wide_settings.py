@@ -21,7 +21,7 @@ def from_label(text: str) -> dict[str, str]:
 def differences(by_node: Mapping[str, Values]) -> dict[str, dict[str, list[str]]]:
     """Return settings that differ, with the nodes of each value.
 
-    Nodes of earlier releases report none and are left out.
+    Nodes that report none are left out.
     """
     by_setting: dict[str, dict[str, list[str]]] = {}
     for node_id, values in sorted(by_node.items()):

@@ -47,7 +47,7 @@ class Electorate:
     def to_header(self) -> str:
         """Return the sets as text: names with commas, sets with semicolons.
 
-        The third one has the joining members; earlier releases read only two.
+        The third one has the joining members.
         """
         parts = [",".join(sorted(members)) for members, _ in self.sets()]
         if self.joining:

@@ -22,16 +22,18 @@ from cluster import (
     request_signing,
     selectors,
 )
-from cluster.core import certificate_names, protocol_versions
+from cluster.core import announced_levels, certificate_names
+from cluster.core.diagnoses import SignatureFault
 from cluster.core.node import Lifecycle
 from cluster.core.removed_nodes import Removal
 from cluster.core.tls_policy import TlsMode
 from cluster.peer import plain_requests, relaying
-from cluster.request_signing import NonceCache, PeerRequest, body_sha256
+from cluster.request_signing import BadSignature, NonceCache, PeerRequest, body_sha256
 from cluster.services import shutting_out
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
+from rs3gw.common.releases import Level, fallback_for
 
 logger = logging.getLogger(__name__)
 BODY_BYTES_MAX = 32 * 2**20
@@ -56,6 +58,8 @@ _WSGI_KEYS = {
     for name in (*request_signing.HEADERS, *request_signing.WRITER_HEADERS)
 }
 _SCOPE_KEY = _WSGI_KEYS[request_signing.HEADER_SCOPE]
+_LEVEL_KEY = "HTTP_" + announced_levels.HEADER.upper().replace("-", "_")
+_LEVEL_HEADERS = tuple(announced_levels.own_headers().items())
 _other_cluster_logged_at = float("-inf")
 
 
@@ -91,6 +95,17 @@ class WrongCertificate(SignatureError):
     """The signature and the certificate of a request name different nodes."""
 
     code = "WrongCertificate"
+
+
+class ReleaseTooOld(Rs3gwError):
+    """The sender must be upgraded before this node takes its changes."""
+
+    code = "ReleaseTooOld"
+    retryable = True
+
+    def __init__(self, node_id: str, level: int = 0) -> None:
+        found = announced_levels.describe_too_old(level)
+        super().__init__(f"{node_id} {found}. {announced_levels.upgrade_advice(f'on {node_id}')}")
 
 
 class BodyTooLarge(Rs3gwError):
@@ -143,19 +158,37 @@ def signed(
             verified = cast("SignedRequest", request)
             verified.peer, verified.peer_body = peer, content
             try:
+                _require_level(verified)
                 respond = functools.partial(view, verified, *args, **kwargs)
                 response = _respond_at_receiver(verified, respond)
             except Rs3gwError as error:
                 if not error.retryable:
                     raise
                 response = error_response(503, error)
-            if versions := protocol_versions.advertised_range():
-                response.headers[protocol_versions.HEADER] = versions
+            for name, value in _LEVEL_HEADERS:
+                response.headers[name] = value
             return response
 
         return wrapper
 
     return decorate
+
+
+def _require_level(request: SignedRequest) -> None:
+    """Raise `ReleaseTooOld` for a sender that may only keep the membership up to date."""
+    level = announced_levels.parse(request.META.get(_LEVEL_KEY, "")) or _gossiped_level(
+        request.peer
+    )
+    is_too_old = level and announced_levels.is_too_old(level)
+    if is_too_old and request.path not in announced_levels.MEMBERSHIP_PATHS:
+        raise ReleaseTooOld(request.peer.node_id, level)
+
+
+@fallback_for(Level.V0_2_0_807D75D1)
+def _gossiped_level(peer: PeerRequest) -> int:
+    """Its requests name no level, like those of the releases before it. 0 for another region."""
+    member = selectors.member(peer.node_id) if peer.scope == conf.cluster_id() else None
+    return member.level if member else 0
 
 
 def _refusal(error: Rs3gwError) -> JsonResponse:
@@ -211,7 +244,8 @@ def _signature_headers(request: HttpRequest) -> dict[str, str]:
 
 
 def error_response(status: int, error: Rs3gwError) -> JsonResponse:
-    return JsonResponse({"code": error.code, "message": error.message}, status=status)
+    facts = {"facts": error.facts} if isinstance(error, BadSignature) else {}
+    return JsonResponse({"code": error.code, "message": error.message, **facts}, status=status)
 
 
 def _sender_removal_record(peer: PeerRequest) -> Removal | None:
@@ -221,7 +255,7 @@ def _sender_removal_record(peer: PeerRequest) -> Removal | None:
     snapshot = selectors.snapshot()
     if peer.actor:
         return snapshot.removals.find(peer.node_id, peer.actor)
-    # An earlier version does not name its writer id: it has the one that it was removed under.
+    # A sender that names no writer id counts as the one that its node was removed under.
     row = snapshot.rows.get(peer.node_id)
     has_left = row is not None and row.state == Lifecycle.LEFT
     return snapshot.removals.find(peer.node_id, row.actor) if row is not None and has_left else None
@@ -346,7 +380,7 @@ def _read_body(request: HttpRequest, peer: PeerRequest, *, is_stream: bool) -> b
     if len(content) > BODY_BYTES_MAX:
         raise BodyTooLarge
     if body_sha256(content) != peer.body_sha256:
-        raise SignatureError("The body does not match the signature.")
+        raise BadSignature("The body does not match the signature.", SignatureFault.CHANGED)
     return content
 
 

@@ -4,7 +4,7 @@ Every call ends in a response of the declared type, or in one of three errors:
 
 - `PeerUnreachable`: no connection, or silence for the timeout. The peer is now failing; see
   `recent_failures`. It may still have carried out the request.
-- `PeerRefused`: a status of 400 or more. 404 also means that its release lacks the endpoint.
+- `PeerRefused`: a status of 400 or more. So is an endpoint that its level lacks.
 - `BrokenAnswer`: the response does not have the declared format.
 """
 

@@ -6,6 +6,7 @@ import threading
 from django.db import connection
 
 from cluster import conf, selectors
+from cluster.core.announced_levels import describe_too_old, upgrade_advice
 from cluster.core.discovery import StartupState, StartupStep, next_step
 from cluster.core.membership import Status
 from cluster.core.node import (
@@ -77,6 +78,9 @@ def start() -> NodeInfo:
             Lifecycle.STARTING, is_member=stays, reason="started", labels=labels
         )
     snapshot = selectors.read_fresh_snapshot()
+    for node in selectors.too_old_members():
+        found, advice = describe_too_old(node.level), upgrade_advice()
+        logger.warning("unless it has been upgraded too, %s %s. %s", node.node_id, found, advice)
     if not other_seeds(snapshot) and len(snapshot.members) == 1 and not snapshot.is_apart:
         member_table.update_own_state(
             Lifecycle.ACTIVE, is_member=True, reason="there are no other nodes"

@@ -5,8 +5,9 @@ from typing import TypedDict
 from django.db.models import Max
 
 from cluster import selectors as cluster
+from cluster.core.diagnoses import Cause
+from cluster.errors import PeerRefused
 from cluster.peer.serving import Caller, serve
-from cluster.request_signing import is_clock_refusal
 from cluster.rpc import EMPTY, MEMBERS_AND_REGIONS, Endpoint, Peer, call_many, json_of
 from replication.clocks import clock_readings
 from replication.clocks.core.clock_history import RECEIVED_AHEAD_MS_MAX, Votes
@@ -58,7 +59,10 @@ def collect_votes() -> Votes:
         if sent_ms - margin_ms <= answer["now_ms"] <= clock.now_ms() + margin_ms
     ]
     held = [answer["newest_ms"] for answer in agreeing if not answer["is_set_back"]]
-    refusing = sum(is_clock_refusal(error.message) for error in replies.errors.values())
+    refusing = sum(
+        isinstance(error, PeerRefused) and error.cause is Cause.CLOCK
+        for error in replies.errors.values()
+    )
     return Votes(
         asked=len(peers),
         agreeing=len(agreeing),

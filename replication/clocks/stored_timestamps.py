@@ -1,6 +1,6 @@
 """Gives changes that were stamped in the future their real time, in the index and in the log.
 
-A change keeps its dot, so it is sent and merged like any other, also by earlier releases.
+A change keeps its dot, so it is sent and merged like any other.
 """
 
 import json

@@ -45,18 +45,6 @@ class Window:
         zone = {} if self.zone == "UTC" else {"zone": self.zone}
         return {**hours, "bytes_per_second": self.bytes_per_second, **zone}
 
-    def in_utc(self, now: datetime) -> "Window":
-        """Return the same hours in UTC, right until the clocks of the zone change."""
-        offset = now.astimezone(ZoneInfo(self.zone)).utcoffset() or timedelta()
-        minutes = offset // timedelta(minutes=1)
-        days_later, start = divmod(self.start_minute - minutes, DAY_MINUTES)
-        return Window(
-            days=frozenset((day + days_later) % 7 for day in self.days),
-            start_minute=start,
-            end_minute=(self.end_minute - minutes) % DAY_MINUTES,
-            bytes_per_second=self.bytes_per_second,
-        )
-
     def covers(self, at: datetime) -> bool:
         at = at.astimezone(ZoneInfo(self.zone))
         minute = at.hour * 60 + at.minute

@@ -121,7 +121,7 @@ CATALOGUE: dict[Cause, Advice] = {
     ),
     Cause.MALFORMED: Advice(
         "{it} cannot read the change",
-        "One of the two nodes runs an older release: upgrade it, then try again.",
+        "Upgrade the node with the lower version, then try again.",
     ),
     Cause.BODY_MISSING: Advice(
         "no reachable node has the object's data",

@@ -1,27 +1,14 @@
-"""Digests of an index: small sums that two nodes compare instead of their entries.
-
-An entry is a 64-bit hash. Entries are spread over 1024 leaves by their key, and a leaf is the XOR
-and the number of its entries' hashes. XOR needs no order, so digests can be computed in any order.
-Only comparisons with nodes of earlier releases use digests; `repair.core.sum_arithmetic`
-has replaced them.
-"""
+"""The items of an index as comparisons see them, and why two sets of them differ."""
 
 import hashlib
-import zlib
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from itertools import groupby
 from operator import attrgetter
-from typing import Any
 
-LEAVES = 1024
 HASH_BYTES = 8
+# The XOR of some hashes, and their number.
 Leaf = tuple[int, int]
-
-
-def leaf_index(key: str) -> int:
-    """Return the leaf of a key, 0 to `LEAVES` - 1."""
-    return zlib.crc32(key.encode()) % LEAVES
 
 
 def hash_of(*parts: object) -> int:
@@ -30,73 +17,9 @@ def hash_of(*parts: object) -> int:
     return int.from_bytes(hashlib.blake2b(text, digest_size=HASH_BYTES).digest(), "big")
 
 
-@dataclass(slots=True)
-class Digest:
-    """The leaves of a bucket; empty ones are left out."""
-
-    leaves: dict[int, Leaf] = field(default_factory=dict)
-
-    def add(self, leaf: int, entry_hash: int) -> None:
-        total, count = self.leaves.get(leaf, (0, 0))
-        self.leaves[leaf] = (total ^ entry_hash, count + 1)
-
-    def root(self) -> Leaf:
-        """Return one sum over all leaves."""
-        total = 0
-        for leaf, (leaf_total, count) in self.leaves.items():
-            total ^= hash_of(leaf, leaf_total, count)
-        return total, sum(count for _, count in self.leaves.values())
-
-    def differing(self, other: "Digest") -> list[int]:
-        either = self.leaves.keys() | other.leaves.keys()
-        return sorted(leaf for leaf in either if self.leaves.get(leaf) != other.leaves.get(leaf))
-
-    def to_json(self) -> dict[str, list[str]]:
-        """Return the leaves as JSON; sums are text, because JSON numbers have less than 64 bits."""
-        return {
-            str(leaf): [f"{total:x}", str(count)] for leaf, (total, count) in self.leaves.items()
-        }
-
-
-def add_entries(digests: Mapping[int, Digest], rows: Iterable[Sequence[Any]]) -> None:
-    """Add many entries, as `Digest.add` does with the hash of an `Item`.
-
-    An index has millions of entries, so this calls none of our functions for each.
-
-    Args:
-        digests: By id of the bucket; entries of other buckets are left out.
-        rows: The bucket id and the fields of an `Item`, for each entry.
-    """
-    crc32, blake2b, from_bytes = zlib.crc32, hashlib.blake2b, int.from_bytes
-    for bucket_id, key, version_id, actor, seq, kind, detail in rows:
-        digest = digests.get(bucket_id)
-        if digest is None:
-            continue
-        text = f"{key}\0{version_id}\0{actor}\0{seq}\0{kind}\0{detail}".encode(
-            errors="surrogatepass"
-        )
-        leaf = crc32(key.encode()) % LEAVES
-        total, count = digest.leaves.get(leaf, (0, 0))
-        entry_hash = from_bytes(blake2b(text, digest_size=HASH_BYTES).digest(), "big")
-        digest.leaves[leaf] = (total ^ entry_hash, count + 1)
-
-
-def digest_from_json(value: object) -> Digest:
-    """Read the digest that `to_json` wrote; raise `ValueError` for anything else."""
-    if not isinstance(value, dict) or len(value) > LEAVES:
-        raise ValueError("the digest is not an object of leaves")
-    digest = Digest()
-    for name, pair in value.items():
-        leaf = int(name)
-        if not 0 <= leaf < LEAVES or not isinstance(pair, list) or len(pair) != 2:
-            raise ValueError("a leaf of the digest is malformed")
-        digest.leaves[leaf] = (int(str(pair[0]), 16), int(pair[1]))
-    return digest
-
-
 @dataclass(frozen=True, slots=True, order=True)
 class Item:
-    """An entry of a leaf, as comparisons see it.
+    """An entry of the index, as comparisons see it.
 
     Attributes:
         kind: `live`, `tombstone` or `marker`; `attribute` for a changed attribute of a version.

@@ -2,8 +2,8 @@
 
 A rule copies single objects, so that a copy survives what happens to the original. So no change of
 a whole bucket may delete objects in another region, or remove their protection there. A node
-neither sends such changes to other regions nor accepts them: nodes of earlier releases still send
-them. A mirror sends them all the same, and its other region decides what they may do there.
+neither sends such changes to other regions nor accepts them from there.
+A mirror sends them all the same, and its other region decides what they may do there.
 """
 
 from collections.abc import Mapping

@@ -9,7 +9,7 @@ REASON_CHARS_MAX = 200
 
 @dataclass(frozen=True, slots=True)
 class Pause:
-    """A pause. Without `until` it lasts until resumed. Older releases record no details."""
+    """A pause. Without `until` it lasts until resumed. 0.1.0 stored no details."""
 
     author: str = ""
     since: datetime | None = None

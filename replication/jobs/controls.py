@@ -8,9 +8,9 @@ from django.db.models import QuerySet
 from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job
 from replication.jobs.turns import kinds
-from replication.log import bucket_owners, registers
+from replication.log import bucket_owners
 from replication.log.errors import ControlError
-from replication.log.job_owners import JOB_SCOPE, has_bucket_owner_changed
+from replication.log.job_owners import ORDERS, JobValue, has_bucket_owner_changed
 from replication.models import (
     OPEN_STATES,
     CopyJob,
@@ -45,7 +45,7 @@ def start(order: JobSpec, reason: str, *, author: str = "", restart: bool = Fals
     previous = CopyJob.objects.filter(name=order.name).first()
     if previous and previous.is_open and not restart and not has_bucket_owner_changed(previous):
         raise ControlError(f"{previous} is already running. Cancel it, or wait until it ends.")
-    value = {
+    value: JobValue = {
         "kind": str(order.kind),
         "region": order.region,
         "bucket": order.bucket,
@@ -56,6 +56,7 @@ def start(order: JobSpec, reason: str, *, author: str = "", restart: bool = Fals
         "options": dict(order.options),
         "is_dry_run": order.is_dry_run,
         "reason": reason[:255],
+        "author": author,
         "wish": str(DesiredState.RUN),
         "run": 1 if previous is None else previous.run + 1,
         "started_ms": clock.now_ms(),
@@ -123,15 +124,21 @@ def change_options(job: CopyJob, author: str, **options: object) -> None:
 
 
 def _set_desired_state(
-    job: Job, wish: DesiredState, author: str, allowed: Collection[JobState], **changes: object
+    job: Job,
+    wish: DesiredState,
+    author: str,
+    allowed: Collection[JobState],
+    options: dict[str, Any] | None = None,
 ) -> None:
     """Run, pause or cancel a job; raise `ControlError` unless it is in an allowed state."""
     if isinstance(job, CopyJob):
         job.refresh_from_db()
-        order = registers.read(JOB_SCOPE, job.name)
+        order = ORDERS.read(job.name)
         is_changed = False
         if order is not None and job.state in allowed:
-            publish_job(job.name, {**order, **changes, "wish": str(wish)}, author)
+            if options is not None:
+                order["options"] = options
+            publish_job(job.name, {**order, "wish": str(wish)}, author)
             is_changed = True
     else:
         fields: dict[str, Any] = {"state": _STATES[wish], "changed_by": author}

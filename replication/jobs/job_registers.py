@@ -1,33 +1,15 @@
 """Replicates the parameters and progress of region-wide jobs to all nodes, as registers."""
 
 from collections.abc import Mapping
-from typing import Any, NotRequired, TypedDict
+from dataclasses import replace
+from typing import Any, TypedDict, cast
 
 from replication.core.job_state import DesiredState, effective_state
 from replication.log import registers
-from replication.log.job_owners import JOB_SCOPE
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.job_owners import ORDERS, JobValue
+from replication.log.writes.register_writes import write_register
 from replication.models import CopyJob, JobState
 from rs3gw.common import clock
-
-PROGRESS_SCOPE = "job-progress"
-
-
-class JobValue(TypedDict):
-    kind: str
-    region: str
-    bucket: str
-    rule: str
-    reason: str
-    author: str
-    wish: str
-    run: int
-    started_ms: int
-    is_dry_run: bool
-    key: NotRequired[str]
-    owner: NotRequired[str]
-    former: NotRequired[list[Any]]
-    options: NotRequired[dict[str, Any]]
 
 
 class ProgressValue(TypedDict):
@@ -38,9 +20,10 @@ class ProgressValue(TypedDict):
     is_done: bool
 
 
-def publish_job(name: str, value: Mapping[str, Any], author: str) -> CopyJob:
+def publish_job(name: str, value: JobValue, author: str) -> CopyJob:
     """Replicate a job's parameters to all nodes; return its local row."""
-    put_register(scope=JOB_SCOPE, name=name, value={**value, "author": author}, author=author)
+    signed: JobValue = {**value, "author": author}
+    write_register(JOBS, name, signed, author=author)
     return CopyJob.objects.get(name=name)
 
 
@@ -52,12 +35,12 @@ def publish_progress(job: CopyJob, *, is_done: bool) -> None:
         "is_done": is_done,
         "worked_ms": clock.now_ms(),
     }
-    put_register(scope=PROGRESS_SCOPE, name=job.name, value=value, author=job.node)
+    write_register(PROGRESS, job.name, cast("ProgressValue", value), author=job.node)
 
 
 def delete_job(name: str, author: str) -> None:
-    for scope in (JOB_SCOPE, PROGRESS_SCOPE):
-        delete_register(scope=scope, name=name, author=author)
+    write_register(JOBS, name, None, author=author)
+    write_register(PROGRESS, name, None, author=author)
 
 
 def apply_job(name: str, order: JobValue | None) -> None:
@@ -97,7 +80,7 @@ def apply_job(name: str, order: JobValue | None) -> None:
         apply_progress(name, progress)
 
 
-def apply_progress(name: str, value: registers.Value) -> None:
+def apply_progress(name: str, value: ProgressValue | None) -> None:
     """Store replicated progress in a job's row, unless it belongs to an earlier run."""
     progress: Mapping[str, Any] = value or {}
     job = CopyJob.objects.filter(name=name, run=progress.get("run", 0)).first()
@@ -112,5 +95,5 @@ def apply_progress(name: str, value: registers.Value) -> None:
     CopyJob.objects.filter(pk=job.pk).update(**fields, worked_at=worked_at, state=state)
 
 
-JOBS = registers.Kind(JOB_SCOPE, JobValue, apply=apply_job)
-PROGRESS = registers.Kind(PROGRESS_SCOPE, ProgressValue, apply=apply_progress)
+JOBS = replace(ORDERS, apply=apply_job)
+PROGRESS = registers.Kind("job-progress", ProgressValue, apply=apply_progress)

@@ -11,7 +11,7 @@ from django.db.models import Q
 
 from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job, publish_progress
-from replication.log import job_owners, registers
+from replication.log import job_owners
 from replication.log.errors import TransferInterrupted
 from replication.models import CopyJob, Job, JobState
 from rs3gw.common import clock, identity, stopping
@@ -193,5 +193,5 @@ def _has_bucket_owner_changed(job: Job) -> bool:
 def _cancel(turn: Turn[Any]) -> None:
     """Cancel a job on every node, because another account has the name of its bucket now."""
     turn.set_error(job_owners.bucket_gone_message(turn.job))
-    if order := registers.read(job_owners.JOB_SCOPE, turn.job.name):
+    if order := job_owners.ORDERS.read(turn.job.name):
         publish_job(turn.job.name, {**order, "wish": str(DesiredState.CANCEL)}, author="")

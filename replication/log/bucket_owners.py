@@ -45,7 +45,9 @@ def last_owner_at(name: str, at_ms: int) -> str:
 
 def owner_of_register(scope: str, register: str, bucket_name: str) -> str:
     """Return the owner of the bucket for which a register was last written."""
-    return last_owner_at(bucket_name, hlc.physical_ms(registers.last_write_hlc(scope, register)))
+    return last_owner_at(
+        bucket_name, hlc.physical_ms(registers.kind_of(scope).last_write_hlc(register))
+    )
 
 
 def is_register_for_former_owner(scope: str, register: str, bucket_name: str) -> bool:
@@ -199,5 +201,5 @@ def _ownership_period(generation: Bucket) -> OwnershipPeriod:
 
 
 def account_created_ms(account: str) -> int:
-    value = None if account == _ROOT else registers.read(ACCOUNT_SCOPE, account)
-    return int(str((value or {}).get("created_at_ms", 0)))
+    value = None if account == _ROOT else registers.ACCOUNTS.read(account)
+    return value.get("created_at_ms", 0) if value else 0

@@ -297,7 +297,7 @@ def other_incarnations(incarnation: str) -> list[str]:
 
 
 def restore_bucket_names() -> None:
-    """Restore the bucket names that an earlier release gave to copies from other regions."""
+    """Restore the bucket names that releases before 1901a5e7 gave to copies from other regions."""
     own = settings.RS3GW_REGION
     for hidden in Bucket.objects.filter(state=BucketState.RENAMED, region=own):
         holder = storage_selectors.find_bucket(base_name(hidden))

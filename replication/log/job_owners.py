@@ -1,5 +1,7 @@
 """Checks whether a job's bucket still has the owner that it had at the job's start."""
 
+from typing import Any, NotRequired, TypedDict
+
 from django.conf import settings
 
 from replication.log import bucket_owners, registers
@@ -8,20 +10,41 @@ from replication.models import CopyJob, CopyKind
 from rs3gw.common import hlc
 from rs3gw.storage.models import Bucket
 
-JOB_SCOPE = "job"
 UNKNOWN_OWNER = "an earlier owner"
+
+
+class JobValue(TypedDict):
+    kind: str
+    region: str
+    bucket: str
+    rule: str
+    reason: str
+    author: str
+    wish: str
+    run: int
+    started_ms: int
+    is_dry_run: bool
+    key: NotRequired[str]
+    owner: NotRequired[str]
+    former: NotRequired[list[Any]]
+    options: NotRequired[dict[str, Any]]
+
+
+# `replication.jobs` applies them.
+ORDERS = registers.Kind("job", JobValue)
 
 
 def job_bucket_owner(job: CopyJob) -> str:
     """Return the owner of the bucket that a job was started for; "" if it had none."""
-    order = registers.read(JOB_SCOPE, job.name) or {}
+    order = ORDERS.read(job.name)
+    owner = order.get("owner") if order else None
     started_ms = round(job.started_at.timestamp() * 1000)
-    if job.kind == CopyKind.IMPORT and "owner" not in order:
-        # An earlier release recorded no owner, and may have forgotten the deleted bucket.
+    if job.kind == CopyKind.IMPORT and owner is None:
+        # Started before 1901a5e7: no owner, and the deleted bucket may be forgotten.
         latest_ms = started_ms + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000)
         if not Bucket.objects.filter(name=job.bucket, create_hlc__lt=hlc.pack(latest_ms)).exists():
             return UNKNOWN_OWNER
-    return bucket_owners.owner_at(job.bucket, started_ms, str(order.get("owner", "")))
+    return bucket_owners.owner_at(job.bucket, started_ms, owner or "")
 
 
 def bucket_status(job: CopyJob) -> BucketStatus:

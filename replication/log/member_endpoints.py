@@ -43,12 +43,10 @@ class WantedBodies(TypedDict):
 
     Attributes:
         missing: The ranges that are still needed of a body that comes in spans.
-        begun: The bytes that have arrived of one that comes whole.
     """
 
     wanted: list[str]
-    missing: NotRequired[dict[str, list[tuple[int, int]]]]
-    begun: NotRequired[dict[str, int]]
+    missing: dict[str, list[tuple[int, int]]]
 
 
 class SpanResults(TypedDict):
@@ -80,7 +78,7 @@ SPAN_RESULTS = json_of(SpanResults)
 FORWARDED_BODY_PATH = "/_cluster/blobs/forwarded"
 #: Answers which of the named bodies this node needs. The node also asks for all missing bodies in
 #: `take`, for which it stands in for an unreachable member. After an interrupted transfer,
-#: `missing` has the ranges that a body still lacks, or `begun` the bytes that `PUT blob` has left.
+#: `missing` has the ranges that a body still lacks.
 WANTED_BODIES = Endpoint(
     "POST",
     "/_cluster/blobs/wanted",
@@ -97,7 +95,7 @@ HELD_BODIES = Endpoint(
     answer=json_of(HeldBodies),
     timeout_seconds=10.0,
 )
-# A canary of this size asks only whether it could be written. Earlier releases write it.
+# A canary of this size asks only whether it could be written.
 CANARY_PROBE_BYTES = 17
 #: Writes the bytes to disk and database, reads them back, and answers their hash. For 17 bytes it
 #: only checks that its disk is writable.
@@ -316,7 +314,7 @@ class UploadDescription(TypedDict, total=False):
 
 
 class PartsQuery(TypedDict, total=False):
-    """Asks for the first `limit` parts after a number. Earlier releases return all parts."""
+    """Asks for the first `limit` parts after a number."""
 
     after: int
     limit: int
@@ -328,7 +326,7 @@ class UploadQuery(TypedDict, total=False):
     key_marker: str
     id_marker: str
     limit: int
-    # With 1, each upload has the `size_bytes` of its parts there. Earlier releases ignore it.
+    # With 1, each upload has the `size_bytes` of its parts there.
     sizes: int
 
 

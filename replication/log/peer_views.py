@@ -8,7 +8,7 @@ their sender tries again later.
 import collections
 import re
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import lru_cache, partial
 
 from django.conf import settings
@@ -18,14 +18,14 @@ from prometheus_client import Counter
 
 from cluster import selectors as cluster_selectors
 from cluster.core.voting_sets import Electorate
-from cluster.peer.auth import SignedRequest, signed
+from cluster.peer.auth import ReleaseTooOld, SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import MEMBERS_AND_REGIONS
 from replication.log import bodies
 from replication.log.core import body_spans, encrypted_streams
-from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
 from replication.log.core.batch_encoding import (
     DECODED_BYTES_MAX,
+    FORMAT,
     MalformedBatch,
     decode_batch,
     encode_results,
@@ -51,12 +51,13 @@ from replication.log.sending import deliveries, event_transport, link_breakers
 from replication.log.sending.event_transport import DEFER_HEADER, MEMBERS_HEADER
 from replication.log.status import member_progress
 from replication.log.transfers import span_streams
-from replication.log.transfers.stream_encoding import body_stream_label, link_keys
+from replication.log.transfers.stream_encoding import link_keys
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
-from rs3gw.storage import blobs, body_pieces, partial_bodies, selectors
+from rs3gw.storage import blobs, body_pieces, selectors
 from rs3gw.storage.errors import BodyBusy, BodyMismatch, BodyMissing, DiskUnavailable
 from rs3gw.storage.models import UploadOutcome
 
@@ -133,6 +134,8 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
         batch = decode_batch(body)
     except (MalformedBatch, BrokenStream) as error:
         return _error_response(400, "MalformedBatch", str(error))
+    if not is_member:
+        _refuse_first_format(body, sender)
     if is_member and member_progress.is_evicted_or_removed(sender.node_id):
         return _error_response(
             421, "JoinAgain", f"{sender.node_id} was evicted or removed: it must join again."
@@ -165,6 +168,13 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
     # The log line is written after the response is sent, because a writer may wait for it.
     response._resource_closers.append(log)
     return response
+
+
+@fallback_for(Level.V0_2_0_807D75D1)
+def _refuse_first_format(batch: bytes, sender: applier.Sender) -> None:
+    """Tell it from the releases before it: once it has read our headers, it sends format 2."""
+    if batch[0] < FORMAT:
+        raise ReleaseTooOld(sender.node_id)
 
 
 def _decode_batch_frames(body: bytes, region: str) -> bytes:
@@ -207,11 +217,9 @@ def blobs_wanted(caller: Caller, offer: OfferedBodies) -> WantedBodies:
         if _SHA256.match(sha256):
             # The upload may take hours, and until it ends nothing keeps the collector away.
             blobs.reset_age(sha256)
-    large = [h for h in wanted if sizes[h] > MEDIUM_BYTES_MAX]
     return {
         "wanted": wanted,
         "missing": body_pieces.missing_ranges((h, sizes[h]) for h in wanted),
-        "begun": {h: size for h in large if (size := partial_bodies.received_bytes(h))},
     }
 
 
@@ -222,7 +230,7 @@ def _is_in_trash(sha256: str) -> bool:
 
 #: Takes a body that the sender is still receiving, in chunks, and stores it under the hash of the
 #: bytes that arrived; discards one that is cut off. 429 while a quarter of `RS3GW_PEER_THREADS`
-#: receive such bodies. Sent only to members with the feature `forwarded-bodies`.
+#: receive such bodies.
 #: Request: PUT blobs/forwarded
 #: By: members
 @signed(body="stream")
@@ -246,12 +254,9 @@ def forwarded_blob(request: SignedRequest) -> HttpResponse:
     return JsonResponse({"size_bytes": staged.size_bytes})
 
 
-#: Takes a body; refused when the bytes have another hash. With `?from=n` it takes what follows the
-#: first *n* bytes, and keeps the bytes received if the connection breaks, for `RS3GW_BLOB_GRACE`;
-#: `&size=` names the size of the whole body, so that a disk with room is chosen; 429 while someone
-#: else sends the same body.
+#: Takes a body; refused when the bytes have another hash.
 #: Request: PUT blob/<sha256>
-#: By: members, paired regions
+#: By: members
 #:
 #: Answers a body, whole or by `Range`; with `?size=`, only if it has that size.
 #: Request: GET blob/<sha256>
@@ -261,30 +266,16 @@ def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     """Store a body (PUT) or return it (GET)."""
     if not _SHA256.match(sha256):
         return _error_response(400, "MalformedRequest", "A body is named by 64 hexadecimal digits.")
-    if request.method == "PUT":
-        return _receive_blob(request, sha256)
-    if sender_of(request).is_member() and request.method == "GET":
+    is_member = sender_of(request).is_member()
+    if is_member and request.method == "GET":
         return _serve_blob(request, sha256)
-    return _error_response(403, "Forbidden", "Only members of this region may read bodies.")
-
-
-def _receive_blob(request: SignedRequest, sha256: str) -> HttpResponse:
-    """Store a body, or with `?from=` the rest of one whose transfer was interrupted."""
-    start = parse_count(request.GET.get("from", ""))
-    stream, sender = request.META["wsgi.input"], sender_of(request)
-    chunks: Iterator[bytes] = iter(partial(stream.read, READ_BYTES), b"")
-    if request.content_type == event_transport.CONTENT_TYPE:
-        about = body_stream_label(sha256, start or 0)
-        chunks = encrypted_streams.decode(chunks, about=about, keys=link_keys(sender.region))
-    expected_bytes = parse_count(request.GET.get("size", "")) or 0
-
-    def store() -> int:
-        if start is not None:
-            return partial_bodies.resume_receive(sha256, start, chunks, expected_bytes)
-        # A body from another region is sent on to the members.
-        return span_streams.store_whole(sha256, chunks, stays_cached=not sender.is_member())
-
-    return _storing_response(lambda: {"size_bytes": store()})
+    if request.method != "PUT":
+        return _error_response(403, "Forbidden", "Only members of this region may read bodies.")
+    if not is_member:
+        # Regions send spans since 807d75d1.
+        raise ReleaseTooOld(request.peer.node_id)
+    chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
+    return _storing_response(lambda: {"size_bytes": span_streams.store_whole(sha256, chunks)})
 
 
 def _storing_response(store: Callable[[], object]) -> HttpResponse:

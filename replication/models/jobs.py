@@ -163,7 +163,7 @@ class Comparison(DifferingKeys, Job):
         *("keys_repaired", "keys_left", "causes", "sample", "worked_seconds", "last_error"),
     )
     AMOUNTS = ("done", "total")
-    # With a peer of an earlier release, a single step reads the whole index.
+    # A single step may wait for a peer that computes its sums.
     LEASE_SECONDS = 3600.0
 
     peer = models.CharField(max_length=63)

@@ -13,6 +13,7 @@ import json
 import logging
 import threading
 from collections.abc import Collection, Mapping, Sequence
+from typing import Any
 
 from django.conf import settings
 
@@ -279,11 +280,10 @@ def applied_ranges_digest(applied: Applied) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
-def _parse_applied_ranges(answer: Mapping[str, object]) -> Applied:
-    """Parse a member's response. Earlier releases report only up to the first gap."""
+def _parse_applied_ranges(answer: Mapping[str, Any]) -> Applied:
     found = {}
     for actor, value in answer.items():
-        frontier, islands = value if isinstance(value, list) else (value, [])
+        frontier, islands = value
         ranges = tuple((int(low), int(high)) for low, high in islands)
         found[int(actor)] = AppliedRanges(int(frontier), ranges)
     return found

@@ -266,6 +266,7 @@ def _collect_signals(tasks: Sequence[TaskStatus]) -> ProblemSignals:
         is_refusing=needs_quorum and not cluster.is_quorum_available(),
         idle_since=worked_at if is_down else None,
         without_worker=worker_signs.members_without_worker(),
+        too_old={node.node_id: node.level for node in cluster.too_old_members()},
         quarantined=failures.quarantined_count(),
         held_deletes=failures.held_deletes(),
         conflicts=conflicts.count,

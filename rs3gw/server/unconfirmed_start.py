@@ -25,7 +25,7 @@ def detect_restore_or_copy() -> None:
             reason = "It was started with RS3GW_STAY_UNCONFIRMED."
             node_confirmation.mark_unconfirmed(Cause.COPIED, reason, shared_actor=actor)
         elif row is not None and row.actor not in {0, actor} and not data_location.is_recorded():
-            # An earlier release has restored it, and it has not run since.
+            # A release before 1901a5e7 has restored it, and it has not run since.
             node_confirmation.mark_unconfirmed()
     data_location.record()
     unknown_report.record_start()

@@ -16,7 +16,6 @@ from django.db.migrations.operations.base import Operation
 from django.db.migrations.recorder import MigrationRecorder
 
 from cluster import selectors
-from cluster.core import protocol_versions
 from cluster.core.node import LABEL_COMMIT, NodeInfo
 from cluster.models import Node
 from replication.regions.core.region_checks import Check, Verdict
@@ -25,7 +24,7 @@ from rs3gw.common import clock
 from rs3gw.common.build_info import commit, format_release
 from rs3gw.common.identity import IdentityError
 from rs3gw.common.units import format_bytes, format_duration
-from rs3gw.server import migrating, upgrade_rules
+from rs3gw.server import migrating, upgrade_neighbours, upgrade_rules
 from rs3gw.version import VERSION
 
 # SQLite rewrites a table that changes. These are pessimistic estimates.
@@ -41,7 +40,12 @@ def checks() -> list[Check]:
     if _is_database_empty():
         text = "there is no data yet; the first start creates the tables"
         return [*_settings_checks(), _release_check(f"{format_release(VERSION, commit())}; {text}")]
-    return [*_settings_checks(), *_data_checks(), *_region_checks()]
+    return [
+        *_settings_checks(),
+        *_data_checks(),
+        *_region_checks(),
+        *upgrade_neighbours.region_checks(),
+    ]
 
 
 def _is_database_empty() -> bool:
@@ -150,13 +154,13 @@ def _region_checks() -> Iterator[Check]:
         return
     try:
         peers = selectors.peers()
-        yield from map(_compatibility_check, peers)
+        yield from upgrade_neighbours.member_checks(peers)
         silence = clock.utcnow() - max(map(selectors.last_seen, peers), default=clock.utcnow())
         if silence > 2 * settings.RS3GW_HEARTBEAT_TIMEOUT:
             yield _unknown_outage_check(
                 f"the last heartbeat came {format_duration(silence.total_seconds())} ago"
             )
-        elif peers:
+        elif peers and not any(peer.is_too_old for peer in peers):
             yield _downtime_check(peers)
     except IdentityError as error:
         yield _unknown_outage_check(error.message)
@@ -171,20 +175,6 @@ def _node_outage_check(verdict: Verdict, found: str, **texts: str) -> Check:
 def _unknown_outage_check(why: str) -> Check:
     advice = "Ask a running node: rs3gw nodes, and rs3gw outage."
     return _node_outage_check(Verdict.WARNING, f"not known: {why}", advice=advice)
-
-
-def _compatibility_check(peer: NodeInfo) -> Check:
-    """Check that this release and a peer's have a protocol version in common."""
-    is_compatible = bool(protocol_versions.negotiate(peer.protocol))
-    first = peer.node_id if protocol_versions.is_older(peer.protocol) else "this node"
-    return Check(
-        name="peer",
-        title=f"Release of {peer.node_id}",
-        verdict=Verdict.OK if is_compatible else Verdict.FAILED,
-        found=format_release(peer.version, peer.commit),
-        meaning="" if is_compatible else f"{VERSION} cannot replicate with that release.",
-        advice="" if is_compatible else f"Upgrade {first} to a release between the two first.",
-    )
 
 
 def _downtime_check(peers: list[NodeInfo]) -> Check:

@@ -1,6 +1,6 @@
 """The part of `rs3gw check --upgrade` about rules: new grants, and what is no longer allowed.
 
-The tables may be those of an earlier release.
+The tables may be those of any release.
 """
 
 from collections.abc import Iterator, Sequence

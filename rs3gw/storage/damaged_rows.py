@@ -45,7 +45,7 @@ def pop_reported() -> set[int]:
 def checksums_start_time() -> float:
     """Return from when on rows get sums, in seconds since 1970.
 
-    After an upgrade, a process of the former release may go on for a moment. It changes rows but
+    After an upgrade, a process may go on with its old code for a moment. It changes rows but
     not their sums, so good rows would look damaged.
     """
     migrations = MigrationRecorder.Migration.objects.filter(app="storage", name__in=[_FIRST, _OWN])

@@ -122,7 +122,7 @@ def _read_counts(buckets: Sequence[int]) -> dict[int, _Count]:
     counts = dict.fromkeys(buckets, _Count())
     for some in _chunks(buckets):
         for bucket_id, *values in database.fetch_where_in(_COUNTS, (), some):
-            # An earlier release did not note up to which row it had counted.
+            # Releases before 807d75d1 did not always note up to which row it had counted.
             if (count := _Count(*values)).counted_to_id:
                 counts[bucket_id] = count
     return counts

@@ -1,6 +1,6 @@
 """`manage.py` of a release after this one, as far as its peers notice it.
 
-It speaks versions 1 and 2 of the protocol, says more than this release in all that it sends, and
+It announces the next level, says more than this release in all that it sends, and
 knows a kind of event and a kind of register that this one does not.
 """
 
@@ -58,7 +58,6 @@ def _say_more():
     from replication.core.events import ReplicationEvent
     from replication.log import peer_views
     from replication.log.core import batch_encoding
-    from replication.log.sending import event_transport
 
     def with_more(method, more):
         return lambda value: {**method(value), **more}
@@ -68,33 +67,19 @@ def _say_more():
     GossipReply.to_json = with_more(GossipReply.to_json, {"weather": ["rain"]})
     gossip_sections["weather"] = (lambda: {"rain": 1}, lambda sender, value: None)
     metadata, encode_results = conf.configured_labels, batch_encoding.encode_results
-    conf.configured_labels = lambda: {**metadata(), "weather": "rain"}
+    conf.configured_labels = lambda: {**metadata(), "weather": "rain", "rs3gw.level": "6"}
 
     def encode_more_results(results):
         rows = json.loads(encode_results(results))
-        return json.dumps([[*row, *[None] * (7 - len(row)), "rain"] for row in rows]).encode()
+        return json.dumps([[*row, *[None] * (8 - len(row)), "rain"] for row in rows]).encode()
 
     peer_views.encode_results = encode_more_results
 
-    encode_batch, decode_batch = event_transport.encode_batch, peer_views.decode_batch
 
-    def encode(batch, *, version):
-        data = encode_batch(batch, version=version)
-        # What only version 3 has: a batch ends with a mark.
-        return data + b"!" if version == 3 else data
-
-    def decode(data):
-        sys.stdout.write(f"a batch of version {data[0]}\n")
-        sys.stdout.flush()
-        return decode_batch(data[:-1] if data[0] == 3 and data.endswith(b"!") else data)
-
-    event_transport.encode_batch, peer_views.decode_batch = encode, decode
-
-
-def _write_a_mood():
+def _write_a_mood(kind):
     """Write a register of a kind that is new, as soon as the node may write."""
     from replication.log.errors import WriteRefused
-    from replication.log.writes.register_writes import put_register
+    from replication.log.writes.register_writes import write_register
     from rs3gw.common import identity
     from rs3gw.common.database import release_connections
     from rs3gw.server.http import HttpServer
@@ -104,7 +89,7 @@ def _write_a_mood():
     def write():
         for _ in range(600):
             try:
-                put_register(scope=MOOD, name=identity.load().node_id, value={"text": "fine"})
+                write_register(kind, identity.load().node_id, {"text": "fine"})
                 break
             except WriteRefused:
                 time.sleep(0.1)
@@ -125,16 +110,14 @@ def main():
     import django
 
     django.setup()
-    from cluster.core import protocol_versions
     from replication.log import registers
     from rs3gw.common import installation
 
     installation.management_command_line = lambda *words: [sys.executable, __file__, *words]
-    protocol_versions.NEWEST = 3
-    registers.define(registers.Kind(MOOD, dict))
+    registers.define(mood := registers.Kind(MOOD, dict))
     _know_a_new_kind()
     _say_more()
-    _write_a_mood()
+    _write_a_mood(mood)
     from django.core.management import execute_from_command_line
 
     execute_from_command_line(sys.argv)

@@ -6,9 +6,12 @@ import tarfile
 
 from tests.probe.cluster import ROOT
 
-# Commits whose data and nodes this release takes over.
+# Commits whose data this release takes over.
 RELEASED = "24eb8f0e9219435a225ed7c871f4217345bb757f"
+FORMAT_2 = "319fd02df2d0768f80c777ace35058abfed47761"
 FORMAT_3 = "1901a5e790187447cc9fe84342f9c84fc20ddcd8"
+# The only one whose running nodes it works beside.
+FORMAT_4 = "807d75d16949218744da550ea446f9b2ffe581de"
 
 
 def code_of(commit, place):

@@ -1,18 +1,12 @@
 """`rs3gw backup open` brings back deleted objects, as docs/reference/backup.md says."""
 
-import json
-import os
-import subprocess
-import sys
-
 import pytest
 import requests
 
-from tests.probe.cluster import MANAGE, DevCluster
+from tests.probe.cluster import DevCluster
 from tests.probe.objects import body_of
-from tests.probe.released_code import code_of
-
-EARLIER = "319fd02"
+from tests.probe.released_code import FORMAT_2, code_of
+from tests.probe.shop import opened_backup
 
 
 @pytest.mark.long
@@ -21,7 +15,7 @@ def test_backup_of_earlier_release_is_served_temporarily_and_leaves_no_files(
 ):
     key, file, body = tmp_path / "key", tmp_path / "file", body_of("cat", 200_000)
     key.write_text("only for this test, and long enough")
-    earlier = code_of(EARLIER, tmp_path_factory.mktemp("earlier"))
+    earlier = code_of(FORMAT_2, tmp_path_factory.mktemp("earlier"))
     with DevCluster(topology="eu-west-1:1", manage=earlier) as region:
         [node] = region.nodes
         live = region.s3(node)
@@ -30,29 +24,14 @@ def test_backup_of_earlier_release_is_served_temporarily_and_leaves_no_files(
         with_key = [str(file), "--key-file", str(key)]
         region.manage(node["node_id"], "backup", "create", *with_key, "--with-bodies")
         live.delete_object(Bucket="photos", Key="cat")
-        command = [sys.executable, MANAGE, "backup", "open", *with_key, "--dir", tmp_path, "--json"]
 
-        with subprocess.Popen(command, env=os.environ | node["env"], stdout=subprocess.PIPE) as one:
-            try:
-                shown = json.loads(b"".join(_until_end_of_json(one.stdout)))
-                own_key = region.client_with(shown, shown["access_key"], shown["secret_key"])
-                for client in (own_key, region.s3(shown)):
-                    assert client.get_object(Bucket="photos", Key="cat")["Body"].read() == body
-                login = shown["admin_user"], shown["admin_password"]
-                answer = requests.post(
-                    f"{shown['s3_url']}/api/confirmation", auth=login, timeout=30
-                )
-                assert "RS3GW_STAY_UNCONFIRMED" in answer.text
-            finally:
-                one.terminate()
+        with opened_backup(node, *with_key, "--dir", tmp_path) as shown:
+            own_key = region.client_with(shown, shown["access_key"], shown["secret_key"])
+            for client in (own_key, region.s3(shown)):
+                assert client.get_object(Bucket="photos", Key="cat")["Body"].read() == body
+            login = shown["admin_user"], shown["admin_password"]
+            answer = requests.post(f"{shown['s3_url']}/api/confirmation", auth=login, timeout=30)
+            assert "RS3GW_STAY_UNCONFIRMED" in answer.text
 
-        assert one.returncode == 0
         assert sorted(tmp_path.iterdir()) == [file, key]
         assert live.list_objects_v2(Bucket="photos")["KeyCount"] == 0
-
-
-def _until_end_of_json(lines):
-    for line in lines:
-        yield line
-        if line == b"}\n":
-            return

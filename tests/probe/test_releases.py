@@ -1,193 +1,137 @@
-"""Regions that are in use are upgraded from a former release, node by node."""
+"""Regions of each former release are upgraded: node by node from the last, else as a whole."""
 
 import json
-import threading
+import os
+import subprocess
+import sys
 from contextlib import ExitStack
 from dataclasses import dataclass
+from pathlib import Path
 
-import boto3
 import pytest
-from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.probe.balancer import Balancer
 from tests.probe.cluster import MANAGE, DevCluster, wait_until
-from tests.probe.objects import body_of, list_all, read, wait_for_bodies
-from tests.probe.released_code import FORMAT_3, RELEASED, code_of
+from tests.probe.objects import body_of, list_all, wait_for_bodies
+from tests.probe.released_code import FORMAT_2, FORMAT_3, FORMAT_4, RELEASED, code_of
+from tests.probe.shop import BUCKET, Application, StoredData, client
 
-LATER = "c8af0df"
-BEFORE_GRANTS = "319fd02df2d0768f80c777ace35058abfed47761"
 US, EU = "us-east-1", "eu-west-1"
-BUCKET = "shop"
-PART_BYTES = 5 * 2**20
-PAUSE_SECONDS = 0.2
+INSTALL_FIRST = "Install 0.2.0, build 807d75d1"
 
 
-class Application:
-    """Writes, reads, lists and deletes without pause, and remembers what was confirmed."""
-
-    def __init__(self, s3, name, bucket=BUCKET, pause_seconds=PAUSE_SECONDS):
-        self.bodies, self.deleted, self.failures, self.requests = {}, set(), [], 0
-        self._s3, self._name, self._bucket, self._pause_seconds = s3, name, bucket, pause_seconds
-        self._stopping = threading.Event()
-        self._thread = threading.Thread(target=self._work, daemon=True)
-
-    def __enter__(self):
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._stopping.set()
-        self._thread.join(120)
-
-    def work_more(self, requests=10):
-        """Wait until so many more requests were answered."""
-        wanted = self.requests + requests
-        wait_until(lambda: self.requests >= wanted, 60, f"{requests} more requests")
-
-    def _work(self):
-        number = 0
-        while not self._stopping.wait(self._pause_seconds):
-            number += 1
-            key = f"{self._name}/{number:05}"
-            # Small ones are in the database, others in files.
-            body = body_of(key, 40_000 if number % 4 == 0 else 2_000)
-            if self._ask("put_object", Key=key, Body=body) is not None:
-                self.bodies[key] = body
-            known = next(iter(self.bodies), key)
-            found = self._ask("get_object", Key=known)
-            if found is not None and found != self.bodies.get(known):
-                self.failures.append(f"{known} has other bytes")
-            if number % 4 == 0:
-                self._ask("list_objects_v2", Prefix=f"{self._name}/", MaxKeys=20)
-                self.bodies.pop(known, None)
-                if self._ask("delete_object", Key=known) is not None:
-                    self.deleted.add(known)
-
-    def _ask(self, operation, **words):
-        try:
-            answer = getattr(self._s3, operation)(Bucket=self._bucket, **words)
-            return answer["Body"].read() if "Body" in answer else answer
-        except (ClientError, BotoCoreError) as error:
-            self.failures.append(f"{operation} {words.get('Key')}: {error!r}")
-            return None
-        finally:
-            self.requests += 1
-
-
-def client(region, url, keys=()):
-    """Return a client as applications make it: boto3 tries again by itself."""
-    access_key, secret_key = keys or (region.report["access_key"], region.report["secret_key"])
-    return boto3.client(
-        "s3",
-        endpoint_url=url,
-        aws_access_key_id=access_key,
-        aws_secret_access_key=secret_key,
-        region_name="us-east-1",
-        config=Config(s3={"addressing_style": "path"}),
-    )
-
-
-def history(s3):
-    """Return the versions and delete markers that were there before the upgrade."""
-    found = s3.list_object_versions(Bucket=BUCKET, Prefix="before/")
-    rows = found["Versions"] + found["DeleteMarkers"]
-    return sorted((r["Key"], r["VersionId"], r["IsLatest"], r.get("ETag")) for r in rows)
-
-
-class Upload:
-    """An upload in two parts, which goes on after the upgrade."""
-
-    def __init__(self, s3):
-        self._s3, self._words = s3, {"Bucket": BUCKET, "Key": "upload"}
-        self._words["UploadId"] = s3.create_multipart_upload(**self._words)["UploadId"]
-        self._parts = []
-        self.body = b""
-
-    def send(self):
-        """Send one more part."""
-        number = len(self._parts) + 1
-        part = body_of(number, PART_BYTES)
-        tag = self._s3.upload_part(**self._words, PartNumber=number, Body=part)["ETag"]
-        self._parts.append({"PartNumber": number, "ETag": tag})
-        self.body += part
-
-    def complete(self):
-        """Make an object of the parts."""
-        self._s3.complete_multipart_upload(**self._words, MultipartUpload={"Parts": self._parts})
-
-
-def fill(region, node, s3):
-    """Make a bucket with a policy, a rule, versions and tags; return the keys of a reader."""
-    region.api(node, "POST", "/api/s3-users/", {"user_id": "reader"})
-    made = region.api(node, "POST", "/api/access-keys/", {"owner": "reader"})
-    statement = {
-        "Effect": "Allow",
-        "Principal": {"CanonicalUser": "reader"},
-        "Action": "s3:GetObject",
-        "Resource": f"arn:aws:s3:::{BUCKET}/before/*",
-    }
-    policy = {"Version": "2012-10-17", "Statement": [statement]}
-    s3.create_bucket(Bucket=BUCKET)
-    s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
-    s3.put_bucket_policy(Bucket=BUCKET, Policy=json.dumps(policy))
-    rule = {"name": "to-the-west", "bucket": BUCKET, "region": "eu-west-1"}
-    region.api(node, "POST", "/api/rules/", rule)
-    for text in (b"old", b"new"):
-        s3.put_object(Bucket=BUCKET, Key="before/a", Body=text, Tagging="shelf=7")
-    s3.put_object(Bucket=BUCKET, Key="before/b", Body=b"deleted")
-    s3.delete_object(Bucket=BUCKET, Key="before/b")
-    return made["access_key_id"], made["secret_key"]
-
-
-@pytest.fixture(params=[RELEASED, FORMAT_3, pytest.param(LATER, marks=pytest.mark.slow)])
-def region(request, clusters, tmp_path):
-    """Two regions that run a former release; the receiving one is upgraded first."""
+@pytest.fixture
+def start(clusters, tmp_path):
+    """Return a function that starts two regions with the code of a release."""
     clusters.end()
-    manage = code_of(request.param, tmp_path / "code")
-    with DevCluster(topology="eu-west-1:1,us-east-1:3", manage=manage) as found:
-        yield found
+    with ExitStack() as stack:
+
+        def run(commit, nodes, mode="async"):
+            manage, topology = code_of(commit, tmp_path / "code"), f"{US}:{nodes},{EU}:1"
+            return stack.enter_context(DevCluster(topology=topology, mode=mode, manage=manage))
+
+        yield run
 
 
-def test_live_region_upgrades_without_failed_requests(region):
-    east = region.in_region("us-east-1")
-    s3 = region.s3(east[0])
-    keys_of_reader = fill(region, east[0], s3)
-    versions, upload = history(s3), Upload(s3)
-    upload.send()
-    configuration = region.api(east[0], "GET", "/api/config/")
+def upgrade_check(node):
+    """Return the exit status of this release's `check --upgrade`, and its checks by title."""
+    env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+    command = [sys.executable, MANAGE, "check", "--upgrade", "--json"]
+    done = subprocess.run(command, env=env | node["env"], capture_output=True, check=False)
+    assert done.stdout, done.stderr
+    return done.returncode, {check["title"]: check for check in json.loads(done.stdout)["checks"]}
+
+
+def write(region, node, stored, prefix):
+    """Write a small and a large object, which `stored` then expects everywhere."""
+    for size_bytes in (2_000, 300_000):
+        key = f"{prefix}/{size_bytes}"
+        stored.bodies[key] = body_of(key, size_bytes)
+        region.s3(node).put_object(Bucket=BUCKET, Key=key, Body=stored.bodies[key])
+
+
+def test_three_nodes_and_a_standby_upgrade_without_a_failed_request(start, tmp_path):
+    region = start(FORMAT_4, 3, "quorum")
+    east, [west] = region.in_region(US), region.in_region(EU)
+    region.api(east[0], "POST", "/api/mirrors/", {"region": EU})
+    region.api(west, "POST", f"/api/mirrors/{US}/accept")
+    stored = StoredData(region, east[0], tmp_path, has_rule=False)
     region.manage_file = MANAGE
 
     with Balancer(east) as balancer, ExitStack() as stack:
-        clients = [client(region, balancer.url) for _ in range(2)]
-        shops = [Application(s3, f"shop-{number}") for number, s3 in enumerate(clients)]
+        shops = [Application(client(region, balancer.url), f"shop-{n}") for n in range(2)]
         for shop in shops:
             stack.enter_context(shop)
-        said = region.manage(east[0]["node_id"], "check", "--upgrade")
-        assert "can be upgraded now" in said
-        region.command("restart")
-        shops[0].work_more()
+        # In this order, each release sends to the other one's standby.
+        for node in (east[0], west, *east[1:]):
+            wait_until(lambda node=node: upgrade_check(node)[0] == 0, 60, "it can be stopped")
+            region.restart(node["node_id"])
+            write(region, east[0], stored, f"after-{node['node_id']}")
+            wait_for_bodies(region.s3(west), BUCKET, stored.bodies, 60, EU)
+            shops[0].work_more()
 
     assert [failure for shop in shops for failure in shop.failures] == []
     assert sum(served > 0 for served in balancer.served.values()) > 1, "all stayed at one node"
-    upload.send()
-    upload.complete()
-    bodies = {"before/a": b"new", "upload": upload.body}
-    bodies |= {key: body for shop in shops for key, body in shop.bodies.items()}
-    deleted = {key for shop in shops for key in shop.deleted}
-    for node in region.nodes:
-        here = region.s3(node)
-        wait_for_bodies(here, BUCKET, bodies, 60, node["node_id"])
-        wait_until(lambda s3=here: not deleted & set(list_all(s3, BUCKET)), 30, "deletes arrive")
-        tags = here.get_object_tagging(Bucket=BUCKET, Key="before/a")["TagSet"]
-        assert tags == [{"Key": "shelf", "Value": "7"}]
-        assert region.api(node, "GET", "/api/failures/")["failures"] == []
-    for node in east:
-        assert history(region.s3(node)) == versions
-        reader = client(region, node["s3_url"], keys_of_reader)
-        assert read(reader, BUCKET, "before/a") == b"new"
-        body = {"configuration": configuration}
-        assert region.api(node, "POST", "/api/config/plan/", body)["changes"] == []
+    stored.bodies |= {key: body for shop in shops for key, body in shop.bodies.items()}
+    stored.check({key for shop in shops for key in shop.deleted})
+    seen = region.api(east[0], "GET", "/api/cluster/nodes")["nodes"]
+    assert {one["level"] for one in seen} == {5}
+
+
+def test_stopped_region_jumps_from_the_first_release_with_its_unsent_changes(start, tmp_path):
+    region = start(RELEASED, 2)
+    first, *others = region.nodes
+    stored = StoredData(region, first, tmp_path)
+    for node in others:
+        region.kill(node["node_id"])
+    write(region, first, stored, "unsent")
+    region.s3(first).delete_object(Bucket=BUCKET, Key="unsent/2000")
+    del stored.bodies["unsent/2000"]
+    region.kill()
+
+    status, checks = upgrade_check(first)
+    region.manage_file = MANAGE
+    region.command("up", "--detach")
+
+    assert (status, checks[f"Release of {others[0]['node_id']}"]["verdict"]) == (0, "warning")
+    stored.check({"unsent/2000"})
+
+
+def test_changes_wait_for_neighbours_that_are_too_old(start, tmp_path):
+    region = start(FORMAT_3, 2)
+    new, old, far = region.nodes
+    stored = StoredData(region, new, tmp_path)
+    for node in (old, far):
+        wait_for_bodies(region.s3(node), BUCKET, stored.bodies, 60, node["node_id"])
+
+    status, checks = upgrade_check(new)
+    assert status == 1
+    for title in (old["node_id"], f"the region {EU}"):
+        assert INSTALL_FIRST in checks[f"Release of {title}"]["advice"]
+
+    region.manage_file = MANAGE
+    region.start_alone(new["node_id"])
+
+    def told():
+        found = region.api(new, "GET", "/api/overview")["findings"]
+        return {one["id"] for one in found if INSTALL_FIRST in json.dumps(one)}
+
+    wait_until(lambda: told() >= {"release_too_old", "region_lost"}, 90, "both are named")
+    assert INSTALL_FIRST in Path(new["data_dir"], "web.log").read_text()
+    write(region, new, stored, "new")
+    write(region, old, stored, "old")
+
+    def waiting():
+        failures = region.api(new, "GET", "/api/failures/")["failures"]
+        return {one["destination"] for one in failures if one["cause"] == "needs_upgrade"}
+
+    wait_until(lambda: EU in waiting(), 60, "changes wait")
+    assert not any(list_all(region.s3(node), BUCKET, "new/") for node in (old, far))
+    assert not list_all(region.s3(new), BUCKET, "old/")
+
+    for node in (old, far):
+        region.restart(node["node_id"])
+    stored.check()
 
 
 @dataclass(frozen=True)
@@ -279,79 +223,27 @@ class Accounts:
             wait_for_bodies(there, copy.destination, bodies, 60, copy.target)
 
 
-def test_paired_regions_keep_copying_for_all_accounts_during_an_upgrade(clusters, tmp_path):
-    clusters.end()
-    manage = code_of(BEFORE_GRANTS, tmp_path / "code")
-    with DevCluster(topology=f"{US}:1,{EU}:1", mode="async", manage=manage) as regions:
-        accounts = Accounts(regions)
-        for copy in COPIES:
-            accounts.set_up(copy)
-        regions.manage_file = MANAGE
-        shops = {
-            copy: Application(accounts.s3[copy.account, copy.source], copy.source, copy.bucket, 0.5)
-            for copy in COPIES
-        }
-        with ExitStack() as stack:
-            for shop in shops.values():
-                stack.enter_context(shop)
-            for name in (node["node_id"] for one in (US, EU) for node in regions.in_region(one)):
-                assert "can be upgraded now" in regions.manage(name, "check", "--upgrade")
-                regions.restart(name)
-                accounts.wait_for_copies(f"after-{name}")
+def test_rules_of_all_accounts_go_on_after_a_jump_from_the_release_without_grants(start):
+    regions = start(FORMAT_2, 1)
+    accounts = Accounts(regions)
+    for copy in COPIES:
+        accounts.set_up(copy)
+    regions.kill()
+    regions.manage_file = MANAGE
+    regions.command("up", "--detach")
 
-        for copy, shop in shops.items():
-            # Without a load balancer, a client gets no answer while its node starts again.
-            assert [failure for failure in shop.failures if "Connection" not in failure] == []
-            assert shop.bodies and shop.deleted
-            there = accounts.s3[copy.account, copy.target]
-            bodies = {f"before/{copy.source}": b"before", **shop.bodies}
-            wait_for_bodies(there, copy.destination, bodies, 60, copy.target)
-            wait_until(
-                lambda s3=there, name=copy.destination, gone=shop.deleted: (
-                    not gone & set(list_all(s3, name))
-                ),
-                30,
-                "deletes arrive",
-            )
-        for node in regions.nodes:
-            by_s3 = [one for one in COPIES if one.source == node["region"] and not one.is_by_admin]
-            grants = regions.api(node, "GET", "/api/grants/")["results"]
-            granted = {(grant["account"], grant["region"]) for grant in grants}
-            assert granted >= {(copy.account, copy.target) for copy in by_s3}
-            for copy in by_s3:
-                accounts.put_replication(copy, "copy")
-                accounts.put_replication(copy, "another-rule")
-        accounts.wait_for_copies("with-new-rules")
-        for node in regions.nodes:
-            assert regions.api(node, "GET", "/api/failures/")["failures"] == []
-
-
-@pytest.mark.slow
-def test_users_schedules_and_pauses_are_safe_with_older_node(clusters, tmp_path):
-    clusters.end()
-    manage = code_of(RELEASED, tmp_path / "code")
-    with DevCluster(topology="us-east-1:2", manage=manage) as region:
-        new, old = region.nodes
-        region.manage_file = MANAGE
-        region.restart(new["node_id"])
-        vera = {"username": "vera", "role": "viewer", "password": "open sesame 42"}
-        region.api(new, "POST", "/api/people/", vera)
-        region.api(new, "POST", "/api/regions/", {"name": "far", "endpoints": ["127.0.0.1:9"]})
-        region.api(new, "POST", "/api/replication/pause", {"reason": "New router"})
-        hours = {"days": ["mon"], "from": "09:00", "to": "18:00", "bytes_per_second": 2048}
-        limit = {"bytes_per_second": 0, "schedule": [hours | {"zone": "Asia/Tokyo"}]}
-        region.api(new, "PUT", "/api/bandwidth", limit)
-
-        there = wait_until(
-            lambda: region.api(old, "GET", "/api/bandwidth")["limits"], 60, "a limit"
-        )
-        assert there[0]["schedule"] == [hours | {"from": "00:00", "to": "09:00"}]
-        assert not region.api(old, "GET", "/api/regions/far/")["is_enabled"]
-        assert not region.api(new, "GET", "/api/people/vera/")["is_shared"]
-
-        region.restart(old["node_id"])
-        wait_until(lambda: region.api(old, "GET", "/api/people/")["count"] == 2, 60, "vera arrives")
-        region.api(new, "POST", "/api/people/admin/share/")
-        wait_until(
-            lambda: region.api(old, "GET", "/api/people/admin/")["is_shared"], 60, "one admin"
-        )
+    accounts.wait_for_copies("after")
+    for copy in COPIES:
+        there, bodies = accounts.s3[copy.account, copy.target], {f"before/{copy.source}": b"before"}
+        wait_for_bodies(there, copy.destination, bodies, 60, copy.target)
+    for node in regions.nodes:
+        by_s3 = [one for one in COPIES if one.source == node["region"] and not one.is_by_admin]
+        grants = regions.api(node, "GET", "/api/grants/")["results"]
+        granted = {(grant["account"], grant["region"]) for grant in grants}
+        assert granted >= {(copy.account, copy.target) for copy in by_s3}
+        for copy in by_s3:
+            accounts.put_replication(copy, "copy")
+            accounts.put_replication(copy, "another-rule")
+    accounts.wait_for_copies("with-new-rules")
+    for node in regions.nodes:
+        assert regions.api(node, "GET", "/api/failures/")["failures"] == []

@@ -1,6 +1,6 @@
 """Encodes batches of events for the wire, and decodes them.
 
-A batch is one byte for the protocol version, one for the compression, a JSON header with its
+A batch is one byte for its format, one for the compression, a JSON header with its
 length, and then the small bodies as bytes, because base64 would add a third. Sizes are checked
 before they are used.
 """
@@ -13,12 +13,13 @@ from typing import Any
 
 import zstandard
 
-from cluster.core import protocol_versions
 from replication.core.events import MalformedEvent, ReplicationEvent, UnknownEventKind
 from replication.core.failure_causes import Cause, reason_text
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import ConcurrentWinner
 
+# Format 1 is the same without attached bodies. Releases before 807d75d1 refuse any other.
+FORMAT = 2
 EVENTS_MAX = 500
 DECODED_BYTES_MAX = 32 * 2**20
 COMPRESSIONS = ("identity", "zstd")
@@ -48,7 +49,7 @@ class Batch:
     Attributes:
         events: At most `EVENTS_MAX`, in the order of the sender's log.
         inline_bodies: Small bodies by SHA-256.
-        attached_bodies: Larger ones, which become files; since version 2.
+        attached_bodies: Larger ones, which become files.
         through: From another region: the number up to which its node has sent all its changes. In
             pages of a copy: where the next page begins.
         bucket_records: How to create each bucket, by incarnation.
@@ -76,6 +77,7 @@ class ItemResult:
         code: `applied`, `duplicate`, `superseded`, `parked` and others.
         reason: A readable explanation.
         newer: What readers see there instead, if the event's writer had not seen it.
+        ahead_ms: If it is parked for its time: how far that is ahead of the receiver's clock.
     """
 
     actor: int
@@ -83,10 +85,11 @@ class ItemResult:
     code: str
     reason: str = ""
     newer: ConcurrentWinner | None = None
+    ahead_ms: int | None = None
 
 
-def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 0) -> bytes:
-    """Encode a batch with one of `COMPRESSIONS`, in a protocol `version`; 0 is the oldest."""
+def encode_batch(batch: Batch, *, compression: str = "identity") -> bytes:
+    """Encode a batch with one of `COMPRESSIONS`."""
     assert len(batch.events) <= EVENTS_MAX
     header: dict[str, object] = {
         "node": batch.sender_node,
@@ -106,12 +109,12 @@ def encode_batch(batch: Batch, *, compression: str = "identity", version: int = 
     content = b"".join([_LENGTH.pack(len(text)), text, *bodies])
     if compression == "zstd":
         content = zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(content)
-    return bytes([version or protocol_versions.OLDEST, COMPRESSIONS.index(compression)]) + content
+    return bytes([FORMAT, COMPRESSIONS.index(compression)]) + content
 
 
 def decode_batch(data: bytes) -> Batch:
     """Decode a batch; raise `MalformedBatch` if it is of another format, too large or damaged."""
-    is_known = len(data) >= 2 and protocol_versions.OLDEST <= data[0] <= protocol_versions.NEWEST
+    is_known = len(data) >= 2 and 1 <= data[0] <= FORMAT
     if not is_known or data[1] >= len(COMPRESSIONS):
         raise MalformedBatch("the batch has an unknown format")
     content = _decompress(data[2:]) if COMPRESSIONS[data[1]] == "zstd" else data[2:]
@@ -187,6 +190,8 @@ def encode_results(results: Sequence[ItemResult]) -> bytes:
         row: list[object] = [result.actor, result.seq, result.code, result.reason]
         if (newer := result.newer) is not None:
             row += [newer.hlc, newer.context.to_json(), newer.seen.to_json()]
+        if result.ahead_ms is not None:
+            row += [*[None] * (7 - len(row)), result.ahead_ms]
         rows.append(row)
     return json.dumps(rows, separators=(",", ":")).encode()
 
@@ -201,6 +206,7 @@ def decode_results(data: bytes) -> list[ItemResult]:
                 code=str(code),
                 reason=str(reason),
                 newer=_parse_concurrent_winner(more) if more else None,
+                ahead_ms=int(more[3]) if len(more) > 3 and more[3] is not None else None,
             )
             for actor, seq, code, reason, *more in json.loads(data)
         ]

@@ -47,6 +47,7 @@ class ParkPlan:
 
     position: int
     reason: str
+    ahead_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +153,7 @@ def classify_results(
         waits_for_upgrade = parse_refusal(reason)[0] is Cause.NEEDS_UPGRADE
         is_refused = result is not None and result.code == "parked"
         if not waits_for_upgrade and (is_refused or count >= ATTEMPTS_MAX):
-            parked.append(ParkPlan(sent.position, reason))
+            parked.append(ParkPlan(sent.position, reason, result.ahead_ms if result else None))
         else:
             next_at = now + back_off_seconds(count, rng)
             retry.append(RetryPlan(sent.position, count, next_at, reason))

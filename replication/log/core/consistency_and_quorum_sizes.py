@@ -49,7 +49,7 @@ class Consistency:
         }
 
     def to_text(self) -> str:
-        """Return the stored form, in which the default is `local`, as in earlier releases."""
+        """Return the stored form, in which the default is `local`, as before 807d75d1."""
         value = self.to_fields()
         if self.read == ReadMode.LATEST:
             value["read"] = str(ReadMode.LOCAL)

@@ -69,27 +69,22 @@ def copy_rule(mode: ReplicationMode, layout: Layout) -> CopyRule:
     return CopyRule(copies, copies > 1 and with_one_zone < acks_needed(mode, layout.members))
 
 
-def promise(mode: ReplicationMode, layout: Layout, *, has_older_members: bool = False) -> Promise:
-    """Return what the region survives at worst; the answers about zones are None without zones.
-
-    Args:
-        has_older_members: Some nodes count the mode's share of the copies, in whichever zones.
-    """
+def promise(mode: ReplicationMode, layout: Layout) -> Promise:
+    """Return what the region survives at worst; the answers about zones are None without zones."""
     entries, rule = acks_needed(mode, layout.members), copy_rule(mode, layout)
-    weakest = CopyRule(acks_needed(mode, layout.copies)) if has_older_members else rule
     spare_members = layout.members - entries
     # A single copy is the writer's own, whatever its weight.
     spare_storing = len(layout.storing) - rule.copies if rule.copies > 1 else spare_members
     given_up = len(layout.plan.given_up)
     in_zone, storing_in_zone = _largest_zone(layout.plan.members), _largest_zone(layout.storing)
-    keeps_data = in_zone < entries and (weakest.needs_two_zones or in_zone < weakest.copies)
+    keeps_data = in_zone < entries and (rule.needs_two_zones or in_zone < rule.copies)
     keeps_writing = in_zone + given_up <= spare_members and storing_in_zone <= spare_storing
     has_zones = any(member.zone for member in layout.plan.members)
     return Promise(
         mode=str(mode),
         acknowledged_entries=entries,
-        acknowledged_bodies=weakest.copies,
-        nodes_without_data_loss=min(entries, weakest.copies) - 1,
+        acknowledged_bodies=rule.copies,
+        nodes_without_data_loss=min(entries, rule.copies) - 1,
         nodes_without_refusing_writes=min(spare_members, spare_storing + given_up),
         zone_without_data_loss=keeps_data if has_zones else None,
         zone_without_refusing_writes=keeps_writing if has_zones else None,

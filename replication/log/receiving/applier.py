@@ -257,8 +257,8 @@ def _check_clock_skew(event: ReplicationEvent) -> ItemResult | None:
     ahead_ms = hlc.drift_ms(newest, clock.now_ms())
     if ahead_ms <= settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000:
         return None
-    message = clock_skew.refusal_message(ahead_ms)
-    return _item_result(event, "parked", reason_text(Cause.CLOCK_SKEW, message))
+    reason = reason_text(Cause.CLOCK_SKEW, clock_skew.refusal_message(ahead_ms))
+    return replace(_item_result(event, "parked", reason), ahead_ms=int(ahead_ms))
 
 
 def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
@@ -449,7 +449,6 @@ def _apply_event(event: ReplicationEvent, state: _BatchState) -> tuple[str, int 
     is_from_here = event.origin_region == settings.RS3GW_REGION
     is_local_only = not is_from_here and local_only_reason(event.kind, event.payload)
     if is_local_only and (MIRRORED not in event.payload or event.kind not in SETTING_NAMES):
-        # It is not passed on either: members of an earlier release would carry it out.
         return "superseded", None
     code = _HANDLERS[event.kind](event, state)
     if NOTIFY in event.payload and state.is_member:

@@ -13,10 +13,7 @@ from dataclasses import dataclass, replace
 
 from django.conf import settings
 
-from cluster import selectors as cluster_selectors
-from cluster.core.node import GATE_FEATURE
 from replication.core.events import COPIED, OF_ORIGINAL, ORIGINAL, PLACED, REFILLS, ReplicationEvent
-from replication.core.failure_causes import Cause, reason_text
 from replication.log import bucket_state, entry_conversion, event_log, notification_hooks
 from replication.log.bucket_state import BucketResolver, ResolvedBucket
 from replication.log.core.batch_encoding import ItemResult
@@ -175,8 +172,6 @@ def preserve_relocated_copy(event: ReplicationEvent, places: BucketResolver) -> 
     is_own = row.origin_region == settings.RS3GW_REGION
     if place is None or is_own or row.is_at(place.bucket, event.key):
         return None
-    if cluster_selectors.nodes_without(GATE_FEATURE):
-        return None
     bucket = Bucket.objects.get(pk=row.bucket_id)
     [entry] = map(rows.to_entry, database.fetch_all(_BY_DOT, dot))
     former = entry_conversion.event_from_entry(entry, bucket, origin_region=row.origin_region)
@@ -215,8 +210,6 @@ def _write_version(
     result = join(same, versions.sibling_of(entry_conversion.entry_from_event(event, bucket)))
     if result.outcome != "applied":
         return StandInResult(result.outcome)
-    if old_members := cluster_selectors.nodes_without(GATE_FEATURE):
-        return _refuse_until_upgrade(event, old_members)
     checked = protect(event, bucket)
     if isinstance(checked, ItemResult):
         return StandInResult(checked.code, checked.reason)
@@ -270,17 +263,6 @@ def _original_reference(event: ReplicationEvent) -> dict[str, int | str]:
         "region": event.origin_region,
         "node": event.origin_node,
     }
-
-
-def _refuse_until_upgrade(event: ReplicationEvent, old_members: Sequence[str]) -> StandInResult:
-    """Refuse a version, because older members would mistake its stand-in for a new write."""
-    if not entry_conversion.is_copy(event) or is_removed(
-        entry_conversion.placement_decision(event)
-    ):
-        # A lane goes on. The copy job of the rule reports the version as missing.
-        return StandInResult("superseded")
-    message = f"it has this version in another place; upgrade {', '.join(old_members)} there"
-    return StandInResult("parked", reason_text(Cause.NEEDS_UPGRADE, message))
 
 
 def _change_attribute(

@@ -26,7 +26,7 @@ from replication.log.senders import OutgoingEvent, Send, Sender
 from replication.log.sending import deliveries, throttling
 from replication.log.sending.event_transport import PeerSender
 from replication.log.sending.link_breakers import LinkKey
-from replication.log.transfers import peer_versions, transfer_runs
+from replication.log.transfers import transfer_runs
 from rs3gw.common import clock
 
 BATCHES_MAX = 8
@@ -44,11 +44,9 @@ OnAnswer = Callable[[int, list[ItemResult]], None]
 
 
 def client_for_overlap(sender: Sender) -> PeerClient | None:
-    """Return the peer of a sender; None for S3 endpoints and nodes that take one batch at once."""
+    """Return the peer of a sender; None for an S3 endpoint."""
     inner = getattr(sender, "inner", sender)
-    if isinstance(inner, PeerSender) and peer_versions.takes_spans(inner.client):
-        return inner.client
-    return None
+    return inner.client if isinstance(inner, PeerSender) else None
 
 
 def count_for_batch(client: PeerClient, parcels: Sequence[OutgoingEvent], limit: float) -> int:

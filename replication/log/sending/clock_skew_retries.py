@@ -33,7 +33,7 @@ def release_due() -> bool:
 
 def _due_querysets(parked: QuerySet[Delivery], now: datetime) -> list[QuerySet[Delivery]]:
     """Return queries for the due changes of a lane. They are separate so that an index is used."""
-    # Earlier releases parked changes without a time.
+    # Parked before 807d75d1: no time.
     due = [parked.filter(next_attempt_at__isnull=True), parked.filter(next_attempt_at__lte=now)]
     last = parked.filter(next_attempt_at__gt=now).order_by("-next_attempt_at").first()
     if last is not None and last.settled_at is not None and last.settled_at > now:

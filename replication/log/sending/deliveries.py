@@ -179,7 +179,7 @@ def _save_failures(
             plan.reason,
             state=DeliveryState.PARKED,
             settled_at=now,
-            next_attempt_at=_parked_until(plan.reason, now),
+            next_attempt_at=_parked_until(plan, now),
         )
         for plan in settlement.parked
     ]
@@ -187,13 +187,14 @@ def _save_failures(
     save(parked, "settled_at", "next_attempt_at")
 
 
-def _parked_until(answer: str, now: datetime) -> datetime | None:
+def _parked_until(plan: batch_results.ParkPlan, now: datetime) -> datetime | None:
     """Return when `clock_skew_retries` resends a parked event; None if an operator must act."""
-    cause, message = failure_causes.parse_refusal(answer)
+    cause, message = failure_causes.parse_refusal(plan.reason)
     if cause is not failure_causes.Cause.CLOCK_SKEW:
         return None
     limit = settings.RS3GW_CLOCK_SKEW_MAX_SECONDS
-    return now + timedelta(seconds=clock_skew.wait_seconds(message, skew_max_seconds=limit))
+    ahead_ms = plan.ahead_ms or clock_skew.ahead_ms_in(message)
+    return now + timedelta(seconds=clock_skew.wait_seconds(ahead_ms, skew_max_seconds=limit))
 
 
 def log_sent(

@@ -504,16 +504,13 @@ def _skip_trimmed_log(leased: LeasedLane) -> None:
 
 
 def _skip_confirmed(leased: LeasedLane, route: Route, sender: Sender) -> None:
-    """Skip what a member already has from direct pushes or from a drain that was cut off.
-
-    Its first response to this process also reports which versions of the protocol it speaks.
-    """
+    """Skip what a member already has from direct pushes or from a drain that was cut off."""
     if not isinstance(sender, PeerSender):
         return
     lane = leased.lane
     is_pushed = route.head_start_seconds > 0
     is_short = event_log.last_position(lane.shard) - lane.cursor <= RESEND_EVENTS_MAX
-    if is_short and not is_pushed and sender.client.address in cluster_transport.protocol_versions:
+    if is_short and not is_pushed:
         return
     actor = identity.load().actor | lane.shard
     frontier = event_transport.read_frontiers(sender.client).get(actor, 0)

@@ -35,7 +35,6 @@ from replication.log.senders import OutgoingEvent, Send
 from replication.log.sending import throttling
 from replication.log.transfers import body_offers, span_streams
 from replication.log.transfers.body_transfers import SentBytes
-from replication.log.transfers.peer_versions import falling_back, negotiated_version, takes_spans
 from replication.log.transfers.stream_encoding import StreamEncoding
 from rs3gw.common import identity
 from rs3gw.storage import rows, selectors
@@ -90,9 +89,8 @@ class PeerSender:
         self._records: dict[str, Mapping[str, object]] = {}
 
     def ping(self) -> None:
-        """Check that the node responds and shares a protocol version with this one."""
+        """Check that the node responds, and that its release is not too old."""
         call(self.client, PING, None)
-        negotiated_version(self.client)
 
     def canary(self, data: bytes) -> None:
         """Have the node store these bytes and compare the hash of what it reads back."""
@@ -108,9 +106,7 @@ class PeerSender:
         events = [parcel.entry.event for parcel in parcels]
         if not events:
             return lambda: (0, [])
-        batch = pack_batch(
-            self.client, events, attached=attached, records=self.cached_bucket_records(events)
-        )
+        batch = pack_batch(events, attached=attached, records=self.cached_bucket_records(events))
         return partial(send_bodies_and_batch, self.client, batch)
 
     def cached_bucket_records(
@@ -181,7 +177,6 @@ def reachable_client(destination: Destination) -> cluster_transport.PeerClient:
 
 
 def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
-    client: cluster_transport.PeerClient,
     events: Sequence[ReplicationEvent],
     *,
     coding: StreamEncoding | None = None,
@@ -199,9 +194,6 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
         attached: Larger bodies to put into the batch, if this node has them.
         settled: For another region: the number up to which this node has sent all its changes.
         records: How to create the buckets there; read from the database when None.
-
-    Raises:
-        DestinationRefused: The peer speaks no version of the protocol that this node speaks.
     """
     bodies, unread, large = dict(inline or {}), set(), []
     small_bytes_max = settings.RS3GW_INLINE_BODY_MAX_BYTES
@@ -212,7 +204,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
             unread.add(sha256)
     if unread:
         bodies |= rows.read_inline_bodies(sorted(unread))
-    files = _read_files([body for body in large if body[0] in attached and takes_spans(client)])
+    files = _read_files([body for body in large if body[0] in attached])
     large = [body for body in large if body[0] not in files]
     if records is None:
         records = bucket_records({event.bucket_incarnation for event in events})
@@ -227,7 +219,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
         bucket_records=records,
         asks_to_defer=asks_to_defer,
     )
-    plain = encode_batch(batch, version=negotiated_version(client))
+    plain = encode_batch(batch)
     if coding is None:
         return PackedBatch(plain, BATCH_CONTENT_TYPE, len(plain), large)
     return PackedBatch(
@@ -251,8 +243,7 @@ def send_batch(client: cluster_transport.PeerClient, batch: PackedBatch) -> Batc
         PeerError: The peer did not accept the batch; its events may have been applied.
     """
     endpoint = CODED_EVENTS if batch.content_type == CONTENT_TYPE else EVENTS
-    with falling_back(client):
-        results, headers = call_with_headers(client, endpoint, batch.data)
+    results, headers = call_with_headers(client, endpoint, batch.data)
     return BatchResponse(
         results, headers.get(MEMBERS_HEADER.lower(), ""), DEFER_HEADER.lower() in headers
     )

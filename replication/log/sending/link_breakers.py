@@ -17,8 +17,9 @@ from django.db.models import F
 
 from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
+from cluster.core import diagnoses
 from cluster.core.node import NodeInfo
-from cluster.request_signing import is_clock_refusal
+from cluster.errors import PeerTooOld
 from cluster.rpc import recent_failures
 from cluster.rpc.membership_endpoints import PING
 from cluster.rpc.peer_threads import threads
@@ -268,6 +269,8 @@ def classify_error(error: Exception) -> Outcome | None:
         return None
     if isinstance(error, DestinationRefused):
         return error.outcome
+    if isinstance(error, PeerTooOld):
+        return Outcome.NEEDS_UPGRADE
     if isinstance(error, cluster_transport.PeerRefused):
         return core.outcome_of_status(error.status)
     if isinstance(error, cluster_transport.PeerUnreachable):
@@ -346,7 +349,7 @@ def on_region_message(name: str) -> None:
 
 def _after_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
     # The time in its signature was accepted, so the two clocks agree again.
-    is_over = is_clock_refusal(breaker.reason)
+    is_over = diagnoses.split_message(breaker.reason)[0] is diagnoses.Cause.CLOCK
     reschedule = core.with_early_probe if is_over else core.after_inbound_message
     return reschedule(breaker, now=now, limits=limits)
 

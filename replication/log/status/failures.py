@@ -119,7 +119,7 @@ def deliveries(
     states = [state] if state else [DeliveryState.PARKED, DeliveryState.RETRY]
     has_cause = Q(cause=cause)
     if cause == Cause.OTHER:
-        # Rows of an earlier release have no cause.
+        # Some rows of 0.1.0 have no cause.
         has_cause |= Q(cause="", state=DeliveryState.PARKED)
     rows = Delivery.objects.filter(
         has_cause, state__in=states, lane__destination_kind=kind, lane__destination=destination

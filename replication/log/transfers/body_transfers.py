@@ -1,16 +1,14 @@
 """The bodies that are to be pushed to one peer or pulled from it, and the requests that do that.
 
-`transfer_runs.run` carries a transfer out. A peer of protocol version 1 needs a request for each
-body.
+`transfer_runs.run` carries a transfer out.
 """
 
 from abc import ABC, abstractmethod
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from http import HTTPStatus
 
-from cluster.errors import BrokenAnswer, ConnectionWasClosed, PeerRefused
+from cluster.errors import BrokenAnswer, ConnectionWasClosed
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.transport import STREAM_TIMEOUT_SECONDS, PeerClient
 from replication.log import bodies
@@ -25,14 +23,13 @@ from replication.log.member_endpoints import (
     SpanResults,
     WantedBodies,
 )
-from replication.log.transfers import peer_versions, span_streams
-from replication.log.transfers.span_streams import UNREADABLE, WRONG_BYTES
-from replication.log.transfers.stream_encoding import StreamEncoding, body_stream_label
+from replication.log.transfers import span_streams
+from replication.log.transfers.stream_encoding import StreamEncoding
 from rs3gw.storage import body_pieces
 from rs3gw.storage.core.byte_ranges import ByteRange
 from rs3gw.storage.disks.body_folders import BYTES_PER_SECOND_MIN
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.errors import BodyMismatch, BodyMissing, StorageError
+from rs3gw.storage.errors import StorageError
 
 # Passes chunks on within a bandwidth limit.
 Paced = Callable[[Iterable[bytes]], Iterable[bytes]]
@@ -61,7 +58,6 @@ class Transfer(ABC):
         self, client: PeerClient, wanted: Sequence[Body], missing: Mapping[str, Sequence[ByteRange]]
     ) -> None:
         self.client = client
-        self.takes_spans = peer_versions.takes_spans(client)
         self.is_large = sum(size for _, size in wanted) > len(wanted) * MEDIUM_BYTES_MAX
         self._stored: list[Body] = []
         self.failed: dict[str, str] = {}
@@ -80,8 +76,6 @@ class Transfer(ABC):
         return bool(self._waiting) and self.error is None
 
     def take_request(self, target_bytes: int) -> list[Span]:
-        if not self.takes_spans:
-            return [self._waiting.popleft()]
         return body_spans.take_request(self._waiting, target_bytes)
 
     def take_stored(self) -> list[Body]:
@@ -119,65 +113,39 @@ class Push(Transfer):
         answer: WantedBodies,
         coding: StreamEncoding | None = None,
     ) -> None:
-        missing = answer.get("missing", {})
-        if not peer_versions.takes_spans(client):
-            begun = answer.get("begun", {})
-            missing = {name: [(begun[name], size)] for name, size in wanted if name in begun}
-        super().__init__(client, wanted, missing)
+        super().__init__(client, wanted, answer["missing"])
         self._coding = coding
 
     def move(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
-        put = self._put_spans if self.takes_spans else self._put_rest_of_body
         try:
-            return put(spans, paced)
+            return self._put_spans(spans, paced)
         except ConnectionWasClosed:
-            return put(spans, paced)
+            return self._put_spans(spans, paced)
 
     def _put_spans(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
         checked_bytes = sum(span.size_bytes for span in spans if not span.length)
-        with peer_versions.falling_back(self.client):
-            response = self.client.send_stream(
-                "PUT",
-                _path_of(spans),
-                paced(span_streams.encode(spans, span_streams.read_anywhere, self._coding)),
-                None,
-                content_type=FRAMES_CONTENT_TYPE,
-                timeout_seconds=STREAM_TIMEOUT_SECONDS + checked_bytes / BYTES_PER_SECOND_MIN,
-            )
+        response = self.client.send_stream(
+            "PUT",
+            _path_of(spans),
+            paced(span_streams.encode(spans, span_streams.read_anywhere, self._coding)),
+            None,
+            content_type=FRAMES_CONTENT_TYPE,
+            timeout_seconds=STREAM_TIMEOUT_SECONDS + checked_bytes / BYTES_PER_SECOND_MIN,
+        )
         try:
             return SPAN_RESULTS.decode(response.body)
         except PARSE_ERRORS:
             raise BrokenAnswer from None
-
-    def _put_rest_of_body(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
-        [span] = spans
-        path, chunks = bodies.BLOB_PATH + span.sha256, bodies.read_body_range(*span)
-        if span.start or span.size_bytes > MEDIUM_BYTES_MAX:
-            path += f"?from={span.start}&size={span.size_bytes}"
-        try:
-            if self._coding is None:
-                self.client.send_stream("PUT", path, paced(chunks), span.length)
-            else:
-                coded = self._coding.encode(chunks, body_stream_label(span.sha256, span.start))
-                self.client.send_stream(
-                    "PUT", path, paced(coded), None, content_type=FRAMES_CONTENT_TYPE
-                )
-        except BodyMissing:
-            return SpanResults(stored=[], failed={span.sha256: UNREADABLE})
-        return SpanResults(stored=[span.sha256], failed={})
 
 
 class Pull(Transfer):
     """Fetches bodies from a member, and stores them here."""
 
     def __init__(self, client: PeerClient, wanted: Sequence[Body]) -> None:
-        can_resume = peer_versions.takes_spans(client)
-        super().__init__(client, wanted, body_pieces.missing_ranges(wanted) if can_resume else {})
+        super().__init__(client, wanted, body_pieces.missing_ranges(wanted))
 
     def move(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
         try:
-            if not self.takes_spans:
-                return self._get_body(spans[0], paced)
             return self._get_spans(spans, paced)
         except BrokenStream as error:
             raise BrokenAnswer(f"{self.client.name} sent a broken stream: {error}") from None
@@ -187,20 +155,7 @@ class Pull(Transfer):
             return SpanResults(stored=[], failed={span.sha256: problem for span in spans})
 
     def _get_spans(self, spans: Sequence[Span], paced: Paced) -> SpanResults:
-        with peer_versions.falling_back(self.client):
-            return span_streams.store(spans, paced(self._get(_path_of(spans))), keys=())
-
-    def _get_body(self, span: Span, paced: Paced) -> SpanResults:
-        chunks = paced(self._get(bodies.blob_path(*span.body)))
-        try:
-            span_streams.store_whole(span.sha256, chunks, expected_bytes=span.size_bytes)
-        except BodyMismatch:
-            return SpanResults(stored=[], failed={span.sha256: WRONG_BYTES})
-        except PeerRefused as error:
-            if error.status not in {HTTPStatus.NOT_FOUND, HTTPStatus.TOO_MANY_REQUESTS}:
-                raise
-            return SpanResults(stored=[], failed={span.sha256: UNREADABLE})
-        return SpanResults(stored=[span.sha256], failed={})
+        return span_streams.store(spans, paced(self._get(_path_of(spans))), keys=())
 
     def _get(self, path: str) -> Iterator[bytes]:
         with self.client.open_stream(path, timeout_seconds=bodies.READ_TIMEOUT_SECONDS) as chunks:

@@ -22,8 +22,6 @@ BUSY_SECONDS_MAX = 120.0
 class RegionPull(Pull):
     def __init__(self, source: RegionCopies, wanted: Sequence[Body]) -> None:
         super().__init__(source.client, wanted)
-        # Each release that offers bodies to a region does.
-        self.takes_spans = True
         self._keys = list(link_keys(source.region))
 
     def _get_spans(self, spans: Sequence[Span], paced: Paced) -> SpanResults:

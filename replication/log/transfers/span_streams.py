@@ -105,11 +105,9 @@ def _store_span(span: Span, chunks: Iterable[bytes], inline: dict[str, bytes]) -
     return False
 
 
-def store_whole(
-    sha256: str, chunks: Iterable[bytes], *, expected_bytes: int = 0, stays_cached: bool = False
-) -> int:
+def store_whole(sha256: str, chunks: Iterable[bytes], *, expected_bytes: int = 0) -> int:
     """Store a body and return its size; raise `BodyMismatch` if it has another hash."""
-    staged = blobs.stage_raw(chunks, expected_bytes=expected_bytes, stays_cached=stays_cached)
+    staged = blobs.stage_raw(chunks, expected_bytes=expected_bytes)
     install(_checked(sha256, staged))
     return staged.size_bytes
 

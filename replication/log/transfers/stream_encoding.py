@@ -45,11 +45,6 @@ def encoding_for(rules: Iterable[Rule | None], secret: str) -> StreamEncoding | 
     return StreamEncoding(level, secret if is_encrypted else "") if level or is_encrypted else None
 
 
-def body_stream_label(sha256: str, start: int) -> str:
-    """Return the `about` of a body's stream, which names the body and its first byte."""
-    return f"blob {sha256} {start}"
-
-
 def link_keys(region: str) -> Iterator[LinkKey]:
     """Yield the keys that a region may use; they are read only if its stream is encrypted."""
     yield from map(LinkKey.of, region_hooks.accepted_secrets(region))

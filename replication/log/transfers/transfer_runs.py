@@ -28,8 +28,6 @@ from rs3gw.storage.disks import disk_list
 POLL_SECONDS = 0.25
 # When a transfer must end, its requests get this long to finish, which keeps their connections.
 GRACE_SECONDS = 1.0
-# A peer of protocol version 1 gives each request one of its few threads.
-VERSION_1_REQUESTS_MAX = 2
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,8 +101,7 @@ class _Run:
             is_push=isinstance(transfer, Push),
             limit=pacing.name if pacing.bytes_per_second() < math.inf else "",
         )
-        shared = _SharedWindow()
-        shared = _windows.setdefault(self._key, shared) if transfer.takes_spans else shared
+        shared = _windows.setdefault(self._key, _SharedWindow())
         self._window, self._waiting_tickets = shared.window, shared.tickets
         self._window.round_trip_seconds = round_trips.seconds_to(address)
         # The peer probably has as many disks as this node.
@@ -144,8 +141,6 @@ class _Run:
     def _next_request_bytes(self, limit: float) -> int:
         if not self._transfer.has_requests():
             return 0
-        if not self._transfer.takes_spans:
-            return int(len(self._requests) < (VERSION_1_REQUESTS_MAX if limit == math.inf else 1))
         is_next = all(self._ticket <= ticket for ticket in self._waiting_tickets)
         return self._window.next_request_bytes(limit) if is_next else 0
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from cluster import selectors as cluster_selectors
-from cluster.core.node import LABEL_FEATURES, Liveness, NodeInfo
+from cluster.core.node import Liveness, NodeInfo
 from cluster.transport import PeerClient
 from replication.log.core.promises import (
     SHARDS_MAX,
@@ -21,8 +21,8 @@ from replication.log.core.promises import (
 )
 from rs3gw.common import clock, process_state, shared_state
 
-FEATURE = "promises"
 # Only the rows in use take memory.
+FEATURE = "promises"
 MEMBERS_MAX = 1024
 
 
@@ -87,7 +87,7 @@ def _reset() -> None:
 
 
 def members() -> Sequence[Member]:
-    """Return the other members whose release knows promises, by node id."""
+    """Return the other members that are not too old for promises, by node id."""
     global _known
     nodes = cluster_selectors.snapshot().members
     known = _known
@@ -95,7 +95,7 @@ def members() -> Sequence[Member]:
         peers = {
             _hash_of(node.node_id): node
             for node in nodes[:MEMBERS_MAX]
-            if not node.is_self and FEATURE in node.metadata.get(LABEL_FEATURES, "").split()
+            if not node.is_self and not node.is_too_old
         }
         known = _known = nodes, [_member(node, _row_of(n, peers)) for n, node in peers.items()]
     return known[1]

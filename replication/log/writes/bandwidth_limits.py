@@ -1,13 +1,13 @@
 """Bandwidth limits for traffic to other regions, as operators set them."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 from replication.core.bandwidth_schedule import BadLimit, check_rate, parse_schedule
-from replication.log import bucket_owners
+from replication.log import bucket_owners, registers
 from replication.log.errors import ControlError
 from replication.log.status import selectors
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import (
     BandwidthLimit,
     BucketReplicationConfig,
@@ -21,6 +21,19 @@ from rs3gw.storage.selectors import SERVED_STATES
 BANDWIDTH_SCOPE = "bandwidth"
 LIFT_SECONDS_MAX = 7 * 86_400
 LIFT_SECONDS_DEFAULT = 3600
+
+
+class LimitValue(TypedDict):
+    bytes_per_second: int
+    schedule: list[dict[str, Any]]
+    # Stored before 0.3.0, when `schedule` had the same hours in UTC.
+    zoned_schedule: NotRequired[list[dict[str, Any]]]
+    lifted_until_ms: NotRequired[int]
+    changed_by: NotRequired[str]
+
+
+# `replication.regions` applies them.
+LIMITS = registers.Kind(BANDWIDTH_SCOPE, LimitValue)
 
 
 class NodeBandwidth:
@@ -60,14 +73,14 @@ def save_limit(
         parse_schedule(schedule)
     except BadLimit as error:
         raise ControlError(str(error)) from None
-    value = {"bytes_per_second": bytes_per_second, "schedule": [dict(w) for w in schedule]}
+    value = LimitValue(bytes_per_second=bytes_per_second, schedule=list(map(dict, schedule)))
     lifted_until = _current_limit(scope, name).lifted_until
     until_ms = int(lifted_until.timestamp() * 1000) if lifted_until else 0
     return _publish_limit(scope, name, value, until_ms, author)
 
 
 def delete_limit(*, limit: BandwidthLimit, author: str = "") -> None:
-    delete_register(scope=BANDWIDTH_SCOPE, name=f"{limit.scope}/{limit.name}", author=author)
+    write_register(LIMITS, f"{limit.scope}/{limit.name}", None, author=author)
 
 
 def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") -> BandwidthLimit:
@@ -85,20 +98,16 @@ def lift_limit(*, scope: str, name: str = "", seconds: float, author: str = "") 
         raise ControlError("A limit can be lifted for up to 7 days; 0 seconds applies it again.")
     _check_name(scope, name)
     limit = _current_limit(scope, name)
-    value = {"bytes_per_second": limit.bytes_per_second, "schedule": limit.schedule}
+    value = LimitValue(bytes_per_second=limit.bytes_per_second, schedule=limit.schedule)
     until_ms = clock.now_ms() + int(seconds * 1000) if seconds else 0
     return _publish_limit(scope, name, value, until_ms, author)
 
 
 def _publish_limit(
-    scope: str, name: str, value: dict[str, object], lifted_until_ms: int, author: str
+    scope: str, name: str, value: LimitValue, lifted_until_ms: int, author: str
 ) -> BandwidthLimit:
-    value |= {"lifted_until_ms": lifted_until_ms, "changed_by": author}
-    windows = parse_schedule(value["schedule"])
-    # Older releases fail on a window with a time zone, so they get the same hours in UTC.
-    value["zoned_schedule"] = value["schedule"]
-    value["schedule"] = [window.in_utc(clock.utcnow()).to_json() for window in windows]
-    put_register(scope=BANDWIDTH_SCOPE, name=f"{scope}/{name}", value=value, author=author)
+    value = {**value, "lifted_until_ms": lifted_until_ms, "changed_by": author}
+    write_register(LIMITS, f"{scope}/{name}", value, author=author)
     return BandwidthLimit.objects.get(scope=scope, name=name)
 
 

@@ -32,7 +32,6 @@ from rs3gw.storage.errors import BodyMissing
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
-FEATURE = "forwarded-bodies"
 READ_BYTES = 512 * 1024
 # A holder does not wait longer for the next bytes either.
 PAUSE_SECONDS_MAX = 30.0
@@ -66,10 +65,8 @@ class Forwarding:
             self._changed.notify_all()
         if not self._has_started:
             self._has_started = True
-            old_members = cluster_selectors.nodes_without(FEATURE)
             for node in _other_holders(self._bucket, self._sha256):
-                if node.node_id not in old_members:
-                    self._start_stream(node, file)
+                self._start_stream(node, file)
 
     def finish(self, sha256: str) -> None:
         """Let the holders keep the body. Other senders of it now wait for these streams."""

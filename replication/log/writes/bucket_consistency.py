@@ -21,7 +21,6 @@ from replication.log.core.consistency_and_quorum_sizes import (
 )
 from replication.log.visibility import latest_changes
 from replication.log.writes import write_modes
-from replication.models import Register
 from rs3gw.common import clock, process_state
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
@@ -40,13 +39,9 @@ def _cached_consistency(pk: int, _incarnation: UUID, _revision: int) -> Consiste
     bucket = Bucket.objects.filter(pk=pk).first()
     if bucket is None:
         return DEFAULT
-    scopes = [
-        f"bucket:{generation.incarnation}"
-        for generation in bucket_state.undeleted_generations(bucket)
-    ]
-    value = registers.read_newest(scopes, SETTING)
+    value = registers.settings_of(*bucket_state.undeleted_generations(bucket)).read(SETTING)
     try:
-        return DEFAULT if value is None else parse(str(value["text"]))
+        return DEFAULT if value is None else parse(value["text"])
     except BadConsistency as error:
         # A newer version may have written it. Ask too many nodes rather than too few.
         logger.error("the consistency setting of bucket %s cannot be read: %s", bucket.name, error)  # noqa: TRY400
@@ -73,12 +68,11 @@ def write_mode(bucket: Bucket) -> ReplicationMode:
 
 def own_write_modes() -> dict[str, ReplicationMode]:
     """Return the effective write mode of each bucket that has a consistency setting, by name."""
-    rows = Register.objects.filter(scope__startswith="bucket:", name=SETTING, is_deleted=False)
-    scopes = set(rows.values_list("scope", flat=True))
-    if not scopes:
+    found = {one.part for one in registers.BUCKET_SETTINGS.current(name=SETTING, is_deleted=False)}
+    if not found:
         return {}
     generations = Bucket.objects.values_list("name", "incarnation")
-    names = {name for name, incarnation in generations if f"bucket:{incarnation}" in scopes}
+    names = {name for name, incarnation in generations if str(incarnation) in found}
     return {one.name: write_mode(one) for one in selectors.list_buckets() if one.name in names}
 
 
@@ -112,21 +106,18 @@ def degraded_buckets() -> list[str]:
     silences = downtimes_seconds()
     if not silences:
         return []
-    wanting = Register.objects.filter(
-        scope__startswith="bucket:", name=SETTING, is_deleted=False
-    ).values_list("scope", "value")
     names = []
-    for scope, value in wanting:
-        if not is_degraded(_parse_or_default(value), silences):
+    for one in registers.BUCKET_SETTINGS.current(name=SETTING, is_deleted=False):
+        if not is_degraded(_parse_or_default(one.value), silences):
             continue
-        bucket = selectors.find_incarnation(scope.partition(":")[2])
+        bucket = selectors.find_incarnation(one.part)
         if bucket is not None and bucket.state in selectors.SERVED_STATES:
             names.append(bucket.name)
     return sorted(set(names))
 
 
-def _parse_or_default(value: object) -> Consistency:
+def _parse_or_default(value: registers.SettingValue | None) -> Consistency:
     try:
-        return parse(str(value["text"])) if isinstance(value, dict) else DEFAULT
-    except (BadConsistency, KeyError):
+        return parse(value["text"]) if value else DEFAULT
+    except BadConsistency:
         return DEFAULT

@@ -5,6 +5,7 @@ raises `WriteIndeterminate` if it was made here, but too few nodes confirmed it 
 """
 
 import json
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from uuid import uuid4
@@ -20,8 +21,8 @@ from replication.log.core.consistency_and_quorum_sizes import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
 from replication.log.visibility import latest_changes
 from replication.log.writes import bucket_consistency, member_backlog, write_modes
-from replication.log.writes.register_writes import local_event
-from replication.models import AppliedActor, Register
+from replication.log.writes.register_writes import local_event, write_local_register
+from replication.models import AppliedActor
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.storage import (
@@ -154,34 +155,29 @@ def delete_bucket(*, bucket: Bucket) -> None:
 def get_bucket_setting(bucket: Bucket, name: str) -> str | None:
     """Return the text of a setting as it was put, None if there is none."""
     generations = bucket_state.undeleted_generations(bucket)
-    value = registers.read_newest(map(setting_scope, generations), name)
-    return (
-        None if value is None or name in _stale_access_settings(generations) else str(value["text"])
-    )
+    value = registers.settings_of(*generations).read(name)
+    return None if value is None or name in _stale_access_settings(generations) else value["text"]
 
 
 def get_bucket_settings(bucket: Bucket) -> dict[str, str]:
     generations = bucket_state.undeleted_generations(bucket)
-    values, ended = (
-        registers.read_all(map(setting_scope, generations)),
-        _stale_access_settings(generations),
-    )
-    return {name: str(value["text"]) for name, value in values.items() if name not in ended}
+    values = registers.settings_of(*generations).read_all()
+    ended = _stale_access_settings(generations)
+    return {name: value["text"] for name, value in values.items() if name not in ended}
 
 
 def get_settings_of_buckets(buckets: Sequence[Bucket]) -> dict[int, dict[str, str]]:
     """Return `get_bucket_settings` for a few hundred buckets by their ids, with few queries."""
     merged = set(Bucket.objects.filter(alias_of__in=buckets).values_list("alias_of", flat=True))
-    by_scope: dict[str, dict[str, str]] = {setting_scope(bucket): {} for bucket in buckets}
-    stored = Register.objects.filter(scope__in=list(by_scope), is_deleted=False)
-    for scope, name, value in stored.values_list("scope", "name", "value"):
-        if value is not None:
-            by_scope[scope][name] = str(value["text"])
+    texts: dict[str, dict[str, str]] = defaultdict(dict)
+    for one in registers.settings_of(*buckets).current(is_deleted=False):
+        if value := one.value:
+            texts[one.part][one.name] = value["text"]
     return {
         bucket.pk: (
             get_bucket_settings(bucket)
             if bucket.pk in merged or bucket.delete_hlc is not None
-            else by_scope[setting_scope(bucket)]
+            else texts[str(bucket.incarnation)]
         )
         for bucket in buckets
     }
@@ -200,9 +196,8 @@ def _stale_access_settings(generations: Sequence[Bucket]) -> set[str]:
     if not is_copy or (len(generations) == 1 and not deleted_here_hlc):
         return set()
     created_hlc = max(generation.create_hlc for generation in generations)
-    scopes = list(map(setting_scope, generations))
-    found = Register.objects.filter(scope__in=scopes, name__in=_ACCESS)
-    newest = {row.name: row for row in found.order_by("hlc", "actor", "seq")}
+    found = registers.settings_of(*generations).current(name__in=_ACCESS)
+    newest = {row.name: row for row in found}
     remote = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
     return {
         name
@@ -232,12 +227,14 @@ def save_quota(*, bucket: Bucket, quota: Quota, author: str = "") -> None:
     _change_setting(bucket, "quota", {"text": text} if text else None, author)
 
 
-def _change_setting(bucket: Bucket, name: str, value: registers.Value, author: str) -> None:
+def _change_setting(
+    bucket: Bucket, name: str, value: registers.SettingValue | None, author: str
+) -> None:
     if name not in SETTINGS:
         raise ControlError(f"A bucket has no setting {name!r}.")
-    region_hooks.check_setting(bucket, name, str(value["text"]) if value else "")
+    region_hooks.check_setting(bucket, name, value["text"] if value else "")
     if SETTINGS[name].scope is Scope.NODE:
-        commit.run(lambda: registers.write_local(setting_scope(bucket), name, value, author))
+        write_local_register(registers.settings_of(bucket), name, value, author=author)
         return
     mode = bucket_consistency.write_mode(bucket)
     # A wrong lifecycle rule of a restored region must be removable before its confirmation.

@@ -4,14 +4,12 @@ from collections import defaultdict
 from dataclasses import asdict, dataclass
 
 from cluster import selectors as cluster_selectors
-from cluster.conf import WRITE_CAUSES, default_write_mode
+from cluster.conf import default_write_mode
 from cluster.core.config import ReplicationMode
 from replication.log import body_holders
 from replication.log.core.durability import Promise, advice, promise
 from replication.log.writes import bucket_consistency
 
-# `copy_rule` came in the same release, and the label of features has little room.
-FEATURE = WRITE_CAUSES
 NAMES_MAX = 20
 
 
@@ -36,19 +34,15 @@ class Durability(Promise):
 def current() -> Durability:
     """Return the promise for writes from now on, as this node sees the region."""
     layout, default = body_holders.current_layout(), default_write_mode()
-    older = cluster_selectors.nodes_without(FEATURE)
-    promises = {m: promise(m, layout, has_older_members=bool(older)) for m in ReplicationMode}
+    promises = {mode: promise(mode, layout) for mode in ReplicationMode}
     names: dict[ReplicationMode, list[str]] = defaultdict(list)
     for name, mode in sorted(bucket_consistency.own_write_modes().items()):
         names[mode].append(name)
-    hint = advice(default, layout)
-    if promises[default] != promise(default, layout):
-        hint = f"Upgrade {', '.join(older)}: an older release waits for fewer copies."
     return Durability(
         **asdict(promises[default]),
         members=layout.members,
         members_down=layout.members - len(cluster_selectors.routable()),
-        advice=hint,
+        advice=advice(default, layout),
         other_modes=[
             BucketPromise(
                 **asdict(promises[mode]),

@@ -1,6 +1,5 @@
 """Sets how long a bucket keeps its history."""
 
-from cluster import selectors as cluster_selectors
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
 from rs3gw.common import clock
@@ -24,10 +23,6 @@ def save(bucket: Bucket, *, days: int = 0, delete_older: bool = False, author: s
     if not days:
         bucket_writes.delete_bucket_setting(bucket=bucket, name=SETTING, author=author)
         return
-    if old := cluster_selectors.nodes_without(SETTING):
-        raise ControlError(
-            f"Upgrade {', '.join(old)} first: older releases do not protect history."
-        )
     since = past_versions.history_complete_since(bucket) or clock.utcnow()
     kept = History(days, delete_older, int(since.timestamp() * 1000))
     for name, text in (("versioning", "Enabled"), (SETTING, kept.to_text())):

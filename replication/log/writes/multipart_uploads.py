@@ -40,8 +40,8 @@ from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import commit, multipart_parts, selectors
-from rs3gw.storage.core.checksums import FIRST_ALGORITHMS
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
 from rs3gw.storage.errors import InvalidPart, NodesUnreachable, NoSuchUpload
@@ -99,10 +99,6 @@ def describe_upload(
 
 
 def _upload_record(upload: MultipartUpload) -> Json:
-    checksum = (upload.checksum_algorithm, upload.checksum_type)
-    # Older nodes do not know newer algorithms, but take parts without one.
-    is_new = upload.checksum_algorithm not in (*FIRST_ALGORITHMS, "")
-    declared = ("", "") if is_new else checksum
     return {
         "upload_id": upload.upload_id,
         "incarnation": str(upload.bucket.incarnation),
@@ -112,19 +108,16 @@ def _upload_record(upload: MultipartUpload) -> Json:
         "headers": upload.headers,
         "metadata": upload.metadata,
         "tags": upload.tags,
-        "checksum_algorithm": declared[0],
-        "checksum_type": declared[1],
-        "checksum": checksum,
+        "checksum_algorithm": upload.checksum_algorithm,
+        "checksum_type": upload.checksum_type,
     }
 
 
+@fallback_for(Level.V0_2_0_807D75D1)
 def _checksum_of(record: Json) -> dict[str, str]:
-    """Return the checksum algorithm and type from the record of an older or newer node."""
-    algorithm, kind = record.get("checksum") or (
-        record["checksum_algorithm"],
-        record["checksum_type"],
-    )
-    return {"checksum_algorithm": algorithm, "checksum_type": kind}
+    """It leaves the two fields empty for some algorithms, and names them in `checksum`."""
+    named = record.get("checksum") or (record["checksum_algorithm"], record["checksum_type"])
+    return dict(zip(("checksum_algorithm", "checksum_type"), named, strict=True))
 
 
 def _part_record(part: UploadPart) -> list[Any]:

@@ -332,7 +332,6 @@ class PeerPusher:
         inline = {w.event.body_sha256: w.inline for w in batch if w.inline is not None}
         events = [write.event for write in batch]
         packed = event_transport.pack_batch(
-            sender.client,
             events,
             inline=inline,
             records=sender.cached_bucket_records(events),

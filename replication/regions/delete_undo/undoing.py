@@ -131,7 +131,7 @@ def _connect_to(region: str, wanted: Wanted, *, has_history: bool) -> Restore:
             seal_for_region(replace(one, payload={**one.payload, **mark}), destination.secret)
             for one in plain
         ]
-        batch = event_transport.pack_batch(client, events, coding=coding, records={})
+        batch = event_transport.pack_batch(events, coding=coding, records={})
         _, results = event_transport.send_bodies_and_batch(client, batch, coding)
         if again := next((one for one in results if one.code == "retry"), None):
             raise ControlError(again.reason)

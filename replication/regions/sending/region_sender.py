@@ -62,7 +62,6 @@ class RegionSender(PeerSender):
         coding = encoding_for([parcel.rule for parcel in parcels], self._secret)
         # `settled` lets the region close its gaps: much of this log is not meant for it.
         batch = event_transport.pack_batch(
-            self.client,
             events,
             coding=coding,
             attached=attached,

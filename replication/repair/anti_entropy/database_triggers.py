@@ -1,7 +1,7 @@
 """Database triggers that record each change of the index for `index_sums`.
 
 They only append to a table, so writers never wait for each other. They also record what somebody
-changes by hand, and what a process of an earlier release writes during an upgrade.
+changes by hand, and what a process writes that an upgrade has not restarted yet.
 """
 
 from collections.abc import Iterator

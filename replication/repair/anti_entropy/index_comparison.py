@@ -77,11 +77,7 @@ class _Comparer:
         if not job.bucket:
             job.is_control_equal = self._compare_control()
         job.done, job.total = 0, len(index_queries.compared_buckets(job.bucket))
-        sections = self._differing_sections()
-        if sections is None:
-            self._compare_leaves()
-        else:
-            self._compare_sections(sections)
+        self._compare_sections(self._differing_sections())
         job.done = job.total
 
     def _call(self, endpoint: Endpoint[T, Answer], request: T) -> Answer:
@@ -109,18 +105,14 @@ class _Comparer:
 
     def _is_control_equal(self) -> bool:
         here, there = self._query_both_nodes(bucket=CONTROL, wants_revisions=True)
-        # An earlier release returns no sum of revisions.
-        return bool(here == {"revisions": here["revisions"], **there})
+        return bool(here == there)
 
-    def _differing_sections(self) -> list[Range] | None:
-        """Wait until both nodes have sums, and compare them; None for a peer that keeps none."""
+    def _differing_sections(self) -> list[Range]:
+        """Wait until both nodes have sums, and compare them."""
         ends_at = clock.monotonic() + SUMS_WAIT_SECONDS_MAX
         while True:
-            # An earlier release sees only `bucket`, and answers that without reading its index.
-            here, there = self._query_both_nodes(bucket=CONTROL, wants_sections=True)
+            here, there = self._query_both_nodes(wants_sections=True)
             self._job.last_error = ""
-            if "sums" not in there:
-                return None
             if here["sums"] is not None and there["sums"] is not None:
                 return differing_ranges(here["sums"], there["sums"])
             node = "This node" if here["sums"] is None else self._job.peer
@@ -162,21 +154,6 @@ class _Comparer:
                 self._done_spans.update(read)
                 suspects.clear()
                 read.clear()
-
-    def _compare_leaves(self) -> None:
-        """Compare with a node of an earlier release. Both nodes read their whole index."""
-        here, there = (
-            answer["buckets"] for answer in self._query_both_nodes(bucket=self._job.bucket)
-        )
-        names = sorted(here.keys() | there.keys())
-        self._job.total = len(names)
-        for done, name in enumerate(names):
-            self._job.done = done
-            if here.get(name) != there.get(name):
-                both = self._query_both_nodes(bucket=name, wants_leaves=True)
-                ours, theirs = (index_digest.digest_from_json(answer["leaves"]) for answer in both)
-                leaves = _chunks(ours.differing(theirs), RANGES_MAX)
-                self._confirm_and_repair([{"bucket": name, "items": chunk} for chunk in leaves])
 
     def _confirm_and_repair(self, questions: Iterable[Mapping[str, Any]]) -> None:
         """Query entries twice; count and repair the keys that differ the same way both times."""

@@ -53,7 +53,7 @@ def local() -> Fingerprint:
 
 
 def fetch(peer: Peer) -> Fingerprint | None:
-    """Return a peer's fingerprint; None if it has none, is down, or runs an earlier release."""
+    """Return a peer's fingerprint; None if it has none, or is down."""
     try:
         answer = call(peer, FINGERPRINT, None)
     except PeerError:

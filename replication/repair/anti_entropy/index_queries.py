@@ -1,15 +1,10 @@
-"""Runs the queries of a comparison. The comparing node sends them to itself and to its peer.
+"""Runs the queries of a comparison. The comparing node sends them to itself and to its peer."""
 
-Earlier releases keep no sums. They ask for digests and leaves, which read the whole index.
-"""
-
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from django.db import connection
-
-from replication.core.index_digest import LEAVES, Digest, add_entries, hash_of, leaf_index
+from replication.core.index_digest import hash_of
 from replication.log import registers
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range
@@ -22,7 +17,6 @@ from rs3gw.storage.selectors import SERVED_STATES
 CONTROL = "registers and buckets"
 RANGES_MAX = 32
 KEYS_MAX = 500
-CHUNK_ROWS = 5000
 # Bucket id and the fields of an `Item`, for entries and for their changed attributes.
 _ITEMS = (
     "SELECT v.bucket_id, v.key, v.version_id, v.actor, v.seq, v.state, '' "
@@ -48,8 +42,6 @@ class IndexQuery:
     sections: Sequence[Range] = ()
     spans: Sequence[Range] = ()
     keys: Sequence[str] = ()
-    wants_leaves: bool = False
-    items: Sequence[int] = ()
 
     @classmethod
     def from_json(cls, value: Mapping[str, Any]) -> "IndexQuery":
@@ -67,8 +59,6 @@ class IndexQuery:
             sections=_parse_ranges(value.get("sections", ())),
             spans=_parse_ranges(value.get("spans", ())),
             keys=keys,
-            wants_leaves=bool(value.get("wants_leaves")),
-            items=[int(leaf) for leaf in value.get("items", ())][:LEAVES],
         )
 
 
@@ -102,7 +92,7 @@ def run_query(question: IndexQuery) -> dict[str, Any]:
         for bucket_id in buckets:
             items += _read_items(through, where, bucket_id, *question.keys)
         return {"items": [row[1:] for row in items]}
-    return _run_leaf_query(question, buckets)
+    return {"items": []}
 
 
 def compared_buckets(name: str = "") -> dict[int, str]:
@@ -136,26 +126,3 @@ def _read_items(through: int, where: str, *values: object) -> list[Row]:
     """Return some items. One whose key is damaged beyond reading counts as missing."""
     items = fetch_all(_ITEMS.format(where=where), (*(through, *values) * 2, through))
     return [row for row in items if is_valid_text(row[1])]
-
-
-def _run_leaf_query(question: IndexQuery, buckets: Mapping[int, str]) -> dict[str, Any]:
-    items = _scan(question, buckets)
-    if leaves := set(question.items):
-        return {"items": [row[1:] for row in items if leaf_index(row[1]) in leaves]}
-    digests = {name: Digest() for name in buckets.values()}
-    add_entries({bucket_id: digests[name] for bucket_id, name in buckets.items()}, items)
-    if question.wants_leaves:
-        return {"leaves": digests.get(question.bucket, Digest()).to_json()}
-    roots = {name: digest.root() for name, digest in digests.items()}
-    return {
-        "control": "" if question.bucket else control_state_checksum(question.through),
-        "buckets": {name: [f"{total:x}", count] for name, (total, count) in roots.items()},
-    }
-
-
-def _scan(question: IndexQuery, buckets: Mapping[int, str]) -> Iterator[Row]:
-    where = f"v.bucket_id = {min(buckets, default=0)}" if question.bucket else "1 = 1"
-    with connection.chunked_cursor() as cursor:
-        cursor.execute(_ITEMS.format(where=where), [question.through] * 3)
-        while chunk := cursor.fetchmany(CHUNK_ROWS):
-            yield from (row for row in chunk if row[0] in buckets)

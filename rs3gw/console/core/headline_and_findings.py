@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from urllib.parse import quote
 
+from cluster.core import announced_levels
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.buttons import (
     OPEN_NODES,
@@ -40,6 +41,7 @@ class ProblemSignals:
         differs_from: Node whose index differs from this node's.
         newcomers: New nodes that wait for approval.
         without_worker: Members that send no heartbeats, with the seconds since their last.
+        too_old: Members that must be upgraded before they get changes, with their levels.
     """
 
     is_refusing: bool = False
@@ -55,6 +57,7 @@ class ProblemSignals:
     wrong_seed: str = ""
     differing_settings: str = ""
     without_worker: Mapping[str, float] = field(default_factory=dict)
+    too_old: Mapping[str, int] = field(default_factory=dict)
 
 
 def list_problems(
@@ -88,6 +91,13 @@ def _node_findings(
     nodes: Sequence[NodeFacts], links: Sequence[LinkFacts], signals: ProblemSignals, now: datetime
 ) -> Iterator[Finding]:
     down = [node for node in nodes if not node.is_up and node.counts]
+    for name, level in signals.too_old.items():
+        yield declared.RELEASE_TOO_OLD.finding(
+            f"{name} {announced_levels.describe_too_old(level)}",
+            advice=announced_levels.upgrade_advice(),
+            buttons=[OPEN_NODES],
+            about=name,
+        )
     if signals.is_refusing:
         counted = sum(node.counts for node in nodes)
         answering = sum(node.counts and node.is_up and not node.is_suspect for node in nodes)

@@ -27,7 +27,7 @@ def background_writes(state: State) -> Iterator[None]:
     """Write to the sample buckets in the background."""
     stop = threading.Event()
     key = state["sample_key"]
-    # A demo of an earlier release has only this bucket in its first region.
+    # A demo of 0.1.0 has only this bucket in its first region.
     for bucket in state.get("written_buckets", [SENSORS]):
         # The standby's nodes come last: they accept the writes after a fail-over.
         clients = [

@@ -25,7 +25,7 @@ DIGEST_BYTES = {
     "xxhash64": 8,
     "xxhash128": 16,
 }
-# What every release of a region's nodes can compute.
+# An upload that names no algorithm may still be completed with one of these.
 FIRST_ALGORITHMS = frozenset({"crc32", "crc32c", "crc64nvme", "sha1", "sha256"})
 _XXHASHES = {
     "xxhash3": crt.XXHash.new_xxhash3_64,

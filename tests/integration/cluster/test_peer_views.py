@@ -40,7 +40,7 @@ def test_unsigned_request_is_refused(path):
     answer = method(f"/_cluster/{path}")
 
     assert answer.status_code == 401
-    assert set(answer.json()) == {"code", "message"}
+    assert set(answer.json()) == {"code", "message", "facts"}
 
 
 def test_replayed_request_is_refused(caller):

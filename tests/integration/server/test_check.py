@@ -103,14 +103,14 @@ def test_upgrade_check_fails_while_another_node_is_down(region, capsys):
     assert checks["Without this node"]["found"] == "node-2 is failed as well"
 
 
-def test_upgrade_check_names_node_with_incompatible_release(region, capsys):
-    region.update(metadata={"rs3gw.protocol": "7-9"}, version="7.0.0")
+def test_upgrade_check_refuses_a_release_that_is_too_old_for_a_member(region, capsys):
+    region.update(metadata={"rs3gw.level": "7"}, version="0.5.0")
     selectors.invalidate_cache()
 
     status, checks = upgrade_check(capsys)
 
     assert status == 1
-    assert "Upgrade this node to a release between" in checks["Release of node-2"]["advice"]
+    assert "is too old for it" in checks["Release of node-2"]["advice"]
 
 
 def test_upgrade_check_warns_when_membership_is_stale(region, capsys):

@@ -57,6 +57,24 @@ def test_body_is_not_installed_while_somebody_can_write_to_it():
     assert not blobs.has_file(NAME) and body_pieces.finish(BODY)
 
 
+def test_finished_body_has_the_block_checksums_of_an_uploaded_one():
+    """Without them, its first read would hash the whole file."""
+    uploaded = blobs.stage([DATA])
+    body_pieces.write_piece(BODY, 0, [DATA])
+    body_pieces.finish(BODY)
+
+    received = os.getxattr(blobs.file_path(BODY[0]), file_sums.ATTRIBUTE)
+    assert received == os.getxattr(uploaded.temporary, file_sums.ATTRIBUTE)
+
+
+def test_offered_body_is_not_collected():
+    blobs.stage_raw([DATA]).install()
+    os.utime(path := blobs.file_path(BODY[0]), (0, 0))
+    blobs.reset_age(BODY[0])
+    unused_bodies.collect(now=path.stat().st_mtime + 10, grace_seconds=50)
+    assert path.exists()
+
+
 def test_abandoned_pieces_are_collected():
     write(0, 10)
     now = next(data_folder().incoming.iterdir()).stat().st_mtime + 100

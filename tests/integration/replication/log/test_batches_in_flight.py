@@ -19,7 +19,6 @@ CREATE = ReplicationEvent.create_bucket(bucket="photos")
 
 @pytest.fixture
 def in_flight():
-    transport.protocol_versions["far:1"] = "1-2"
     round_trips.record("far:1", clock.monotonic() - 0.2)
     sender = PeerSender(SimpleNamespace(address="far:1"))
     return BatchesInFlight(sender, link_breakers.region_key("far"), is_ordered=True)

@@ -86,7 +86,6 @@ def holders(bucket, settings, monkeypatch):
     monkeypatch.setattr(body_holders, "current_plan", lambda: plan)
     monkeypatch.setattr(cluster_selectors, "routable", nodes.values)
     monkeypatch.setattr(cluster_selectors, "member", nodes.get)
-    monkeypatch.setattr(cluster_selectors, "nodes_without", lambda _: [])
     monkeypatch.setattr(body_forwarding.link_breakers, "is_breaker_open", lambda _: False)
     for method in ("request", "send_stream"):
 
@@ -163,13 +162,11 @@ def test_unsigned_body_is_forwarded_as_stored_if_every_member_holds_it(
     eventually(lambda: all(one.bodies == {body.sha256_hex} for one in holders.values()))
 
 
-@pytest.mark.parametrize("case", ["unsigned", "encrypted", "async", "old release", "already there"])
-def test_body_is_not_forwarded(bucket, holders, data, settings, monkeypatch, case):
+@pytest.mark.parametrize("case", ["unsigned", "encrypted", "async", "already there"])
+def test_body_is_not_forwarded(bucket, holders, data, settings, case):
     holder = holders["east-2"]
     if case == "async":
         settings.RS3GW_REPLICATION_MODE = "async"
-    if case == "old release":
-        monkeypatch.setattr(cluster_selectors, "nodes_without", lambda _: ["east-2"])
     if case == "already there":
         holder.bodies.add(name_of(data))
 

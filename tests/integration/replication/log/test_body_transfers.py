@@ -7,7 +7,6 @@ import os
 import pytest
 from django.test import Client
 
-from cluster import transport
 from cluster.request_signing import UNSIGNED_BODY
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from replication.log import bodies
@@ -52,7 +51,6 @@ class Line:
         self.caller = PeerCaller("far-1", SECRET)
         self.held, self.paths = {}, []
         self.sent_bytes, self.cut_at_bytes = 0, float("inf")
-        self.has_old_node = False
 
     def add(self, size_bytes):
         data = os.urandom(size_bytes)
@@ -71,8 +69,6 @@ class Line:
 
     def send_stream(self, method, path, chunks, size_bytes, *, content_type="", **_):
         self.paths.append(path)
-        if self.has_old_node and "spans=" in path:
-            raise PeerRefused(self.address, 404, b"")
         headers = self.caller.headers(method, path, scope=SCOPE, body_sha256=UNSIGNED_BODY)
         environ = {"wsgi.input": Stream(self, chunks), "CONTENT_TYPE": content_type}
         answer = Client().generic(method, path, headers=headers, **environ)
@@ -95,7 +91,6 @@ def line(region, settings, monkeypatch):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     region_writes.save_region(name="eu-west-1", endpoints=["127.0.0.2:9"], pairing_key=SECRET)
     made = Line()
-    transport.protocol_versions[made.address] = "1-2"
     monkeypatch.setattr(bodies, "read_body_range", made.read)
     return made
 
@@ -121,9 +116,7 @@ def test_large_body_is_split_among_requests(line, size_bytes):
     assert (sent.plain_bytes, sent.wire_bytes) == (size_bytes, line.sent_bytes)
 
 
-@pytest.mark.parametrize("versions", ["", "1-2"])
-def test_transfer_resumes_after_the_line_was_cut(line, versions):
-    transport.protocol_versions[line.address] = versions
+def test_transfer_resumes_after_the_line_was_cut(line):
     film = line.add(8 * MIB)
     for line.cut_at_bytes in (MIB, 5 * MIB):
         with pytest.raises(PeerUnreachable):
@@ -169,16 +162,6 @@ def test_body_that_is_under_way_is_not_sent_by_a_second_sender(line):
     send_bodies(line, [shared], Pacing(paced=meanwhile))
 
     assert line.has_arrived(shared) and line.has_arrived(other) and line.sent_bytes < 101_000
-
-
-def test_old_node_behind_a_balancer_gets_bodies_one_by_one(line):
-    photo, line.has_old_node = line.add(50_000), True
-    with pytest.raises(PeerRefused):
-        send_bodies(line, [photo], Pacing())
-
-    send_bodies(line, [photo], Pacing())
-
-    assert line.has_arrived(photo)
 
 
 def test_piece_cannot_change_a_body_that_is_stored(line):

@@ -147,17 +147,6 @@ def test_upload_completion_event_is_found_in_log(upload, named):
     assert event_log.find(event).event.seq == entry.seq
 
 
-def test_upload_record_omits_checksums_that_older_nodes_cannot_compute(bucket):
-    def told(algorithm, kind):
-        new = NewUpload("k", ObjectHeaders(), checksum_algorithm=algorithm, checksum_type=kind)
-        upload = multipart_parts.create_upload(bucket=bucket, new=new)
-        record = multipart_uploads.describe_upload(upload.upload_id)["upload"]
-        return record["checksum_algorithm"], record["checksum_type"]
-
-    assert told("sha256", "COMPOSITE") == ("sha256", "COMPOSITE")
-    assert told("xxhash3", "COMPOSITE") == told("", "") == ("", "")
-
-
 def test_upload_that_ends_while_it_is_described_does_not_seem_to_lack_parts(upload, named):
     rivals = [lambda: complete(upload, named)]
 

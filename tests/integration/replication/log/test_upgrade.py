@@ -6,9 +6,10 @@ from datetime import timedelta
 
 import pytest
 
-from cluster import conf
+from cluster import conf, selectors
 from cluster import transport as cluster_transport
-from cluster.core import protocol_versions
+from cluster.core import announced_levels
+from cluster.models import Node
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch, encode_results
 from replication.log.core.batch_encoding import ItemResult as Result
@@ -17,6 +18,7 @@ from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending import drain, lanes, link_breakers
 from replication.log.status import failures
 from replication.models import Delivery, Lane, PeerLink, Register
+from replication.regions.connections import region_writes
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock
 from tests.integration.cluster.peer_caller import PeerCaller
@@ -25,16 +27,14 @@ OTHER = 0x2200
 
 
 class Peer:
-    """A member that speaks some versions of the protocol, and may refuse what it does not know."""
+    """A member that may refuse what it does not know."""
 
     def __init__(self):
-        self.speaks, self.refuses, self.taken = "", "", []
+        self.refuses = ""
 
     def request(self, client, method, path, *, body=b"", **_):
-        cluster_transport.protocol_versions[client.address] = self.speaks
         answer = b"{}"
         if path == "/_cluster/events":
-            self.taken.append(body[0])
             code = "parked" if self.refuses else "applied"
             answer = encode_results(
                 [
@@ -55,7 +55,6 @@ def peer(region, bucket, monkeypatch):
         "request",
         lambda client, *words, **more: made.request(client, *words, **more),
     )
-    monkeypatch.setattr(cluster_transport, "protocol_versions", {})
     link_breakers.clear_cache()
     yield made
     link_breakers.clear_cache()
@@ -69,25 +68,6 @@ def send():
     link_breakers.clear_cache()
     for pk in Lane.objects.values_list("pk", flat=True):
         drain.drain(pk)
-
-
-@pytest.mark.parametrize(
-    ("theirs", "upgrade"), [("1-1", "upgrade 127.0.0.2:9"), ("4-5", "upgrade this node")]
-)
-def test_changes_wait_without_common_protocol_version(peer, monkeypatch, theirs, upgrade):
-    monkeypatch.setattr(protocol_versions, "OLDEST", 2)
-    monkeypatch.setattr(protocol_versions, "NEWEST", 3)
-    peer.speaks = theirs
-
-    for _ in range(2):
-        send()
-        (failure,) = failures.failures()
-        assert (failure.cause, failure.state) == ("needs_upgrade", "waiting")
-        assert upgrade in failure.said and not peer.taken
-
-    peer.speaks = "1-3"
-    send()
-    assert set(peer.taken) == {3} and not failures.failures()
 
 
 def test_change_unknown_to_peer_is_resent_after_its_upgrade(peer):
@@ -138,12 +118,47 @@ def test_page_of_unknown_entries_does_not_end_backfill(region):
     assert asked == ["/_cluster/entries?after=0", "/_cluster/entries?after=5"]
 
 
-def test_node_advertises_its_protocol_versions(region, settings):
+def test_node_announces_its_level_also_as_807d75d1_reads_it(region, settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
 
-    assert caller.send("GET", "/_cluster/ping").headers[protocol_versions.HEADER] == "1-2"
-    assert conf.configured_labels()["rs3gw.protocol"] == "1-2"
     refused = caller.send("POST", "/_cluster/events", b"\x09\x00")
-    assert refused.status_code == 400 and refused.headers[protocol_versions.HEADER] == "1-2"
+
     assert json.loads(refused.content)["code"] == "MalformedBatch"
+    for answer in (caller.send("GET", "/_cluster/ping"), refused):
+        assert (answer["X-Rs3gw-Level"], answer["X-Rs3gw-Protocol"]) == ("5", "1-2")
+    labels = conf.configured_labels()
+    assert (labels["rs3gw.level"], labels["rs3gw.protocol"]) == ("5", "1-2")
+
+
+def test_member_that_is_too_old_may_only_keep_the_membership(region, settings):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    region.add("node-2", OTHER)
+    Node.objects.filter(node_id="node-2").update(metadata={"rs3gw.features": "gate mirror"})
+    selectors.invalidate_cache()
+    caller, path = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET), "/_cluster/frontier"
+
+    refused = caller.send("GET", path)
+
+    assert refused.status_code == 503
+    assert "Install 0.2.0, build 807d75d1 on node-2 first" in refused.json()["message"]
+    assert caller.post("heartbeat", {}).status_code == 200
+    assert "node-2" not in [node.node_id for node in selectors.routable()]
+    # It has been upgraded, and gossip has not said so yet.
+    upgraded = caller.headers("GET", path) | announced_levels.own_headers()
+    assert caller.send("GET", path, headers=upgraded).status_code == 200
+
+
+def test_region_must_send_the_format_of_807d75d1(region, settings):
+    settings.ROOT_URLCONF = "rs3gw.peer_urls"
+    region_writes.save_region(name="eu-west-1", endpoints=["127.0.0.2:9"], pairing_key="p" * 43)
+    caller, path = PeerCaller("far-1", "p" * 43), "/_cluster/events"
+    batch = encode_batch(Batch(sender_node="far-1", sender_region="eu-west-1", cluster_id="c"))
+
+    def answer_to(body):
+        headers = caller.headers("POST", path, body, scope="pair:eu-west-1")
+        return caller.send("POST", path, body, headers)
+
+    refused = answer_to(b"\x01" + batch[1:])
+    assert (refused.status_code, refused["X-Rs3gw-Protocol"]) == (503, "1-2")
+    assert answer_to(batch).status_code == 200

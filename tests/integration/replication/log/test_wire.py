@@ -92,7 +92,7 @@ def test_encrypted_batch_is_applied(link):
         actor=9 << 8, seq=1, hlc=1 << 16, context=VectorClock()
     )
     event = replace(event, origin_region=THERE, bucket_incarnation=str(uuid4()))
-    packed = event_transport.pack_batch(link, [event], coding=coding(encryption=True), records={})
+    packed = event_transport.pack_batch([event], coding=coding(encryption=True), records={})
     answer = event_transport.send_batch(link, packed)
     assert [result.code for result in answer.results] == ["applied"]
     assert get_bucket("far").region == THERE

@@ -58,8 +58,6 @@ pytestmark = pytest.mark.long
 
 TABLES = (Bucket, Register, RegisterRevision, ObjectVersion, VersionAttribute, AppliedActor)
 SUMS = (IndexChange, IndexSum, IndexSumState)
-OLD_FIELDS = ("through", "bucket", "items", "wants_leaves")
-with_either_release = pytest.mark.parametrize("peer", ["current", "earlier"], indirect=True)
 
 
 @pytest.fixture
@@ -73,8 +71,7 @@ def node(db, settings, monkeypatch):
 class PeerState:
     """The other node: rows that stand in the tables only while it is asked."""
 
-    def __init__(self, release):
-        self.release = release
+    def __init__(self):
         self.items_sent = 0
         self.rows = capture()
         self.frontiers = {str(actor): seq for actor, seq in frontiers().items()}
@@ -83,8 +80,6 @@ class PeerState:
 
     def request(self, method, path, *, body=b"", **_):
         self.requests.append((method, path))
-        if self.release == "earlier" and path == "/_cluster/digest":
-            body = json.dumps({k: v for k, v in json.loads(body).items() if k in OLD_FIELDS})
         here, sums = capture(), capture(SUMS)
         load_rows(self.rows)
         IndexSumState.objects.all().delete()
@@ -124,9 +119,9 @@ def bucket(node):
 
 
 @pytest.fixture
-def peer(bucket, monkeypatch, request):
+def peer(bucket, monkeypatch):
     """A peer that holds the same as this node now."""
-    state = PeerState(getattr(request, "param", "current"))
+    state = PeerState()
     told = NodeInfo(
         node_id="east-2", address="127.0.0.2:9", state=NodeState.ACTIVE, last_seen=clock.utcnow()
     )
@@ -151,7 +146,6 @@ def text_of(bucket, key):
     return None if found is None else b"".join(bodies.open_body(found)).decode()
 
 
-@with_either_release
 def test_identical_indexes_compare_equal(peer):
     report = run_comparison(peer)
     assert report.is_equal
@@ -159,7 +153,6 @@ def test_identical_indexes_compare_equal(peer):
     assert ("POST", "/_cluster/digest") in peer.requests
 
 
-@with_either_release
 def test_locally_lost_row_is_detected_and_restored_from_peer(bucket, peer):
     ObjectVersion.objects.filter(key="k3").delete()
     report = run_comparison(peer, repairs_max=0)
@@ -171,7 +164,6 @@ def test_locally_lost_row_is_detected_and_restored_from_peer(bucket, peer):
     assert run_comparison(peer).is_equal
 
 
-@with_either_release
 def test_repair_sends_missing_changes_to_peer(bucket, peer):
     put(bucket, "new", "only here")
     put(bucket, "k1", "changed here")
@@ -268,7 +260,6 @@ def test_version_removed_and_restored_by_rules_converges_on_latest_state(bucket,
     assert text_of(bucket, "k3") == "text 3"
 
 
-@with_either_release
 def test_tombstones_purged_on_peer_are_not_differences(bucket, peer):
     object_writes.delete_object(bucket=bucket, key="k4", version_id="null")
     peer.rows[ObjectVersion] = [r for r in peer.rows[ObjectVersion] if r.key != "k4"]
@@ -276,7 +267,6 @@ def test_tombstones_purged_on_peer_are_not_differences(bucket, peer):
     assert run_comparison(peer).is_equal
 
 
-@with_either_release
 def test_comparison_respects_repair_limit(bucket, peer):
     ObjectVersion.objects.all().delete()
     report = run_comparison(peer, repairs_max=2)

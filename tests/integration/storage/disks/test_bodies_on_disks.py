@@ -20,7 +20,7 @@ from rs3gw.backup import tables
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.common import clock, identity
-from rs3gw.storage import blobs, partial_bodies, selectors, unused_bodies
+from rs3gw.storage import blobs, body_pieces, selectors, unused_bodies
 from rs3gw.storage.disks import disk_probes
 from rs3gw.storage.incoming_files import folders_for_writing
 from rs3gw.storage.models import BodyLocation, ObjectVersion
@@ -108,22 +108,6 @@ def test_collector_keeps_spare_copy_if_recorded_one_is_damaged(mounts, size_byte
     recorded.write_bytes(bytes(size_bytes))
     collect()
     assert read("k") == data
-
-
-def test_interrupted_transfer_resumes_on_its_disk(mounts):
-    data = os.urandom(100_000)
-    staged = blobs.stage([data])
-    staged.discard()
-
-    def interrupted():
-        yield data[:60_000]
-        raise ConnectionResetError
-
-    with pytest.raises(ConnectionResetError):
-        partial_bodies.resume_receive(staged.sha256_hex, 0, interrupted())
-    assert partial_bodies.received_bytes(staged.sha256_hex) == 60_000
-    partial_bodies.resume_receive(staged.sha256_hex, 60_000, [data[60_000:]])
-    assert blobs.file_path(staged.sha256_hex).read_bytes() == data
 
 
 def test_scrub_reads_all_disks_and_sets_damage_aside_on_its_disk(mounts, settings):
@@ -222,9 +206,10 @@ def test_transfer_begins_and_resumes_on_a_disk_that_has_room(mounts, monkeypatch
         raise ConnectionResetError
 
     with pytest.raises(ConnectionResetError):
-        partial_bodies.resume_receive(sha256, 0, interrupted(), len(data))
-    assert partial_bodies.received_bytes(sha256) == 1000
-    partial_bodies.resume_receive(sha256, 1000, [data[1000:]], len(data))
+        body_pieces.write_piece(body := (sha256, len(data)), 0, interrupted())
+    assert body_pieces.missing_ranges([body]) == {sha256: [(1000, len(data))]}
+    body_pieces.write_piece(body, 1000, [data[1000:]])
+    assert body_pieces.finish(body)
     assert (count_files(mounts[:1]), count_files(mounts)) == (0, 1)
 
 

@@ -26,9 +26,9 @@ from rs3gw.common.errors import SettingError
 from rs3gw.server import first_start
 from rs3gw.storage import (
     blobs,
+    body_pieces,
     body_upkeep,
     checks,
-    partial_bodies,
     s3_bodies,
     s3_body_client,
     unknown_files,
@@ -160,7 +160,8 @@ def test_recently_written_body_is_not_deleted(store, put):
 
 
 def test_body_received_in_chunks_is_assembled(store):
-    assert partial_bodies.resume_receive(SHA256, 0, [DATA[:100], DATA[100:]]) == len(DATA)
+    body_pieces.write_piece((SHA256, len(DATA)), 0, [DATA[:100], DATA[100:]])
+    assert body_pieces.finish((SHA256, len(DATA)))
     held = open_local(SHA256)
     assert b"".join(held.read(0, held.size_bytes)) == DATA
     assert incoming_files() == []
@@ -271,13 +272,14 @@ def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, mo
             read(entry)
         assert read(put("small", b"small")) == b"small"
         assert sweep(2) == 0
-        other = hashlib.sha256(DATA[1:]).hexdigest()
+        other = hashlib.sha256(DATA[1:]).hexdigest(), len(DATA) - 1
+        body_pieces.write_piece(other, 0, [DATA[1:]])
         with pytest.raises(BodyStoreDown):
-            partial_bodies.resume_receive(other, 0, [DATA[1:]])
-        assert partial_bodies.received_bytes(other) == len(DATA) - 1
+            body_pieces.finish(other)
+        assert body_pieces.missing_ranges([other]) == {other[0]: []}
     finally:
         server.start()
-    assert partial_bodies.resume_receive(other, len(DATA) - 1, []) == len(DATA) - 1
+    assert body_pieces.finish(other)
     assert read(entry) == DATA
 
 

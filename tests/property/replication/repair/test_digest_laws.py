@@ -1,19 +1,13 @@
-"""Digests do not depend on order, and tell two states apart."""
-
-import random
+"""A comparison of two sets of items finds each difference, alike from both sides."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from replication.core.index_digest import (
     Cause,
-    Digest,
     Item,
-    add_entries,
     compare,
-    digest_from_json,
     hash_of,
-    leaf_index,
 )
 
 items = st.builds(
@@ -26,46 +20,6 @@ items = st.builds(
 )
 states = st.frozensets(items, max_size=12)
 frontiers = st.dictionaries(st.integers(1, 3), st.integers(0, 6))
-
-
-def digest_of(state):
-    digest = Digest()
-    for item in state:
-        digest.add(leaf_index(item.key), item.hash())
-    return digest
-
-
-@given(states, st.randoms(use_true_random=False))
-def test_digest_does_not_depend_on_entry_order(state, rng: random.Random):
-    shuffled = sorted(state)
-    rng.shuffle(shuffled)
-    assert digest_of(shuffled).root() == digest_of(sorted(state)).root()
-
-
-@given(states, states)
-def test_bulk_digest_update_equals_per_bucket_digests(one, other):
-    found = {1: Digest(), 2: Digest()}
-    parts = {1: one, 2: other, 3: one}
-    rows = [
-        (bucket_id, item.key, item.version_id, item.actor, item.seq, item.kind, item.detail)
-        for bucket_id, state in parts.items()
-        for item in state
-    ]
-    add_entries(found, rows)
-    assert found == {1: digest_of(one), 2: digest_of(other)}
-
-
-@given(states, states)
-def test_digest_roots_match_exactly_for_equal_entry_sets(one, other):
-    assert (digest_of(one).root() == digest_of(other).root()) == (one == other)
-    leaves = {leaf_index(item.key) for item in one ^ other}
-    assert set(digest_of(one).differing(digest_of(other))) == leaves
-
-
-@given(states)
-def test_digest_round_trips_through_json(state):
-    digest = digest_of(state)
-    assert digest_from_json(digest.to_json()) == digest
 
 
 @settings(max_examples=200)

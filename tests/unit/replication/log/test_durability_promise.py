@@ -80,11 +80,6 @@ def test_promise_about_a_zone(zones, expected):
     assert (found.zone_without_data_loss, found.zone_without_refusing_writes) == expected
 
 
-def test_older_members_lower_the_promise():
-    found = promise(QUORUM, layout_of("-----", 3), has_older_members=True)
-    assert found.nodes_without_data_loss == 1
-
-
 def test_advice_names_the_factor_that_matches_the_majority():
     assert "FACTOR=3" in advice(QUORUM, layout_of("-----", 2))
     assert not advice(QUORUM, layout_of("-----", 3))

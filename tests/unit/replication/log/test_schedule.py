@@ -1,6 +1,6 @@
 """Bandwidth schedules: which limit applies when, and which schedules are invalid."""
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 import pytest
 
@@ -114,14 +114,3 @@ def test_schedule_follows_daylight_saving_time():
     (window,) = bandwidth_schedule_text.parse_windows("Mon-Fri 8-18 1 MB/s", "Europe/Berlin")
     assert window.covers(datetime(2027, 7, 1, 6, 30, tzinfo=UTC))
     assert not window.covers(datetime(2027, 2, 1, 6, 30, tzinfo=UTC))
-
-
-@pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/Los_Angeles", "Asia/Kolkata"])
-def test_schedule_converted_to_utc_covers_the_same_hours(zone):
-    now = datetime(2027, 7, 1, tzinfo=UTC)
-    for window in bandwidth_schedule_text.parse_windows(
-        "Mon-Fri 8-18 1M; Sun 22-6 1M; Mon 1M", zone
-    ):
-        assert "zone" not in window.in_utc(now).to_json()
-        for at in (now + timedelta(minutes=30 * step) for step in range(7 * 48)):
-            assert window.in_utc(now).covers(at) == window.covers(at)

@@ -3,7 +3,7 @@
 import pytest
 
 from replication import tasks
-from replication.log.core.clock_skew import refusal_message, wait_seconds
+from replication.log.core.clock_skew import ahead_ms_in, refusal_message, wait_seconds
 from replication.log.sending import drain
 from replication.log.writes import bucket_writes
 from replication.models import Delivery
@@ -99,4 +99,4 @@ def test_setting_the_senders_clock_back_does_not_delay_a_change(regions, write_a
     ids=["same-limit", "lower-limit", "no-figure"],
 )
 def test_retry_delay_is_derived_from_clock_skew_message(message, seconds):
-    assert wait_seconds(message, skew_max_seconds=30) == seconds
+    assert wait_seconds(ahead_ms_in(message), skew_max_seconds=30) == seconds

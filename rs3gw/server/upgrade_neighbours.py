@@ -1,0 +1,82 @@
+"""The part of `rs3gw check --upgrade` that asks members and paired regions for their release.
+
+The tables may be those of any release.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from django.db import DatabaseError
+
+from cluster.core.announced_levels import describe_too_old
+from cluster.core.node import NodeInfo
+from cluster.errors import PeerError, PeerTooOld, PeerUnreachable
+from cluster.rpc import call_many
+from cluster.rpc.membership_endpoints import PING
+from cluster.transport import PeerClient
+from replication.log.sending import event_transport
+from replication.models import RegionKind, ReplicationRegion
+from replication.regions.core.region_checks import Check, Verdict
+from replication.regions.sending import region_routes
+from rs3gw.common.build_info import format_release
+from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR
+
+
+def member_checks(peers: Sequence[NodeInfo]) -> Iterator[Check]:
+    """A member that is too old stops the upgrade only while it runs."""
+    errors = call_many([_client(one) for one in peers if one.is_too_old], PING, None).errors
+    for peer in peers:
+        error = errors.get(peer.node_id)
+        verdict, found, advice = Verdict.OK, format_release(peer.version, peer.commit), ""
+        if error is not None and _is_silent(error):
+            verdict, found = Verdict.WARNING, f"{found}, which is too old; it does not answer"
+            advice = f"Start it only with {CURRENT.release} or {OLDEST_NEIGHBOUR.release}."
+        elif error is not None:
+            verdict, found = Verdict.FAILED, f"it {describe_too_old(peer.level)}"
+            advice = (
+                f"Install {OLDEST_NEIGHBOUR.release} on every node first. Or stop all nodes of "
+                "the region, and upgrade them together."
+            )
+        elif peer.level > CURRENT + 1:
+            verdict, advice = (
+                Verdict.FAILED,
+                f"{CURRENT.release} is too old for it. Install a newer one.",
+            )
+        title = f"Release of {peer.node_id}"
+        yield Check(name="peer", title=title, verdict=verdict, found=found, advice=advice)
+
+
+def region_checks() -> Iterator[Check]:
+    paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exclude(sealed_pairing_key="")
+    try:
+        regions = list(paired.only("name", "endpoints"))
+    except DatabaseError:
+        # There is a check of its own for that.
+        return
+    yield from map(_region_check, regions)
+
+
+def _region_check(region: ReplicationRegion) -> Check:
+    oldest, title = OLDEST_NEIGHBOUR.release, f"Release of the region {region.name}"
+    try:
+        clients = event_transport.peer_clients(region_routes.region_destination(region))
+        replies = call_many(clients, PING, None)
+    except (DatabaseError, Rs3gwError):
+        replies = call_many([], PING, None)
+    verdict, found, advice = Verdict.OK, f"{oldest} or newer", ""
+    if any(isinstance(error, PeerTooOld) for error in replies.errors.values()):
+        verdict, found = Verdict.FAILED, f"it {describe_too_old()}"
+        advice = f"Install {oldest} there first. Otherwise changes wait until that is done."
+    elif not replies.answers:
+        verdict, found = Verdict.WARNING, "not known: it does not answer"
+        advice = f"It gets and sends changes only if it runs {oldest} or newer."
+    return Check(name="region", title=title, verdict=verdict, found=found, advice=advice)
+
+
+def _client(node: NodeInfo) -> PeerClient:
+    """Return a client that asks the node, whatever gossip has said about its release."""
+    return PeerClient(node.address, node_id=node.node_id)
+
+
+def _is_silent(error: PeerError) -> bool:
+    return isinstance(error, PeerUnreachable) and not isinstance(error, PeerTooOld)

@@ -1,0 +1,37 @@
+"""Nodes tell the level of each other's release."""
+
+import pytest
+
+from cluster.core import announced_levels
+from rs3gw.common.releases import CURRENT, Level
+
+FEATURES = "rs3gw.features"
+
+
+@pytest.mark.parametrize(
+    ("version", "labels", "level"),
+    [
+        ("0.1.0", {}, 1),
+        ("0.2.0", {FEATURES: "failover history sts"}, 2),
+        ("0.2.0", {FEATURES: "failover gate history mirror"}, 3),
+        ("0.2.0", {FEATURES: "failover gate promises write-causes"}, 4),
+        ("0.3.0", announced_levels.own_labels(), CURRENT),
+        ("0.4.0", {"rs3gw.level": "6"}, 6),
+        ("0.2.0", {"rs3gw.level": "²", FEATURES: "gate"}, 3),
+    ],
+)
+def test_level_of_a_member_follows_from_its_labels(version, labels, level):
+    assert announced_levels.level_of_member(version, labels) == level
+
+
+@pytest.mark.parametrize(
+    ("headers", "is_too_old"),
+    [({}, True), ({"x-rs3gw-protocol": "1-2"}, False), ({"x-rs3gw-level": "6"}, False)],
+)
+def test_answer_shows_whether_its_release_is_too_old(headers, is_too_old):
+    assert announced_levels.is_too_old(announced_levels.level_of_answer(headers)) is is_too_old
+
+
+def test_levels_are_named_as_their_releases():
+    assert Level.V0_3_0.release == "0.3.0"
+    assert Level.V0_2_0_807D75D1.release == "0.2.0, build 807d75d1"
