@@ -179,10 +179,10 @@ def _child_process(
 def _wait_until_listening(server: "subprocess.Popen[bytes]", port: int, folder: Path) -> None:
     deadline = clock.monotonic() + START_SECONDS_MAX
     while server.poll() is None and clock.monotonic() < deadline:
-        probe = HTTPConnection(HOST, port, timeout=PROBE_SECONDS)
-        with suppress(OSError, HTTPException), closing(probe):
-            probe.request("GET", "/healthz/live")
-            if probe.getresponse().status == HTTPStatus.OK:
+        connection = HTTPConnection(HOST, port, timeout=PROBE_SECONDS)
+        with suppress(OSError, HTTPException), closing(connection):
+            connection.request("GET", "/healthz/live")
+            if connection.getresponse().status == HTTPStatus.OK:
                 return
         clock.sleep(POLL_SECONDS)
     raise BackupError(
