@@ -69,7 +69,8 @@ S = TypeVar("S", bound=Switch)
 
 
 def as_revoked(value: S, step: int = BLOCK_STEP) -> S:
-    return cast("S", {**value, "is_enabled": False, "revoked": value.get("revoked", 0) + step})
+    switch: Switch = value
+    return cast("S", {**value, "is_enabled": False, "revoked": switch.get("revoked", 0) + step})
 
 
 def earlier_count(kind: registers.Kind[Any], name: str, field: str) -> int:

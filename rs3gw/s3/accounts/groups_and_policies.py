@@ -33,7 +33,8 @@ def put_policy(name: str, document: str, *, author: str = "") -> S3Policy:
     stored = S3Policy.objects.filter(name=name).values_list("document", flat=True).first()
     checks.check_user_policy(document, stored=stored or "")
     if former := POLICIES.read(name):
-        change_register(POLICIES, name, former, {**former, "document": document}, author=author)
+        value: PolicyValue = {**former, "document": document}
+        change_register(POLICIES, name, former, value, author=author)
     else:
         write_register(POLICIES, name, PolicyValue(document=document), author=author)
     return S3Policy.objects.get(name=name)

@@ -97,7 +97,7 @@ def _stored_entities(account: str, kind: Kind) -> Iterator[Entity]:
             yield Entity(kind, user_id, number, own.get("name", user_id), own)
 
 
-def _details(kind: Kind, **where: object) -> list[tuple[str, Details | None]]:
+def _details(kind: Kind, **where: Any) -> list[tuple[str, Details | None]]:
     found = REGISTERS[kind].current(is_deleted=False, value__has_key="iam", **where)
     return [(one.name, value["iam"]) for one in found if (value := one.value)]
 

@@ -163,8 +163,8 @@ def write_new_user(user_id: str, value: UserValue, author: str) -> None:
         for orphan in iam_entities.users_of(user_id).values_list("user_id", flat=True):
             delete_with_keys(orphan, author)
         _delete_keys(user_id, author)
-    revoked = account_registers.earlier_count(USERS, user_id, "revoked")
-    write_register(USERS, user_id, {**value, "revoked": revoked}, author=author)
+    value = {**value, "revoked": account_registers.earlier_count(USERS, user_id, "revoked")}
+    write_register(USERS, user_id, value, author=author)
 
 
 def delete_with_keys(user_id: str, author: str) -> None:
@@ -265,7 +265,7 @@ def put_user_policy(user: S3User, name: str, text: str, *, author: str = "") -> 
         policies = {**value.get("policies", {}), name: text}
         if len(policies) > checks.POLICIES_MAX:
             raise UserError(f"A user has at most {checks.POLICIES_MAX} inline policies.")
-        change_register(USERS, user.user_id, value, {**value, "policies": policies}, author=author)
+        _save_policies(user, value, policies, author)
     return S3User.objects.get(user_id=user.user_id)
 
 
@@ -275,8 +275,13 @@ def delete_user_policy(user: S3User, name: str, *, author: str = "") -> S3User:
         policies = dict(value.get("policies", {}))
         if policies.pop(name, None) is None:
             raise NoSuchUserPolicy(f"{user.user_id} has no policy {name}.")
-        change_register(USERS, user.user_id, value, {**value, "policies": policies}, author=author)
+        _save_policies(user, value, policies, author)
     return S3User.objects.get(user_id=user.user_id)
+
+
+def _save_policies(user: S3User, before: UserValue, policies: dict[str, str], author: str) -> None:
+    after: UserValue = {**before, "policies": policies}
+    change_register(USERS, user.user_id, before, after, author=author)
 
 
 def apply_user(name: str, value: UserValue | None) -> None:
