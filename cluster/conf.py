@@ -37,7 +37,6 @@ UNSPECIFIED_HOSTS = frozenset({"0.0.0.0", "[::]", ""})  # noqa: S104  (compared,
 
 WRITE_MODES = {mode.value: mode for mode in ReplicationMode}
 # The feature of nodes that know why a value was written.
-WRITE_CAUSES = "write-causes"
 
 
 def default_write_mode() -> ReplicationMode:

@@ -15,7 +15,6 @@ from cluster import conf, signing_keys
 from cluster.core import region_wide_settings, tls_policy
 from cluster.core.membership import MemberRecord, Membership, NodeAttributes, Status
 from cluster.core.node import (
-    LABEL_FEATURES,
     LABEL_SETTINGS,
     LABEL_TLS,
     NOT_ACTIVE_YET,
@@ -297,12 +296,6 @@ def peer_views() -> list[PeerView]:
 def nodes_below(level: Level) -> list[str]:
     """Return the other nodes whose release is older than a level."""
     return [n.node_id for n in registered_members() if not n.is_self and n.level < level]
-
-
-def nodes_without(feature: str) -> list[str]:
-    """Return the other nodes whose release is too old for a feature."""
-    others = [node for node in registered_members() if not node.is_self]
-    return [n.node_id for n in others if feature not in n.metadata.get(LABEL_FEATURES, "").split()]
 
 
 def too_old_members() -> list[NodeInfo]:

@@ -11,9 +11,7 @@ from tests.source_files import ROOT, name_of, sources
 NAME_ALL_LEVELS = {"rs3gw/common/releases.py", "cluster/core/announced_levels.py"}
 # These compare the tables with whichever release has made them.
 SPEAK_OF_ANY_RELEASE = {"rs3gw/server/migrating.py", "rs3gw/server/first_start.py"}
-UNNAMED_RELEASE = re.compile(
-    r"\b(earlier|older|old|former|previous)[\s#]+releases?\b", re.IGNORECASE
-)
+UNNAMED_RELEASE = re.compile(r"(?i)\b(earlier|older|old|former|previous)[\s#]+releases?\b")
 
 
 def outlived(text, *, may_name_all=False):

@@ -23,10 +23,6 @@ LABEL_SECRETS = "rs3gw.secrets"
 LABEL_TLS = "rs3gw.tls"
 LABEL_SETTINGS = "rs3gw.settings"
 LABEL_COMMIT = "rs3gw.commit"
-# Names of the features that this node supports and older releases do not.
-LABEL_FEATURES = "rs3gw.features"
-# In that label if a node knows the gate between regions, with its grants, refusals and stand-ins.
-GATE_FEATURE = "gate"
 
 
 class NodeState(StrEnum):

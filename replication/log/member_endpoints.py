@@ -46,7 +46,7 @@ class WantedBodies(TypedDict):
     """
 
     wanted: list[str]
-    missing: dict[str, list[tuple[int, int]]]
+    missing: NotRequired[dict[str, list[tuple[int, int]]]]
 
 
 class SpanResults(TypedDict):

@@ -113,7 +113,7 @@ class Push(Transfer):
         answer: WantedBodies,
         coding: StreamEncoding | None = None,
     ) -> None:
-        super().__init__(client, wanted, answer["missing"])
+        super().__init__(client, wanted, answer.get("missing", {}))
         self._coding = coding
 
     def move(self, spans: Sequence[Span], paced: Paced) -> SpanResults:

@@ -22,7 +22,6 @@ from replication.log.core.promises import (
 from rs3gw.common import clock, process_state, shared_state
 
 # Only the rows in use take memory.
-FEATURE = "promises"
 MEMBERS_MAX = 1024
 
 

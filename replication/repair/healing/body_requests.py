@@ -99,7 +99,7 @@ def has_intact_copy(node: NodeInfo, body: Body, is_halted: Callable[[], bool]) -
 
 def push_to(node: NodeInfo, lacking: Sequence[Body]) -> Push:
     """Return the transfer of those bodies to a node that are still here."""
-    client, answer = transport.client(node), WantedBodies(wanted=[], missing={})
+    client, answer = transport.client(node), WantedBodies(wanted=[])
     here = [body for body in lacking if blobs.stored_bytes(body[0]) == body[1]]
     if large := [body for body in here if body[1] > REQUEST_BYTES_MAX]:
         # Only to resume: a file of the wrong size is not wanted, but has to be replaced.

@@ -82,7 +82,7 @@ def test_proxy_that_has_its_own_connection_to_the_node_gets_no_request(listen, t
 @pytest.mark.parametrize("tls", [True, False])
 def test_new_node_does_not_trust_a_server_without_proofs(listen, tls):
     address, paths = listen(tls=tls, changes={"PATH_INFO": "/unknown"})
-    with pytest.raises(PeerUnreachable, match="too old" if tls else "auto-optional"):
+    with pytest.raises(PeerUnreachable, match="too old"):
         ping(address)
     assert paths == [PROOF]
 

@@ -37,7 +37,7 @@ def region(db, settings):
             region="us-east-1",
             address="127.0.0.1:9",
             state="active",
-            version="0.1.0",
+            version="0.2.0",
             is_self=name == own.node_id,
             is_member=True,
             actor=actor,

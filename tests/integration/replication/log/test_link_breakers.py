@@ -68,7 +68,7 @@ def test_link_row_is_written_only_when_breaker_opens(django_assert_num_queries):
 
 
 def test_message_ends_the_wait_after_a_refusal_for_the_clock():
-    link_breakers.record_outcome(KEY, Outcome.CONFIG_ERROR, "The sender's clock is +400 s off.")
+    link_breakers.record_outcome(KEY, Outcome.CONFIG_ERROR, "Wrong clock: node-2 refuses requests.")
     move_probe(200)
     link_breakers.on_member_message("node-2")
     assert link_breakers.send_permission(KEY) is Permission.PROBE

@@ -45,7 +45,7 @@ class Link:
         headers = self.caller.headers(method, path, body, scope=self.scope)
         return self._send(method, path, body, headers, content_type)
 
-    def send_stream(self, method, path, chunks, size_bytes, *, content_type=""):
+    def send_stream(self, method, path, chunks, size_bytes, *, content_type="", **_):
         body = b"".join(chunks)
         self.sizes[path] = len(body)
         headers = self.caller.headers(method, path, b"", scope=self.scope, body_sha256="UNSIGNED")
@@ -136,6 +136,6 @@ def test_attached_body_is_stored_only_if_it_is_right_and_admitted(link, origin, 
             events=(replace(stamped, bucket_incarnation=incarnation),),
             attached_bodies={name: attached * 50_000},
         )
-        [result] = call(link, EVENTS, encode_batch(batch, version=2))
+        [result] = call(link, EVENTS, encode_batch(batch))
 
     assert (result.code, blobs.has_file(name)) == (code, code == "applied")
