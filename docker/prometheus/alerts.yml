@@ -291,6 +291,13 @@ groups:
 # <!-- generated: condition_list prometheus -->
 
 # These read the findings, as the nodes' own alerts do.
+      - alert: Rs3gwReleaseTooOld
+        expr: max without (instance) (rs3gw_condition_value{id="release_too_old"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The release of {{ $labels.subject }} is too old for the other nodes."
+          runbook: docs/alerts.md#rs3gwreleasetooold
       - alert: Rs3gwNodeUnreachable
         expr: rs3gw_condition_value{id="node_unreachable"} > 0
         for: 1m
