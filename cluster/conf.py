@@ -36,7 +36,6 @@ SHARED_SETTINGS = {
 UNSPECIFIED_HOSTS = frozenset({"0.0.0.0", "[::]", ""})  # noqa: S104  (compared, not bound)
 
 WRITE_MODES = {mode.value: mode for mode in ReplicationMode}
-# The feature of nodes that know why a value was written.
 
 
 def default_write_mode() -> ReplicationMode:

@@ -7,7 +7,8 @@ from django.db.models import Max
 
 from replication.clocks.core import clock_history
 from replication.clocks.core.clock_history import Reading
-from replication.models import ClockReading, Register
+from replication.models import ClockReading
+from replication.models.register import Register
 from rs3gw.common import clock
 from rs3gw.storage import clock_shards, commit
 from rs3gw.storage.models import ClockShard

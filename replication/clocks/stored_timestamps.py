@@ -13,9 +13,10 @@ from django.db.models import Max, Model, Q
 from replication.clocks.core.register_times import RegisterTimes, numbers_in
 from replication.clocks.core.time_mapping import TimeMapping
 from replication.core.events import PLACED
-from replication.log import bucket_state, registers
+from replication.log import bucket_state, register_store, registers
 from replication.log.notification_hooks import NOTIFY
-from replication.models import Register, RegisterRevision, ReplicationEventRecord
+from replication.models import ReplicationEventRecord
+from replication.models.register import Register, RegisterRevision
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.slots import Slot
 from rs3gw.storage import redating
@@ -146,7 +147,9 @@ def _merge_again(register: Register) -> None:
     for one in writes:
         revisions.filter(actor=one.actor, seq=one.seq, hlc=one.hlc).delete()
         stamp = Stamp(one.actor, one.seq, one.hlc)
-        registers.write(register.scope, register.name, one.value, stamp=stamp, author=one.author)
+        register_store.write(
+            register.scope, register.name, one.value, stamp=stamp, author=one.author
+        )
 
 
 def _redate_log(kept_until: int, redate: Redate, values: Mapping[Dot, registers.Value]) -> None:

@@ -20,8 +20,8 @@ from replication.models import (
     LimitScope,
     QuarantinedVersion,
     QuarantineOutcome,
-    Register,
 )
+from replication.models.register import Register
 from rs3gw.common import hlc
 from rs3gw.common.cache import cached
 from rs3gw.storage import selectors

@@ -7,21 +7,17 @@ greatest (hlc, actor, seq) wins. All writes are kept as revisions. Each scope is
 
 import json
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import datetime
-from functools import reduce
 from typing import Any, Generic, TypedDict, TypeVar, cast, is_typeddict
 
-from django.db.models import Count, F, Max, Q, QuerySet, Sum
+from django.db.models import Count, Max, Q, QuerySet, Sum
 
-from replication.core.register_merging import Merge, Written, content_of, later
+from replication.core.register_merging import Merge
 from replication.core.register_sharing import Sharing
-from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS, Scope
-from replication.log import notification_hooks
-from replication.models import Register, RegisterRevision
-from rs3gw.common import cache, clock, database, json_codec
-from rs3gw.common.logs import audit_trail
+from replication.models.register import Register, RegisterRevision
+from rs3gw.common import cache, database, json_codec
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
@@ -35,7 +31,6 @@ BY_STAMP = ("hlc", "actor", "seq")
 BY_ARRIVAL = ("pk",)
 _WRITE_COLUMNS = ("value", "actor", "seq", "hlc", "author")
 _HLC = "SELECT hlc FROM replication_register WHERE scope = %s AND name = %s"
-_EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
 _VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
 _LAST_DELETE = (
     "SELECT MAX(v.hlc) FROM replication_register r JOIN replication_registerrevision v "
@@ -278,6 +273,10 @@ def define(*kinds: Kind[Any]) -> None:
         _kinds[kind.scope] = kind
 
 
+def defined_kinds() -> list[Kind[Any]]:
+    return list(_kinds.values())
+
+
 def shared_scopes() -> dict[str, Sharing]:
     """Return the scopes that paired regions can share, in the order of their definition."""
     return {scope: kind.sharing for scope, kind in _kinds.items() if kind.sharing}
@@ -288,162 +287,9 @@ def invalidate_cache(name: str, value: object) -> None:
     cache.invalidate()
 
 
-def permanent_revisions() -> QuerySet[RegisterRevision]:
-    """Return the revisions that `Kind.permanent` covers."""
-    wanted = Q(pk__in=[])
-    for kind in _kinds.values():
-        if kind.permanent is not None:
-            wanted |= Q(scope=kind.scope, name__contains=kind.permanent)
-    return RegisterRevision.objects.filter(register__in=Register.objects.filter(wanted))
-
-
-def revisions_for_snapshots() -> QuerySet[RegisterRevision]:
-    """Return the permanent revisions, and the earlier ones that say who had access to a bucket."""
-    of_access = Q(register__scope__startswith="bucket:", register__name__in=ACCESS_SETTINGS)
-    merged = [scope for scope, kind in _kinds.items() if kind.merge]
-    deletes = Q(register__scope__in=[ACCOUNT_SCOPE, *merged], is_deleted=True)
-    earlier = RegisterRevision.objects.filter(of_access | deletes, hlc__lt=F("register__hlc"))
-    return permanent_revisions() | earlier
-
-
 def defined_scopes() -> list[str]:
     return sorted(_kinds)
 
 
 def is_defined(scope: str) -> bool:
     return scope.partition(":")[0] in _kinds
-
-
-def replicated_registers() -> QuerySet[Register]:
-    """Return the registers that all nodes of the region have in common."""
-    of_node = [name for name, setting in SETTINGS.items() if setting.scope is Scope.NODE]
-    return Register.objects.exclude(scope__startswith="bucket:", name__in=of_node)
-
-
-def read(scope: str, name: str) -> Value:
-    """Return the value of a register, None if it was never set or was deleted."""
-    row = database.fetch_one(_VALUE, (scope, name))
-    value: Value = None if row is None or row[0] is None else json.loads(row[0])
-    return value
-
-
-def read_before(scope: str, name: str, hlc: int) -> Value:
-    """Return the last value that a register had before a time; deletes are skipped."""
-    revisions = RegisterRevision.objects.filter(
-        register__scope=scope, register__name=name, hlc__lt=hlc, is_winner=True, is_deleted=False
-    )
-    value: Value = revisions.order_by("-hlc").values_list("value", flat=True).first()
-    return value
-
-
-def last_write_hlc(scope: str, name: str) -> int:
-    """Return the time of a register's newest write, 0 if there was none."""
-    rows = Register.objects.filter(scope=scope, name=name).values_list("hlc", flat=True)
-    return rows.first() or 0
-
-
-def last_delete_hlc(scope: str, name: str) -> int:
-    """Return when a register was last deleted, even if it was set again; 0 for never."""
-    row = database.fetch_one(_LAST_DELETE, (scope, name))
-    return int(row[0] or 0) if row else 0
-
-
-def read_newest(scopes: Iterable[str], name: str) -> Value:
-    """Return the newest value that any of these scopes has for a name, None if there is none."""
-    rows = Register.objects.filter(scope__in=list(scopes), name=name)
-    newest = max(rows, key=lambda row: (row.hlc, row.actor, row.seq), default=None)
-    return None if newest is None or newest.is_deleted else newest.value
-
-
-def read_all(scopes: Iterable[str]) -> dict[str, Mapping[str, object]]:
-    """Return the newest value of each name in these scopes."""
-    newest: dict[str, Register] = {}
-    for row in Register.objects.filter(scope__in=list(scopes)).order_by("hlc", "actor", "seq"):
-        newest[row.name] = row
-    return {
-        name: row.value
-        for name, row in newest.items()
-        if row.value is not None and not row.is_deleted
-    }
-
-
-def write_local(scope: str, name: str, value: Value, author: str) -> None:
-    """Write a register that is not replicated, in the caller's transaction."""
-    write(scope, name, value, stamp=Stamp(0, 0, last_write_hlc(scope, name) + 1), author=author)
-
-
-def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> bool:
-    """Merge a value into a register, in the caller's transaction; return whether it wins."""
-    register = None
-    if database.fetch_one(_EXISTS, (scope, name)):
-        register = Register.objects.filter(scope=scope, name=name).first()
-    kind, arriving = kind_of(scope), Written(value, stamp)
-    if register is None:
-        register, current, result = Register(scope=scope, name=name), None, arriving
-    else:
-        former = None if register.is_deleted else register.value
-        current = Written(former, Stamp(register.actor, register.seq, register.hlc))
-        result = _winner(kind, name, current, arriving)
-    typed, wins = kind.decode_optional(result.value), result != current
-    if wins:
-        for field, content in _columns(result).items():
-            setattr(register, field, content)
-        if result.stamp == stamp:
-            register.author = author
-        register.updated_at = clock.utcnow()
-        register.save()
-        before, after = current and current.value, result.value
-        if kind.merge:
-            before, after = content_of(before), content_of(after)
-        audit_trail.record_change(scope.replace("_", " "), name, before, after)
-        if kind.apply:
-            kind.apply(name if ":" not in scope else f"{scope}/{name}", typed)
-    RegisterRevision.objects.create(
-        register=register,
-        is_winner=wins,
-        created_at=clock.utcnow(),
-        author=author,
-        **_columns(arriving),
-    )
-    if name == notification_hooks.SETTING and scope.startswith("bucket:") and value:
-        # Rules that were replaced since count too, for the time in which they held.
-        notification_hooks.rules_saved(scope.removeprefix("bucket:"), stamp)
-    return wins
-
-
-def _columns(write: Written) -> dict[str, object]:
-    return {
-        "value": None if write.value is None else dict(write.value),
-        "is_deleted": write.value is None,
-        "actor": write.stamp.actor,
-        "seq": write.stamp.seq,
-        "hlc": write.stamp.hlc,
-    }
-
-
-def _winner(kind: Kind[Any], name: str, current: Written, arriving: Written) -> Written:
-    if kind.merge:
-        return _merged(kind, kind.merge, name, current, arriving)
-    ours, theirs = kind.decode_optional(current.value), kind.decode_optional(arriving.value)
-    if kind.keeps and kind.keeps(ours, theirs):
-        return current
-    if kind.keeps and kind.keeps(theirs, ours):
-        return arriving
-    return later(current, arriving)
-
-
-def _merged(
-    kind: Kind[Any], merge: Merge, name: str, current: Written, arriving: Written
-) -> Written:
-    """Merge a write, and keep what a delete has ended out of a register that was set again."""
-    newest = kind.history(name, is_deleted=True, order_by=("-hlc",), limit=1)
-    delete = Written(None, newest[0].stamp) if newest else None
-    if arriving.value is not None:
-        return merge(current, merge(delete, arriving) if delete else arriving)
-    result = merge(current, arriving)
-    if result.value is None or (delete and later(delete, arriving) is delete):
-        return result
-    # The delete comes after the value that follows it, which may be merged with older ones.
-    writes = [Written(one.json, one.stamp) for one in kind.history(name, is_deleted=False)]
-    again = reduce(merge, (merge(arriving, one) for one in writes), arriving)
-    return result if again.value is None else again

@@ -1,5 +1,6 @@
 """Database models of replication."""
 
+from replication.models import register as register  # only the log may import its models
 from replication.models.bandwidth_limit import BandwidthLimit, LimitScope
 from replication.models.clock_reading import ClockReading
 from replication.models.grants import ClaimedBucket, ReplicationGrant, Unsent
@@ -57,7 +58,6 @@ from replication.models.regions import (
     ReplicationRegion,
     SiteReport,
 )
-from replication.models.register import Register, RegisterRevision
 from replication.models.rules import BucketReplicationConfig, RulePause
 from replication.models.s3_endpoints import ForeignPart, ForeignUpload, RegionTest, UnconfirmedKey
 from replication.models.storage_classes import StorageClass, UnusedCopy
@@ -117,8 +117,6 @@ __all__ = [
     "RegionKind",
     "RegionPairing",
     "RegionTest",
-    "Register",
-    "RegisterRevision",
     "ReplicationEventRecord",
     "ReplicationGrant",
     "ReplicationRegion",

@@ -23,7 +23,13 @@ from django.db.models import Count, F, Min, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness
-from replication.log import bucket_owners, bucket_state, notification_hooks, registers
+from replication.log import (
+    bucket_owners,
+    bucket_state,
+    notification_hooks,
+    register_store,
+    registers,
+)
 from replication.log.core.applied_by_all import (
     BacklogLimits,
     CommonProgress,
@@ -46,12 +52,11 @@ from replication.models import (
     Lane,
     LaneState,
     MemberFrontier,
-    Register,
-    RegisterRevision,
     ReplicationEventRecord,
     SkippedEvent,
     UpkeepCount,
 )
+from replication.models.register import Register, RegisterRevision
 from replication.repair import eviction
 from replication.repair.anti_entropy import index_sums
 from rs3gw.common import clock, database, hlc, process_state
@@ -230,7 +235,7 @@ def _purge_attributes(before: int) -> int:
 def _purge_revisions() -> int:
     """Keep the newest values of each register."""
     crowded = (
-        RegisterRevision.objects.exclude(pk__in=registers.permanent_revisions().values("pk"))
+        RegisterRevision.objects.exclude(pk__in=register_store.permanent_revisions().values("pk"))
         .values("register")
         .annotate(total=Count("pk"))
         .filter(total__gt=REVISIONS_KEPT)

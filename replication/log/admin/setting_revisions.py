@@ -9,7 +9,7 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from replication.models import Register, RegisterRevision
+from replication.models.register import Register, RegisterRevision
 from rs3gw.common.crypto.secretbox import PREFIX
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, titled_filter, truncated_cell
 

@@ -32,6 +32,7 @@ from replication.log import (
     event_log,
     notification_hooks,
     region_hooks,
+    register_store,
     registers,
 )
 from replication.log.bucket_state import BucketResolver
@@ -543,12 +544,15 @@ def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
     author = str(event.payload.get("author", ""))
     stamp = Stamp(event.actor, event.seq, event.hlc)
     scope = f"bucket:{event.bucket_incarnation}"
-    if entry_conversion.is_copy(event) and registers.last_write_hlc(scope, name) >= event.hlc:
+    if (
+        entry_conversion.is_copy(event)
+        and registers.kind_of(scope).last_write_hlc(name) >= event.hlc
+    ):
         return "superseded"
-    if registers.write(scope, name, value, stamp=stamp, author=author):
+    if register_store.write(scope, name, value, stamp=stamp, author=author):
         return "applied"
     state.newer[event.actor, event.seq] = ConcurrentWinner(
-        registers.last_write_hlc(scope, name), VectorClock()
+        registers.kind_of(scope).last_write_hlc(name), VectorClock()
     )
     return "superseded"
 
@@ -556,7 +560,7 @@ def _apply_setting(event: ReplicationEvent, state: _BatchState) -> str:
 def _apply_register(event: ReplicationEvent, state: _BatchState) -> str:
     scope, name = str(event.payload["scope"]), str(event.payload["name"])
     value = event.payload.get("value")
-    wins = registers.write(
+    wins = register_store.write(
         scope,
         name,
         value if isinstance(value, dict) else None,

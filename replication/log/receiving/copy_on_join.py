@@ -19,7 +19,7 @@ from cluster import conf, transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call, call_many, peer_threads
 from replication.core.events import ReplicationEvent
-from replication.log import bodies, bucket_state, entry_conversion, registers
+from replication.log import bodies, bucket_state, entry_conversion, register_store, registers
 from replication.log.bucket_state import BucketResolver
 from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, decode_batch, encode_batch
@@ -33,7 +33,8 @@ from replication.log.member_endpoints import (
 from replication.log.receiving import applier
 from replication.log.sending.event_transport import bucket_records, creation_record
 from replication.log.status import selectors
-from replication.models import AppliedActor, Register, RegisterRevision
+from replication.models import AppliedActor
+from replication.models.register import Register, RegisterRevision
 from rs3gw.common import clock, database, hlc, identity
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
@@ -130,7 +131,10 @@ def inline_bodies_of(events: Iterable[ReplicationEvent]) -> dict[str, bytes]:
 
 def control_snapshot(bucket_name: str = "") -> ControlSnapshot:
     """Return this node's buckets, registers and frontiers, or those of one bucket."""
-    buckets, wanted = Bucket.objects.order_by("id"), registers.replicated_registers().order_by("id")
+    buckets, wanted = (
+        Bucket.objects.order_by("id"),
+        register_store.replicated_registers().order_by("id"),
+    )
     if bucket_name:
         buckets = buckets.filter(name=bucket_name)
         wanted = wanted.filter(scope__in=[f"bucket:{bucket.incarnation}" for bucket in buckets])
@@ -154,7 +158,7 @@ def control_snapshot(bucket_name: str = "") -> ControlSnapshot:
 def _register_records(wanted: QuerySet[Register], *, with_revisions: bool) -> list[dict[str, Any]]:
     records = {row.pop("pk"): row for row in wanted.values("pk", "scope", "name", *_WRITE_FIELDS)}
     if with_revisions:
-        revisions = registers.revisions_for_snapshots().order_by("pk")
+        revisions = register_store.revisions_for_snapshots().order_by("pk")
         for revision in revisions.values("register", *_REVISION_FIELDS):
             if record := records.get(revision.pop("register")):
                 record.setdefault("revisions", []).append(revision)
@@ -281,7 +285,7 @@ def _merge_register(record: Mapping[str, Any]) -> None:
     row = Register.objects.filter(scope=record["scope"], name=record["name"]).first()
     if row is None or Stamp(row.actor, row.seq, row.hlc) != stamp:
         value, author = None if record["is_deleted"] else record["value"], record["author"]
-        registers.write(record["scope"], record["name"], value, stamp=stamp, author=author)
+        register_store.write(record["scope"], record["name"], value, stamp=stamp, author=author)
     if "revisions" in record:
         _merge_revisions(record)
 

@@ -15,7 +15,14 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.setting_table import SETTINGS, Scope
-from replication.log import bucket_state, event_log, notification_hooks, region_hooks, registers
+from replication.log import (
+    bucket_state,
+    event_log,
+    notification_hooks,
+    region_hooks,
+    register_store,
+    registers,
+)
 from replication.log.core.backpressure import limits_from_json
 from replication.log.core.consistency_and_quorum_sizes import Consistency
 from replication.log.errors import BucketStillFilling, ControlError
@@ -246,7 +253,7 @@ def _change_setting(
     def change(above_hlc: int = 0) -> ReplicationEvent:
         rows.observe_clock(shard, above_hlc)
         stamp, position = rows.allocate_stamp(shard, clock.now_ms())
-        registers.write(setting_scope(bucket), name, value, stamp=stamp, author=author)
+        register_store.write(setting_scope(bucket), name, value, stamp=stamp, author=author)
         kind = delete_kind if value is None else put_kind
         payload: dict[str, object] = {"author": author}
         if value is not None:

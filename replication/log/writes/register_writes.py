@@ -8,7 +8,7 @@ from django.conf import settings
 
 from replication.core.events import EventKind, ReplicationEvent
 from replication.core.register_merging import ByField, Written
-from replication.log import event_log, registers
+from replication.log import event_log, register_store, registers
 from replication.log.sending.worker_wakeup import notifier
 from replication.log.visibility import change_notes
 from replication.log.writes import write_modes
@@ -39,7 +39,7 @@ def write_registers(
 ) -> list[ReplicationEvent]:
     """Set a few registers of a kind in one transaction; `values` has them by name."""
     encoded = {name: None if one is None else kind.encode(one) for name, one in values.items()}
-    return put_registers(scope=kind.single_scope, values=encoded, author=author)
+    return _put(kind.single_scope, encoded, author)
 
 
 def change_register(
@@ -67,7 +67,7 @@ def change_register(
 
 def repeat_write(write: registers.Write[T], *, author: str = "") -> None:
     """Write a stored value again exactly as it is, so that lanes send it."""
-    put_register(scope=write.scope, name=write.name, value=write.json, author=author)
+    _put(write.scope, {write.name: write.json}, author)
 
 
 def write_local_register(
@@ -75,25 +75,7 @@ def write_local_register(
 ) -> None:
     """Set a register on this node only."""
     encoded = None if value is None else kind.encode(value)
-    commit.run(lambda: registers.write_local(kind.single_scope, name, encoded, author))
-
-
-def delete_register(*, scope: str, name: str, author: str = "") -> None:
-    put_register(scope=scope, name=name, value=None, author=author)
-
-
-def put_register(
-    *, scope: str, name: str, value: registers.Value, author: str = ""
-) -> ReplicationEvent:
-    """Set a register here at once, and return the event that sets it on the other nodes."""
-    return put_registers(scope=scope, values={name: value}, author=author)[0]
-
-
-def put_registers(
-    *, scope: str, values: Mapping[str, registers.Value], author: str = ""
-) -> list[ReplicationEvent]:
-    """Set a few registers of a scope in one transaction; `values` has them by name."""
-    return _put(scope, values, author)
+    commit.run(lambda: register_store.write_local(kind.single_scope, name, encoded, author))
 
 
 def _put(scope: str, values: Mapping[str, _ValueOrMaker], author: str) -> list[ReplicationEvent]:
@@ -103,7 +85,7 @@ def _put(scope: str, values: Mapping[str, _ValueOrMaker], author: str) -> list[R
         stamp, position = rows.allocate_stamp(CONTROL_SHARD, clock.now_ms())
         value = given(stamp) if callable(given) else given
         kind = EventKind.DELETE_REGISTER if value is None else EventKind.PUT_REGISTER
-        registers.write(scope, name, value, stamp=stamp, author=author)
+        register_store.write(scope, name, value, stamp=stamp, author=author)
         payload = {"scope": scope, "name": name, "value": value, "author": author}
         event = replace(local_event(kind, stamp, payload), key=f"{scope}/{name}")
         event_log.append(event, shard=CONTROL_SHARD, position=position)

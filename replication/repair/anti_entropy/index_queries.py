@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from replication.core.index_digest import hash_of
-from replication.log import registers
+from replication.log import register_store
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range
 from replication.repair.index_repair import is_valid_text
@@ -104,7 +104,7 @@ def compared_buckets(name: str = "") -> dict[int, str]:
 def control_state_checksum(through: int) -> str:
     """Return one sum of this node's registers, and of the buckets that exist."""
     total = 0
-    shared = registers.replicated_registers().filter(hlc__lte=through)
+    shared = register_store.replicated_registers().filter(hlc__lte=through)
     for row in shared.values_list("scope", "name", "actor", "seq", "is_deleted").iterator():
         total ^= hash_of(*row)
     buckets = Bucket.objects.filter(create_hlc__lte=through).exclude(delete_hlc__gt=through)
@@ -116,7 +116,7 @@ def control_state_checksum(through: int) -> str:
 def revisions_checksum(through: int) -> str:
     """Return one sum of the earlier values of registers that every node must have."""
     total = 0
-    revisions = registers.permanent_revisions().filter(hlc__lte=through)
+    revisions = register_store.permanent_revisions().filter(hlc__lte=through)
     for dot in set(revisions.values_list("actor", "seq")):
         total ^= hash_of(*dot)
     return f"{total:x}"

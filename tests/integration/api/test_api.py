@@ -12,10 +12,10 @@ from replication.models import (
     BucketReplicationConfig,
     Comparison,
     DeliveryState,
-    Register,
     ReplicationEventRecord,
     ReplicationRegion,
 )
+from replication.models.register import Register
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.s3.models import AccessKey

@@ -12,7 +12,8 @@ from cluster.models import Node
 from cluster.services import joining
 from replication.log import bodies
 from replication.log.writes import bucket_writes, object_writes
-from replication.models import AppliedActor, Register
+from replication.models import AppliedActor
+from replication.models.register import Register
 from rs3gw.backup import services as backup
 from rs3gw.backup import tables
 from rs3gw.backup.backup_encryption import BackupKey, read_key

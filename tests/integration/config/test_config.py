@@ -7,7 +7,8 @@ import yaml
 from django.core.management import base
 
 from replication.log.writes import bandwidth_limits, bucket_writes
-from replication.models import BucketReplicationConfig, Register, ReplicationRegion
+from replication.models import BucketReplicationConfig, ReplicationRegion
+from replication.models.register import Register
 from replication.regions.rules import rule_writes
 from rs3gw.config import services
 from rs3gw.config.core.document import BadConfiguration

@@ -12,10 +12,10 @@ from replication.models import (
     BucketReplicationConfig,
     DeliveryState,
     Lane,
-    RegisterRevision,
     ReplicationEventRecord,
     ReplicationRegion,
 )
+from replication.models.register import RegisterRevision
 from replication.regions.rules import rule_writes
 from rs3gw.common.crypto import secretbox
 from rs3gw.s3.accounts import users

@@ -8,7 +8,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from replication.log import notification_hooks
-from replication.models import Register, RegisterRevision
+from replication.models.register import Register, RegisterRevision
 from replication.regions.importing import minio_admin_api
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common.errors import Rs3gwError

@@ -13,7 +13,7 @@ from cluster import conf, selectors
 from cluster.errors import PeerUnreachable
 from cluster.models import Node
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import event_log, registers
+from replication.log import event_log, register_store
 from replication.log.core.batch_encoding import Batch
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.writes import bucket_writes
@@ -102,7 +102,7 @@ def test_writes_made_before_their_target_arrived_are_sent(s3, hook):
     receive_rules_from_member(stamp_of_member(), "s3:ObjectCreated:*")
     recovery.run_scans()
     put(s3, "a")
-    registers.write(targets.TARGETS.scope, "hook", value, stamp=created, author="")
+    register_store.write(targets.TARGETS.scope, "hook", value, stamp=created, author="")
     assert delivered_keys(hook) == ["a"]
 
 

@@ -10,8 +10,9 @@ from django.contrib.auth.models import User
 from django.db import connection
 
 from cluster import selectors as cluster
-from replication.log import registers
-from replication.models import Register, RegisterRevision, ReplicationEventRecord
+from replication.log import register_store
+from replication.models import ReplicationEventRecord
+from replication.models.register import Register, RegisterRevision
 from rs3gw.people import services
 from rs3gw.people.models import ApiToken, Person
 from rs3gw.server import first_start
@@ -40,7 +41,7 @@ def at(node, settings, monkeypatch):
         settings.SECRET_KEY = name * 32
         for event in events().order_by(order) if hears else ():
             stamp, sent = Stamp(event.actor, event.seq, event.hlc), event.payload
-            registers.write("person", sent["name"], sent["value"], stamp=stamp, author="")
+            register_store.write("person", sent["name"], sent["value"], stamp=stamp, author="")
 
     go("a")
     return go

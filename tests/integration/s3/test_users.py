@@ -10,10 +10,11 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from cluster import selectors as cluster
-from replication.log import registers
+from replication.log import register_store, registers
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes
-from replication.models import Register, ReplicationEventRecord
+from replication.models import ReplicationEventRecord
+from replication.models.register import Register
 from rs3gw.common import clock, identity
 from rs3gw.common.cache import FRESH_SECONDS, forget
 from rs3gw.common.crypto import secretbox
@@ -52,13 +53,13 @@ def bob(alice):
 
 
 def register_value(user_id):
-    return dict(registers.read("s3_user", user_id))
+    return dict(registers.kind_of("s3_user").read(user_id))
 
 
 def receive_register(name, value, *, scope="s3_user", seq=1, later_ms=1):
     """Join a register as the write of another node."""
     stamp = Stamp(ELSEWHERE, seq, (clock.now_ms() + later_ms) << 16)
-    registers.write(scope, name, value, stamp=stamp, author="there")
+    register_store.write(scope, name, value, stamp=stamp, author="there")
 
 
 def test_root_account_always_exists():
@@ -256,7 +257,7 @@ def test_duplicate_email_from_two_nodes_resolves_to_older_user(alice):
 
 def test_access_key_from_older_release_creates_owner_account(alice):
     access_keys.create_access_key(owner="alice", access_key_id="OLDKEY")
-    value = dict(registers.read("access_key", "OLDKEY"))
+    value = dict(registers.kind_of("access_key").read("OLDKEY"))
     del value["account"]
     receive_register("OLDER", {**value, "owner": "free text"}, scope="access_key")
 
@@ -266,7 +267,7 @@ def test_access_key_from_older_release_creates_owner_account(alice):
 
 def test_access_key_of_unknown_user_creates_no_account(bob):
     access_keys.create_access_key(owner="bob", access_key_id="BOBSKEY")
-    value = dict(registers.read("access_key", "BOBSKEY"))
+    value = dict(registers.kind_of("access_key").read("BOBSKEY"))
     S3User.objects.filter(user_id="bob").delete()
     Register.objects.filter(scope="s3_user", name="bob").delete()
     forget()
@@ -278,7 +279,7 @@ def test_access_key_of_unknown_user_creates_no_account(bob):
 
 def test_replicated_access_key_does_not_restore_deleted_account(alice):
     key, _ = access_keys.create_access_key(owner="alice")
-    value = dict(registers.read("access_key", key.access_key_id))
+    value = dict(registers.kind_of("access_key").read(key.access_key_id))
     access_keys.delete_access_key(key)
     users.delete_user(alice)
     receive_register("CONCURRENT", value, scope="access_key")

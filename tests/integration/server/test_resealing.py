@@ -16,7 +16,8 @@ from django.contrib.auth import get_user_model
 from django.core.management import call_command
 from django.db import connection
 
-from replication.models import PairingInvite, Register, ReplicationEventRecord, ReplicationRegion
+from replication.models import PairingInvite, ReplicationEventRecord, ReplicationRegion
+from replication.models.register import Register
 from replication.regions.agreed import pairing_keys, region_rows
 from replication.regions.connections import pairing, region_writes
 from replication.regions.connections.pairing import invite_secrets

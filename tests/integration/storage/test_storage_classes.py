@@ -12,11 +12,11 @@ from django.contrib.auth import get_user_model
 
 from cluster.services import joining
 from replication.jobs import turns
-from replication.log import bodies
+from replication.log import bodies, registers
 from replication.log.errors import ControlError
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes, object_writes
-from replication.log.writes.register_writes import delete_register, write_register
+from replication.log.writes.register_writes import write_register
 from replication.models import HealingItem, ReplicationRegion, StorageClass
 from replication.regions.connections.region_writes import S3Options, delete_region, save_s3_region
 from replication.regions.core.shares import REGION_SCOPE
@@ -416,7 +416,7 @@ def test_storage_class_and_its_endpoint_cannot_be_removed_while_in_use(tier, min
 def test_objects_stay_readable_after_peer_removes_endpoint():
     put("old/a")
     run()
-    delete_register(scope=REGION_SCOPE, name="far")
+    write_register(registers.kind_of(REGION_SCOPE), "far", None)
     assert read("old/a") == DATA
 
 

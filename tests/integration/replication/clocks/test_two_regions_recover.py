@@ -6,7 +6,7 @@ import pytest
 
 from replication.clocks import clock_readings, clock_recovery, peer_clocks
 from replication.clocks.core.clock_history import Votes
-from replication.log import registers
+from replication.log import register_store
 from replication.log.sending import drain, lanes
 from replication.log.status import link_reports
 from replication.log.writes import bucket_writes, object_writes
@@ -118,7 +118,7 @@ def test_setting_that_had_lost_against_the_wrong_clock_wins(machine, photos):
     bucket_writes.put_bucket_setting(bucket=photos, name="tagging", value="early")
     machine.wait(2)
     stamp, scope = Stamp(7, 1, hlc.pack(machine.true_ms())), bucket_writes.setting_scope(photos)
-    assert not registers.write(scope, "tagging", {"text": "later"}, stamp=stamp, author="")
+    assert not register_store.write(scope, "tagging", {"text": "later"}, stamp=stamp, author="")
     machine.set_clock(0)
     assert bucket_writes.get_bucket_setting(photos, "tagging") == "later"
 

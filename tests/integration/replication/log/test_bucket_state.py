@@ -7,7 +7,7 @@ import pytest
 from django.db import transaction
 
 from replication.core.events import EventKind, ReplicationEvent
-from replication.log import bucket_state, registers
+from replication.log import bucket_state, register_store
 from replication.log.entry_conversion import entry_from_event
 from replication.log.writes.bucket_writes import get_bucket_setting
 from replication.models import AppliedActor
@@ -198,7 +198,7 @@ def test_loser_of_name_conflict_keeps_its_bucket_under_another_name():
 @pytest.mark.django_db
 def test_setting_survives_merge_of_concurrently_created_buckets():
     bucket = create(HIGH, B, 1, 20)() or Bucket.objects.get()
-    registers.write(
+    register_store.write(
         f"bucket:{HIGH}", "policy", {"text": "{}"}, stamp=Stamp(B, 2, 30), author="root"
     )
     create(LOW, A, 1, 10)()
@@ -210,7 +210,9 @@ def test_setting_survives_merge_of_concurrently_created_buckets():
 @pytest.mark.django_db
 def test_recreated_bucket_does_not_inherit_settings():
     create(LOW, A, 1, 10)()
-    registers.write(f"bucket:{LOW}", "policy", {"text": "{}"}, stamp=Stamp(A, 2, 20), author="root")
+    register_store.write(
+        f"bucket:{LOW}", "policy", {"text": "{}"}, stamp=Stamp(A, 2, 20), author="root"
+    )
     delete([LOW], A, 3, 30, {A: 2})()
     create(HIGH, A, 4, 40)()
     assert get_bucket_setting(Bucket.objects.get(state="live"), "policy") is None

@@ -12,9 +12,11 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.models import RemovedNode
 from cluster.services import joining
+from replication.log import registers
 from replication.log.errors import WriteRefused
 from replication.log.status import selectors
-from replication.log.writes import bucket_writes, register_writes
+from replication.log.writes import bucket_writes
+from replication.log.writes.register_writes import write_register
 from replication.models import AppliedActor, MemberFrontier, ReplicationEventRecord
 from replication.repair import log_and_tombstone_cleanup, writer_ids
 from rs3gw.common import clock, identity
@@ -163,6 +165,6 @@ def test_removed_node_refuses_writes_and_keeps_its_log(node, settings):
     with pytest.raises(WriteRefused, match="removed from the cluster by ann on node-2"):
         bucket_writes.create_bucket(name="two", owner="root")
     with pytest.raises(WriteRefused):
-        register_writes.put_register(scope="region", name="x", value=None)
+        write_register(registers.kind_of("region"), "x", None)
     assert log_and_tombstone_cleanup.trim_log(before=clock.utcnow()) == 0
     assert len(_dots()) == 1

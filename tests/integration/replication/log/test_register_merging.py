@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from replication.core.register_merging import Written, content_of
-from replication.log import registers
+from replication.log import register_store
 from rs3gw.s3.accounts.account_registers import GROUPS, as_revoked
 from rs3gw.storage.core.siblings import Stamp
 
@@ -37,7 +37,7 @@ def merged(writes):
     """Return what a node has that gets these writes in this order."""
     name = next(_names)
     for value, stamp in writes:
-        registers.write(GROUPS.scope, name, value, stamp=stamp, author="")
+        register_store.write(GROUPS.scope, name, value, stamp=stamp, author="")
     last = GROUPS.last_write(name)
     return Written(last.json, last.stamp)
 

@@ -17,7 +17,8 @@ from replication.log.receiving import copy_on_join
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending import drain, lanes, link_breakers
 from replication.log.status import failures
-from replication.models import Delivery, Lane, PeerLink, Register
+from replication.models import Delivery, Lane, PeerLink
+from replication.models.register import Register
 from replication.regions.connections import region_writes
 from rs3gw.common import clock
 from rs3gw.common.vector_clock import VectorClock

@@ -16,7 +16,8 @@ from replication.log.receiving import copy_on_join
 from replication.log.receiving.applier import Sender, apply_batch
 from replication.log.sending.event_transport import bucket_records
 from replication.log.writes import bucket_writes, object_writes
-from replication.models import AppliedActor, Register, RegisterRevision, ReplicationEventRecord
+from replication.models import AppliedActor, ReplicationEventRecord
+from replication.models.register import Register, RegisterRevision
 from rs3gw.common import identity
 from rs3gw.storage import blobs, clock_shards, listing, selectors
 from rs3gw.storage.core.attribute_merging import LEGAL_HOLD, RETENTION, TAGGING, retention_value

@@ -10,7 +10,8 @@ from replication.log.core.batch_encoding import Batch
 from replication.log.errors import ControlError
 from replication.log.event_log import read_after
 from replication.log.receiving.applier import Sender, apply_batch
-from replication.models import PairingInvite, RegionPairing, Register, ReplicationRegion
+from replication.models import PairingInvite, RegionPairing, ReplicationRegion
+from replication.models.register import Register
 from replication.regions.agreed import pairing_keys, secrets_between_regions
 from replication.regions.connections import connecting, pairing
 from replication.regions.core.pairing_tokens import PairingToken

@@ -25,15 +25,8 @@ from replication.log.sending import event_transport
 from replication.log.status import member_progress
 from replication.log.status.selectors import frontiers
 from replication.log.writes import bucket_writes, object_writes
-from replication.models import (
-    AppliedActor,
-    Comparison,
-    IndexChange,
-    IndexSum,
-    IndexSumState,
-    Register,
-    RegisterRevision,
-)
+from replication.models import AppliedActor, Comparison, IndexChange, IndexSum, IndexSumState
+from replication.models.register import Register, RegisterRevision
 from replication.regions.transforms.core.event_rewriting import withdrawal_event
 from replication.repair.anti_entropy import (
     comparison_jobs,

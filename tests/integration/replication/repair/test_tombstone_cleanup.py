@@ -13,11 +13,10 @@ from replication.models import (
     DeliveryState,
     DestinationKind,
     Lane,
-    Register,
-    RegisterRevision,
     ReplicationEventRecord,
     UpkeepCount,
 )
+from replication.models.register import Register, RegisterRevision
 from replication.repair import eviction, log_and_tombstone_cleanup
 from rs3gw.common import clock
 from rs3gw.storage import selectors as storage_selectors

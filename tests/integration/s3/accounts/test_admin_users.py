@@ -4,7 +4,7 @@ import pytest
 from django.contrib.auth.models import Permission
 from django.urls import reverse
 
-from replication.models import RegisterRevision
+from replication.models.register import RegisterRevision
 from rs3gw.common.cache import forget
 from rs3gw.s3.accounts import access_keys, cached_users
 from rs3gw.s3.accounts import users as accounts_users

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from replication.models import Register
+from replication.models.register import Register
 from rs3gw.common.cache import forget
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.models import AccessKey, S3User

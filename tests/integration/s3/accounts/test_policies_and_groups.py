@@ -8,7 +8,7 @@ from django.apps import apps
 from django.contrib.auth import get_user_model
 from django.urls import reverse
 
-from replication.log.writes import register_writes
+from replication.log import registers
 from replication.log.writes.register_writes import write_register
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
@@ -92,7 +92,7 @@ def test_form_encoded_update_keeps_omitted_fields(api):
 def test_user_with_deleted_attached_policy_is_denied_everything(shop):
     users.put_user_policy(shop, "all", EVERYTHING)
     users.update_user(shop, attached_policies=["read"])
-    register_writes.delete_register(scope=groups_and_policies.POLICY_SCOPE, name="read")
+    write_register(registers.kind_of(groups_and_policies.POLICY_SCOPE), "read", None)
 
     assert allowed(client_of("shop")) == set()
 

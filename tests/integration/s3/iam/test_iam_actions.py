@@ -5,8 +5,9 @@ import re
 
 import pytest
 
-from replication.log.writes import register_writes
-from replication.models import RegisterRevision
+from replication.log import registers
+from replication.log.writes.register_writes import write_register
+from replication.models.register import RegisterRevision
 from rs3gw.s3.accounts import users
 from rs3gw.s3.iam import entity_actions
 from rs3gw.s3.models import AccessKey, S3Policy
@@ -154,7 +155,7 @@ def test_changes_of_nodes_that_were_cut_off_can_be_cleaned_up(iam):
     user = new_user(iam, "ci")
     users.write_new_user(f"iam=root=ci={'f' * 12}", dict(users.USERS.read(user["UserId"])), "")
     iam.attach_user_policy(UserName="ci", PolicyArn=new_policy(iam, "p", READ))
-    register_writes.delete_register(scope="s3_policy", name=S3Policy.objects.get().name)
+    write_register(registers.kind_of("s3_policy"), S3Policy.objects.get().name, None)
 
     assert user_names(iam) == ["ci", f"ci-{'f' * 12}"]
     for name in reversed(user_names(iam)):

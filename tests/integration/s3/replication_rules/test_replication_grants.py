@@ -8,11 +8,11 @@ from botocore.exceptions import ClientError, EndpointConnectionError
 from django.apps import apps
 
 from cluster import selectors as cluster
-from replication.log import registers
+from replication.log import register_store, registers
 from replication.log.errors import ControlError
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from replication.log.writes import bucket_writes
-from replication.log.writes.register_writes import delete_register, put_register
+from replication.log.writes.register_writes import write_register
 from replication.models import (
     BucketReplicationConfig,
     ReplicationGrant,
@@ -205,7 +205,7 @@ def test_bucket_claimed_on_two_nodes_stays_with_first_account(alice):
         services.grant(account=name, region="cloud")
     put(bob, rule("cloud/fresh"), bucket="files")
     # What another node has accepted meanwhile.
-    put_register(scope=grant_rows.CLAIM_SCOPE, name="cloud/alice/fresh", value={})
+    write_register(registers.kind_of(grant_rows.CLAIM_SCOPE), "cloud/alice/fresh", {})
     admins_rule("cloud", name="app:copy", destination_bucket="fresh")
     share_grants()
     assert {name: state[2] for name, state in stored_rules().items()} == {
@@ -306,8 +306,8 @@ def test_grant_is_removed_with_its_account_or_region(alice, is_by_register):
     put(alice, rule("cloud/fresh"))
     alice.delete_bucket_replication(Bucket="app")
     if is_by_register:
-        delete_register(scope="s3_user", name="carol")
-        delete_register(scope="region", name="cloud")
+        write_register(registers.kind_of("s3_user"), "carol", None)
+        write_register(registers.kind_of("region"), "cloud", None)
     else:
         users.delete_user(carol)
         region_writes.delete_region(region=ReplicationRegion.objects.get(name="cloud"))
@@ -315,7 +315,7 @@ def test_grant_is_removed_with_its_account_or_region(alice, is_by_register):
     connect("cloud")
     assert not grant_rows.grants() and not grant_rows.claims()
     grant_rows.publish_unsent()
-    assert not registers.read_all([grant_rows.GRANT_SCOPE, grant_rows.CLAIM_SCOPE])
+    assert not grant_rows.GRANTS.read_all() and not grant_rows.CLAIMS.read_all()
 
 
 def test_replication_rule_and_storage_class_cannot_share_remote_bucket(alice):
@@ -331,7 +331,7 @@ def test_replication_rule_and_storage_class_cannot_share_remote_bucket(alice):
 def save_like_an_earlier_release(name="app:copy", region="cloud", destination="company-backups"):
     value = {"bucket": "app", "region": region, "destination_bucket": destination}
     now_ms = clock.now_ms()
-    put_register(scope="rule", name=name, value=value | {"places_since_ms": now_ms})
+    write_register(registers.kind_of("rule"), name, value | {"places_since_ms": now_ms})
 
 
 def test_grants_derived_from_old_rules_replicate_once_the_node_takes_writes(alice, monkeypatch):
@@ -356,7 +356,7 @@ def test_upgrade_never_undoes_a_revocation(alice):
     late = grant_rows.register_value_of(services.get(account="alice", region="cloud"))
     services.revoke(account="alice", region="cloud", keeps_rules=True)
     earlier_rules.after_migration(apps)
-    registers.write(
+    register_store.write(
         grant_rows.GRANT_SCOPE, "cloud/alice", late, stamp=Stamp(7, 1, 2**62), author=""
     )
     assert not grant_rows.grants()

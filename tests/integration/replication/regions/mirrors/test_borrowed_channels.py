@@ -7,7 +7,7 @@ import pytest
 from django.contrib.auth.models import User
 from django.db import connection
 
-from replication.models import Register
+from replication.models.register import Register
 from replication.regions.agreed import own_people
 from replication.regions.agreed.mirror_terms import active_mirror_with
 from replication.regions.read_through.region_requests import call_region

@@ -6,7 +6,8 @@ import pytest
 
 from replication.log.member_endpoints import DIGEST, READ_REGISTERS
 from replication.log.receiving import copy_on_join
-from replication.models import Comparison, Register, RegisterRevision
+from replication.models import Comparison
+from replication.models.register import Register, RegisterRevision
 from replication.regions.agreed import own_people
 from replication.repair.anti_entropy import index_comparison, index_queries
 from rs3gw.people import services as people

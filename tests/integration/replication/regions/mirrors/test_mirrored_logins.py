@@ -14,7 +14,7 @@ from django.test import Client, RequestFactory
 from django.urls import reverse
 
 from replication.log import registers
-from replication.log.writes.register_writes import CONTROL_SHARD, put_register
+from replication.log.writes.register_writes import CONTROL_SHARD, write_register
 from replication.models import Lane
 from replication.regions.sharing import share_comparison
 from rs3gw.common.crypto import secretbox
@@ -136,10 +136,10 @@ def test_main_region_cannot_change_standbys_local_logins_or_webhooks(mirrored):
         assert person("olga") is None
         services.remove_person(person("admin"))
         targets.delete("own", author="")
-        vera = registers.read("person", "vera")
-        put_register(scope="person", name="olga", value={**vera, "origin": origin})
-        token = registers.read("api_token", person("vera").api_tokens.get().digest)
-        put_register(scope="api_token", name="a" * 64, value={**token, "person": origin})
+        vera = registers.kind_of("person").read("vera")
+        write_register(registers.kind_of("person"), "olga", {**vera, "origin": origin})
+        token = registers.kind_of("api_token").read(person("vera").api_tokens.get().digest)
+        write_register(registers.kind_of("api_token"), "a" * 64, {**token, "person": origin})
     exchange(us, eu)
     with eu.entered():
         assert logs_in("admin", EU) and targets.get("own")
@@ -223,7 +223,7 @@ def test_login_changes_after_failover_reach_origin_and_third_region(mirrored, ne
             assert users.get_user("acme").quota and users.get_user("app").groups == ["readers"]
             assert groups_and_policies.policy_attachments("read")
             assert access_keys.decrypt_secret(access_keys.find_key(key.access_key_id)) == secret
-            assert registers.read("session_end", "user/app")
+            assert registers.kind_of("session_end").read("user/app")
             sealed = targets.get("hook").sealed_token
             assert secretbox.unseal(sealed, purpose="notification-target") == b"bearer"
             assert not any(one.value for one in status.readings())
@@ -264,7 +264,10 @@ def test_resend_repairs_lost_account_changes_in_both_directions(mirrored):
 
 def test_malformed_mirrored_logins_tokens_and_targets_are_rejected(mirrored):
     with mirrored[0].entered():
-        vera, own = registers.read("person", "vera"), registers.read("notification_target", "own")
+        vera, own = (
+            registers.kind_of("person").read("vera"),
+            registers.kind_of("notification_target").read("own"),
+        )
         for admit, value in (
             (registers.shared_scopes()["person"].admit, {**vera, "rank": ["x"] * 5}),
             (registers.shared_scopes()["person"].admit, {**vera, "origin": "?"}),

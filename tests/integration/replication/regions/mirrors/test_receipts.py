@@ -4,7 +4,8 @@ import pytest
 from django.db import connection
 
 from replication.log.sending import large_transfers
-from replication.models import CopyJob, Lane, Register
+from replication.models import CopyJob, Lane
+from replication.models.register import Register
 from replication.regions.copying import compare_and_copy, unsendable_gaps
 from replication.regions.failover import report_exchange, supervision
 from replication.regions.tasks import fetch_statements
