@@ -32,7 +32,7 @@ def permanent_revisions() -> QuerySet[RegisterRevision]:
 def revisions_for_snapshots() -> QuerySet[RegisterRevision]:
     """Return the permanent revisions, and the earlier ones that say who had access to a bucket."""
     of_access = Q(register__scope__startswith="bucket:", register__name__in=ACCESS_SETTINGS)
-    merged = [scope for scope, kind in _kinds.items() if kind.merge]
+    merged = [kind.scope for kind in defined_kinds() if kind.merge]
     deletes = Q(register__scope__in=[ACCOUNT_SCOPE, *merged], is_deleted=True)
     earlier = RegisterRevision.objects.filter(of_access | deletes, hlc__lt=F("register__hlc"))
     return permanent_revisions() | earlier
