@@ -123,7 +123,7 @@ def test_guide_stays_short():
 def test_only_upgrade_page_mentions_older_releases():
     remark = re.compile(r"(older|earlier|previous)\s+releases?|release\s+0\.\d", re.IGNORECASE)
     pages = (path for path in PAGES if remark.search(text_of(path)))
-    assert [path.name for path in pages] == ["upgrading.md", "upgrade.md"]
+    assert [path.name for path in pages] == ["upgrade.md"]
 
 
 def test_nothing_cites_a_place_outside_the_repository():

@@ -62,7 +62,8 @@ def test_only_the_rpc_package_sends_requests_to_peers():
     with_clients = files_with(r"PeerClient|transport\.client\(|reachable_client|\.client\b")
     sending = files_with(r"(?<!connection)(?<!requests)\.request\(")
 
-    assert with_clients & sending == {"cluster/rpc/calls.py"}
+    # The transport pings a peer whose answer names no level.
+    assert with_clients & sending == {"cluster/rpc/calls.py", "cluster/transport.py"}
 
 
 def test_callers_of_peers_start_no_threads():

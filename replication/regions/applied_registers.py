@@ -1,14 +1,14 @@
 """Applies the registers of regions, rules, pairings and limits on this node."""
 
 from dataclasses import replace
-from typing import Any, NotRequired, TypedDict
 
 from django.db.models import F
 
 from replication.core.register_sharing import Secrets, Sharing
 from replication.log import bucket_state, registers
 from replication.log.sending import throttling
-from replication.log.writes.bandwidth_limits import BANDWIDTH_SCOPE
+from replication.log.writes import bandwidth_limits
+from replication.log.writes.bandwidth_limits import LimitValue
 from replication.models import BandwidthLimit, RegionPairing
 from replication.regions.agreed import definitions, pairing_keys, region_rows, shared_rows
 from replication.regions.core.definition_values import (
@@ -23,14 +23,6 @@ from replication.regions.grants import earlier_rules
 from rs3gw.common import cache, clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.storage.models import Bucket
-
-
-class LimitValue(TypedDict):
-    bytes_per_second: int
-    schedule: list[dict[str, Any]]
-    zoned_schedule: NotRequired[list[dict[str, Any]]]
-    lifted_until_ms: NotRequired[int]
-    changed_by: NotRequired[str]
 
 
 def apply_setting(name: str, value: registers.SettingValue | None) -> None:
@@ -132,4 +124,4 @@ SHARED = replace(definitions.SHARED, apply=apply_shared_definition)
 PAIRINGS = replace(definitions.PAIRINGS, apply=apply_pairing)
 PARTNERS = replace(definitions.PARTNERS, apply=apply_partner)
 BUCKET_SETTINGS = replace(registers.BUCKET_SETTINGS, apply=apply_setting)
-LIMITS = registers.Kind(BANDWIDTH_SCOPE, LimitValue, apply=apply_limit)
+LIMITS = replace(bandwidth_limits.LIMITS, apply=apply_limit)
