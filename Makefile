@@ -122,8 +122,9 @@ docs: setup ## the tables of the manual that come from the code
 s3-clients: all-clients ## all S3 clients over HTTP and TLS, and against three nodes; writes docs/reference/s3-clients.md
 	$(BIN)/python -m tests.clients.matrix --write-docs
 
-screenshots: setup apt ## pictures of every page from real nodes, into docs/screenshots
-	SCREENSHOTS_DIR=docs/screenshots $(PYTEST) tests/browser/test_journey.py
+screenshots: setup apt ## pictures of every page from real nodes, into .screenshots; renews those in docs/screenshots
+	SCREENSHOTS_DIR=.screenshots $(PYTEST) tests/browser/test_journey.py
+	for shown in docs/screenshots/*; do test ! -f .$${shown#docs/} || cp .$${shown#docs/} $$shown; done
 
 readme-pictures: setup apt ## the README's pictures, from a demo that runs for 15 minutes
 	$(BIN)/python -m tests.probe.readme_pictures
@@ -218,9 +219,20 @@ release: setup programs ## wheel, chart, archives for machines without a network
 clean: ## remove environments, caches and build output
 	rm -rf $(VENV) .venv-3.14 .venv-lowest .test-logs .image dist .venv-bench .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
 
+# Lists the targets of the groups whose titles match.
+list = awk -F ':.*\#\# ' '/^\#\#@ / { shown = /$(1)/; if (shown) printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
+	shown && /^[a-z0-9-]+:.*\#\# / { printf "  %-22s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+##@ More
+
+measure: ## list the measurements; WHAT=bench-nodes runs one
+	@$(if $(WHAT),$(MAKE) --no-print-directory $(WHAT),$(call list,Benchmarks))
+
 help: ## show this list
-	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
-		/^[a-z0-9-]+:.*## / { printf "  %-22s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@$(call list,Start here|Static checks|More)
+
+help-all: ## also list single kinds of tests, longer tests, pages and releases
+	@$(call list,Start|Static|test|Write|Install|More)
 
 # What the targets above install.
 
