@@ -153,8 +153,8 @@ def _region_checks() -> Iterator[Check]:
     if not settings.RS3GW_CLUSTER_ENABLED:
         return
     try:
+        yield from upgrade_neighbours.member_checks()
         peers = selectors.peers()
-        yield from upgrade_neighbours.member_checks(peers)
         silence = clock.utcnow() - max(map(selectors.last_seen, peers), default=clock.utcnow())
         if silence > 2 * settings.RS3GW_HEARTBEAT_TIMEOUT:
             yield _unknown_outage_check(

@@ -3,15 +3,17 @@
 The tables may be those of any release.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from django.db import DatabaseError
 
 from cluster.core.announced_levels import describe_too_old
-from cluster.core.node import NodeInfo
+from cluster.core.node import Lifecycle, NodeInfo
 from cluster.errors import PeerError, PeerTooOld, PeerUnreachable
+from cluster.models import Node
 from cluster.rpc import call_many
 from cluster.rpc.membership_endpoints import PING
+from cluster.selectors import node_info_from_row
 from cluster.transport import PeerClient
 from replication.log.sending import event_transport
 from replication.models import RegionKind, ReplicationRegion
@@ -22,8 +24,11 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR
 
 
-def member_checks(peers: Sequence[NodeInfo]) -> Iterator[Check]:
+def member_checks() -> Iterator[Check]:
     """A member that is too old stops the upgrade only while it runs."""
+    # The tables of 0.1.0 lack that column.
+    rows = Node.objects.defer("disk_problems").filter(is_self=False).exclude(state=Lifecycle.LEFT)
+    peers = [node_info_from_row(row) for row in rows.order_by("node_id")]
     errors = call_many([_client(one) for one in peers if one.is_too_old], PING, None).errors
     for peer in peers:
         error = errors.get(peer.node_id)
