@@ -30,6 +30,7 @@ from rs3gw.s3.request_body import receive_body
 from rs3gw.storage import blobs
 from rs3gw.storage.disks.body_folders import data_folder
 from tests.integration.cluster.peer_caller import PeerCaller
+from tests.integration.replication import span_stand_in
 from tests.integration.replication.member_nodes import node
 from tests.servers import wait_until
 
@@ -52,6 +53,7 @@ class Holder:
         self.bodies, self.paths = set(), []
         self.received_bytes = self.open_streams = self.questions = 0
         self.refuses_forwarding = False
+        self.receiver = span_stand_in.Receiver()
         self.may_receive = threading.Event()
         self.may_receive.set()
 
@@ -61,7 +63,11 @@ class Holder:
         answer = json.dumps({"wanted": wanted}).encode()
         return transport.PeerResponse(200, http.client.HTTPMessage(), answer)
 
-    def send_stream(self, method, path, chunks, size_bytes):
+    def send_stream(self, method, path, chunks, size_bytes, **_):
+        if spans := span_stand_in.spans_in(path):
+            answer, complete = self.receiver.take(spans, chunks)
+            self.bodies |= complete.keys()
+            return answer
         self.open_streams += 1
         self.paths.append(path)
         try:
@@ -216,7 +222,7 @@ def test_refused_stream_is_replaced_by_the_usual_transfer(bucket, holders, data)
 
     receive(bucket, data, name_of(data))
 
-    assert send_as_a_write_does(data).wire_bytes == len(data)
+    assert send_as_a_write_does(data).plain_bytes == len(data)
     assert holders["east-2"].bodies == {name_of(data)}
 
 

@@ -75,8 +75,7 @@ def coding(**options):
 def test_compressed_body_arrives_unchanged(link, is_encrypted, monkeypatch):
     text = b"0123456789" * 50_000
     body = blobs.stage([text])
-    chunks = [text[i : i + 99_999] for i in range(0, len(text), 99_999)]
-    monkeypatch.setattr(bodies, "read_body_range", lambda *_: iter(chunks))
+    monkeypatch.setattr(bodies, "read_body_range", lambda _, __, at, size: [text[at : at + size]])
     sent = send_bodies(
         link, [(body.sha256_hex, len(text))], Pacing(), coding=coding(encryption=is_encrypted)
     )
@@ -84,7 +83,7 @@ def test_compressed_body_arrives_unchanged(link, is_encrypted, monkeypatch):
     with blobs.open_checked(body.sha256_hex, None)[0] as file:
         assert file.read() == text
     assert sent.plain_bytes == len(text)
-    assert sent.wire_bytes == next(iter(link.sizes.values())) < len(text) / 100
+    assert sent.wire_bytes == sum(link.sizes.values()) < len(text) / 100
 
 
 def test_encrypted_batch_is_applied(link):

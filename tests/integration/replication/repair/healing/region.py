@@ -8,6 +8,7 @@ from cluster import selectors
 from cluster.models import Node
 from cluster.transport import PeerRefused, PeerResponse, PeerUnreachable
 from rs3gw.common import clock
+from tests.integration.replication import span_stand_in
 
 REGION = "us-east-1"
 
@@ -19,6 +20,7 @@ class Member:
         self.node_id = node_id
         self.address = f"{node_id}:9001"
         self.bodies = {}
+        self.receiver = span_stand_in.Receiver()
         self.is_down = False
         self.holds_for_good = True
         self.asked = []
@@ -65,6 +67,10 @@ class Region:
 
     def send_stream(self, client, method, path, chunks, size_bytes, **_):
         member = self._member(client)
+        if spans := span_stand_in.spans_in(path):
+            answer, complete = member.receiver.take(spans, chunks)
+            member.bodies |= complete
+            return answer
         data = b"".join(chunks)
         assert len(data) == size_bytes
         member.bodies[path.rpartition("/")[2]] = data
@@ -74,6 +80,9 @@ class Region:
     def open_stream(self, client, path, *, start=0, length=None, **_):
         member = self._member(client)
         member.asked.append(path)
+        if spans := span_stand_in.spans_in(path):
+            yield span_stand_in.serve(spans, member.bodies)
+            return
         data = member.bodies.get(path.rpartition("/")[2].partition("?")[0])
         if data is None:
             raise PeerRefused(client.address, 404, b"")
