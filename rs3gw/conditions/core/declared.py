@@ -16,17 +16,6 @@ NODE_UNCONFIRMED = Condition(
     advice="Confirm it only if it replaces the original for good.",
     why_no_alert="An unconfirmed node sends nothing. Prometheus raises Rs3gwNodeUnconfirmed.",
 )
-RELEASE_TOO_OLD = Condition(
-    id="release_too_old",
-    tone="bad",
-    sentence="The release of {about} is too old for the other nodes",
-    advice="Install the release that the overview names there. Changes wait until then.",
-    title="Nodes whose release is too old",
-    subject=Subject.NODE,
-    is_of_region=True,
-    stops_sync=True,
-    alerts=[Alert("Rs3gwReleaseTooOld", "A node must be upgraded", _CRITICAL, for_seconds=_MINUTE)],
-)
 REGION_LOST = Condition(
     id="region_lost",
     tone="bad",
@@ -71,6 +60,17 @@ NODE_FAILED = Condition(
     is_of_region=True,
     changes_with_time=True,
     alerts=[Alert("Rs3gwNodeFailed", "A node has failed", _CRITICAL, for_seconds=_MINUTE)],
+)
+RELEASE_TOO_OLD = Condition(
+    id="release_too_old",
+    tone="bad",
+    sentence="The release of {about} is too old for the other nodes",
+    advice="Install the release that the overview names there. Changes wait until then.",
+    title="Nodes whose release is too old",
+    subject=Subject.NODE,
+    is_of_region=True,
+    stops_sync=True,
+    alerts=[Alert("Rs3gwReleaseTooOld", "A node must be upgraded", _CRITICAL, for_seconds=_MINUTE)],
 )
 NODE_UNREACHABLE = Condition(
     id="node_unreachable",

@@ -165,7 +165,6 @@ def add_member(s3, hook, settings, monkeypatch):
                 is_member=True,
                 last_seen=now,
                 state_changed_at=now,
-                metadata={"rs3gw.features": "notifications"},
             )
         selectors.invalidate_cache()
 
