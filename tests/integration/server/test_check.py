@@ -77,7 +77,7 @@ def test_upgrade_check_lists_pending_migrations_and_their_size(region, capsys):
     status, checks = upgrade_check(capsys)
 
     assert status == 0
-    assert f"the data is from 0.1.0, {later} migrations will run" in checks["Release"]["found"]
+    assert f"the data is from 0.2.0, {later} migrations will run" in checks["Release"]["found"]
     assert "(2 rows, at most" in checks["Migration cluster.0006_disks"]["found"]
     applied = MigrationRecorder(connection).applied_migrations()
     assert ("cluster", "0006_disks") not in applied
