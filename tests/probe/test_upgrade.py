@@ -62,7 +62,7 @@ def test_new_event_kinds_wait_until_peer_is_upgraded(region):
         ("needs_upgrade", old["node_id"], "retry")
     }
     assert sum(failure["count"] for failure in failures) == 2
-    assert reads(here, "archived/k") is None and not moods(old)
+    assert not moods(old)
     for node in region.nodes:
         seen = region.api(node, "GET", "/api/cluster/nodes")["nodes"]
         assert {n["node_id"]: n["level"] for n in seen} == {

@@ -40,6 +40,7 @@ CLIENT_LIBRARY = re.compile(
 )
 # Guarded by their caller, only for logins, or not part of a running node.
 HARMLESS_CLIENTS = (
+    "rs3gw/backup/serve_backup.py",  # It asks only the node that it has started, on loopback.
     *("cluster/connections.py", "rs3gw/people/login.py", "rs3gw/s3/sts/oidc_token_checks.py"),
     *("rs3gw/alerts/mail_backend.py", "rs3gw/common/connection_errors.py"),
     *("rs3gw/common/trusting_session.py", "rs3gw/common/background_tasks/status_socket.py"),

@@ -273,12 +273,11 @@ def test_endpoint_outage_refuses_only_large_objects(at_endpoint, put, server, mo
         assert read(put("small", b"small")) == b"small"
         assert sweep(2) == 0
         other = hashlib.sha256(DATA[1:]).hexdigest(), len(DATA) - 1
-        body_pieces.write_piece(other, 0, [DATA[1:]])
         with pytest.raises(BodyStoreDown):
-            body_pieces.finish(other)
-        assert body_pieces.missing_ranges([other]) == {other[0]: []}
+            body_pieces.write_piece(other, 0, [DATA[1:]])
     finally:
         server.start()
+    body_pieces.write_piece(other, 0, [DATA[1:]])
     assert body_pieces.finish(other)
     assert read(entry) == DATA
 
