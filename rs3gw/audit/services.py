@@ -28,7 +28,7 @@ class Action:
 
     Attributes:
         who: Name of the person, "" if unknown.
-        via: `page`, `api`, `iam` or `command`.
+        via: `page`, `api`, `s3`, `iam` or `command`.
         action: Method and path, or the command.
         outcome: `done`, `refused` or `failed`.
         status: HTTP status; 0 for commands.

@@ -7,12 +7,16 @@ from urllib.parse import quote
 from django.http.response import HttpResponseBase
 
 from rs3gw.common import clock, identity
+from rs3gw.common.logs import request_ids
+from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core import log_names
 from rs3gw.s3.request import AccessLogEntry, S3Request
+from rs3gw.s3.response import S3Response
 from rs3gw.storage.models import Bucket
 
 SETTING = "logging"
+PERSONS_AGENT = "rs3gw-admin"
 _SECRET_PARAMETER = re.compile("signature|token|customer-key", re.IGNORECASE)
 _PRINTABLE = " !#$%&'()*+,/:;<=>?@[]^{|}"
 
@@ -93,6 +97,24 @@ def format_lines(
         )
         lines.append((access.bucket.name, f"{line}\n"))
     return lines
+
+
+def line_of_person(
+    access: AccessLogEntry, requester: str, address: str, sent_bytes: int
+) -> tuple[str, str]:
+    """Return the line of an action in the admin, by REST or by a job, as that of an S3 request."""
+    method, ids = access.name.split(".")[1].replace("COPY", "PUT"), request_ids.current()
+    path = quote(f"/{access.bucket.name}/{access.key}", errors="replace")
+    request_id = ids.request_id if ids else ""
+    request = S3Request(method, path, "", {"user-agent": PERSONS_AGENT}, {}, request_id)
+    request.caller = request.caller._replace(user_id=_escape_name(requester))
+    request.client = proxy_headers.Client(address, "", "")
+    response = S3Response(headers={"Content-Length": str(sent_bytes)})
+    return format_lines(request, [access], response, 0.0)[0]
+
+
+def _escape_name(name: str) -> str:
+    return quote(name, safe="=@+", errors="replace")
 
 
 def _request_line(request: S3Request) -> str:

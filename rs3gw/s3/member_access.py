@@ -18,20 +18,22 @@ from rs3gw.common.rest.api_access import MemberRule
 from rs3gw.common.web import proxy_headers
 from rs3gw.people import current_login, members
 from rs3gw.people.core.roles import TeamRole
-from rs3gw.s3 import authorization, simulated_callers
+from rs3gw.s3 import access_log_lines, authorization, simulated_callers, standby_refusals
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.accounts.core import member_users
-from rs3gw.s3.core import operation_routing
+from rs3gw.s3.core import log_names, operation_routing
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.actions import ACTIONS
 from rs3gw.s3.core.policies.request_facts import RequestDocument
-from rs3gw.s3.request import Identity, S3Request
+from rs3gw.s3.request import AccessLogEntry, Identity, S3Request
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchBucket
 from rs3gw.storage.listing import Visible
 from rs3gw.storage.models import Bucket
+from rs3gw.usage import spool
 
+_DELETES = frozenset({"DeleteObject", "DeleteBucket"})
 _READ = frozenset({"storage.view_bucket", "storage.view_objectversion"})
 _WRITE = _READ | {"storage.change_objectversion", "storage.add_bucket"}
 PERMISSIONS = {
@@ -47,11 +49,16 @@ class NotInTeam(members.NotForMember):
 
 @dataclass(frozen=True, slots=True)
 class Actor:
-    """Who acts, and from where. Without a `member_id` it is staff, to whom no policy applies."""
+    """Who acts, and from where. Without a `member_id` it is staff, to whom no policy applies.
+
+    Attributes:
+        name: The person's login; "" for the node itself.
+    """
 
     member_id: str = ""
     address: str = ""
     scheme: str = ""
+    name: str = ""
 
     def caller(self, account: str) -> Identity:
         """Return the member as a user of an account, with the rights that they have now."""
@@ -83,14 +90,63 @@ class Actor:
         """Refuse an S3 operation on a bucket, a key or a listed entry that a member may not do."""
         if not self.member_id:
             return
-        request = self.s3_request(
-            bucket, operation, target if isinstance(target, str) else target.key
-        )
-        request.version_id, request.headers = version_id, headers or {}
+        request = self._request_about(bucket, operation, target, version_id)
+        request.headers = headers or {}
         request.document = b"", RequestDocument(object_tags=tags or {})
+        self._admit(request)
+
+    def _request_about(
+        self, bucket: Bucket, operation: str, target: Entry | str, version_id: str | None
+    ) -> S3Request:
+        key = target if isinstance(target, str) else target.key
+        request = self.s3_request(bucket, operation, key)
+        request.version_id = version_id
         if not isinstance(target, str):
             request.remember(target, version_id)
-        authorize(request)
+        return request
+
+    def _admit(self, request: S3Request) -> None:
+        """Pass the checks that `views` makes for a key; the access log gets a refusal."""
+        operation, is_new = request.operation, request.operation == "CreateBucket"
+        try:
+            authorize(request)
+        except members.NotForMember:
+            if not is_new:
+                self.log(request.bucket, operation, request.target.key, is_refused=True)
+            raise
+        if operation in operation_routing.BUCKET_CHANGES and not is_new:
+            standby_refusals.refuse_bucket_change(request.bucket)
+
+    def log(
+        self,
+        bucket: Bucket,
+        operation: str,
+        target: Entry | str = "",
+        version_id: str | None = None,
+        *,
+        sent_bytes: int = 0,
+        is_refused: bool = False,
+    ) -> None:
+        """Write what a person has done to the bucket's access log, as the S3 operation."""
+        if not (self.name or self.member_id) or not access_log_lines.is_logged(bucket):
+            return
+        requester = f"staff={self.name}"
+        if self.member_id:
+            requester = member_users.user_id(self.member_id, bucket.owner)
+        key, size_bytes = (
+            (target, None) if isinstance(target, str) else (target.key, target.size_bytes)
+        )
+        entry = AccessLogEntry(
+            bucket,
+            log_names.NAMES[operation],
+            key,
+            version_id,
+            size_bytes,
+            (403, "AccessDenied") if is_refused else (204 if operation in _DELETES else 200, ""),
+            is_request=True,
+        )
+        line = access_log_lines.line_of_person(entry, requester, self.address, sent_bytes)
+        spool.buffer_log_lines([line])
 
     def may(
         self,
@@ -99,8 +155,11 @@ class Actor:
         target: Entry | str = "",
         version_id: str | None = None,
     ) -> bool:
+        """Return whether policies allow an operation. Nothing is logged."""
+        if not self.member_id:
+            return True
         try:
-            self.require(bucket, operation, target, version_id)
+            authorize(self._request_about(bucket, operation, target, version_id))
         except NotInTeam:
             raise
         except members.NotForMember:
@@ -111,11 +170,14 @@ class Actor:
         self, bucket: Bucket, prefix: str, delimiter: str = "", *, has_versions: bool = False
     ) -> Visible | None:
         """Refuse a listing that a member may not see; else return which versions it may show."""
+        operation = "ListObjectVersions" if has_versions else "ListObjects"
         if not self.member_id:
+            self.log(bucket, operation)
             return None
-        request = self.s3_request(bucket, "ListObjectVersions" if has_versions else "ListObjects")
+        request = self.s3_request(bucket, operation)
         request.query = {"prefix": prefix} | ({"delimiter": delimiter} if delimiter else {})
-        authorize(request)
+        self._admit(request)
+        self.log(bucket, operation)
         return authorization.listing_filter(request, ACTIONS[request.operation])
 
     def listed_keys(self, bucket: Bucket, keys: Collection[str]) -> list[str]:
@@ -135,7 +197,7 @@ class Actor:
         request.caller = self.caller(request.bucket.owner)._replace(access_key_id=author)
         request.client = proxy_headers.Client(self.address, self.scheme, "")
         request.operation = operation
-        authorize(request)
+        self._admit(request)
 
 
 _job_actor: ContextVar[Actor | None] = ContextVar("actor of a job", default=None)
@@ -168,10 +230,12 @@ def current_actor() -> Actor:
     if actor := _job_actor.get():
         return actor
     request = current_login.http_request()
-    if request is None or not (member_id := members.member_id_of(request.user)):
+    if request is None:
         return Actor()
     client = proxy_headers.resolve_client(request.META, settings.RS3GW_TRUSTED_PROXIES)
-    return Actor(member_id, client.address, client.scheme)
+    return Actor(
+        members.member_id_of(request.user), client.address, client.scheme, current_login.name()
+    )
 
 
 def visible_buckets(user: Any) -> QuerySet[Bucket]:

@@ -19,6 +19,7 @@ from replication.repair import read_repair
 from rs3gw.common.cache import cached
 from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import bucket_settings, virtual_hosts
+from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.bucket_settings import BucketSettings
 from rs3gw.s3.core import operation_routing, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
@@ -75,6 +76,15 @@ class Identity(NamedTuple):
     @property
     def is_anonymous(self) -> bool:
         return not self.access_key_id
+
+    @property
+    def audit_name(self) -> str:
+        """Account, user and key, as the audit log names them."""
+        if self.is_anonymous:
+            return "anonymous"
+        is_account = self.user_id == self.owner
+        user = "" if is_account else f"/{cached_users.display_name(self.user_id)}"
+        return f"{(self.owner + user)[:40]} ({self.access_key_id[:20]})"
 
 
 ANONYMOUS = Identity(

@@ -2,6 +2,7 @@
 
 import logging
 import re
+from collections.abc import Callable
 from itertools import starmap
 
 from django.conf import settings
@@ -10,10 +11,11 @@ from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
 from replication.log.core.backpressure import decide_backpressure
-from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused, WritesHeld
+from replication.log.errors import BacklogTooLong, WriteIndeterminate, WriteRefused
 from replication.log.writes import member_backlog, quorum_reads, session_tokens
-from replication.regions.agreed import mirror_terms
 from replication.repair import catch_up, index_repair
+from rs3gw.audit import key_requests
+from rs3gw.audit import services as audit
 from rs3gw.common import clock, identity, write_failures
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_ids, request_log, spans
@@ -25,6 +27,7 @@ from rs3gw.s3 import (
     encryption,
     ignored_headers,
     request_counters,
+    standby_refusals,
     traffic,
 )
 from rs3gw.s3.core import known_headers, name_checks, operation_routing, signature_v4
@@ -167,24 +170,39 @@ def _run_operation(request: S3Request, operation: str) -> HttpResponseBase:  # n
     authorize = (
         history_reads.authorize if PAST_MARK in request.target.bucket else authorization.authorize
     )
+    if operation in operation_routing.BUCKET_CHANGES:
+        response = _change_bucket(request, operation, authorize)
+        ignored_headers.count_ignored(ignored)
+        return response
     authorize(request, operation)
     # Only now, so anonymous clients cannot use up the labels. A form is authorized later.
     if ignored and operation != "PostObject":
         ignored_headers.count_ignored(ignored)
     if operation in WRITES:
         apply_backpressure(request, operation)
-    elif not (is_read or key) and operation not in ("CreateBucket", "PostObject"):
-        _refuse_change_at_standby(request)
     run = OPERATIONS[operation]
     notifies = operation in notifications.NOTIFYING_OPERATIONS and request.bucket.notification
     return notifications.run_with_notifications(request, run) if notifies else run(request)
 
 
-def _refuse_change_at_standby(request: S3Request) -> None:
-    """Refuse to delete a mirror's bucket or change its settings while its writes are refused."""
-    bucket = request.bucket
-    if bucket.writes_held_for and mirror_terms.mirrors_with_bucket(bucket):
-        raise WritesHeld(bucket.writes_held_for)
+def _change_bucket(
+    request: S3Request, operation: str, authorize: Callable[[S3Request, str], None]
+) -> HttpResponseBase:
+    """Create or delete a bucket, or change a setting; the audit log gets it."""
+    action = audit.Action(
+        who=request.caller.audit_name,
+        via="s3",
+        address=request.client.address,
+        action=f"S3 {operation} {request.target.bucket}",
+    )
+    # Anybody could fill the log with refusals, so those of strangers are only in the access log.
+    if request.caller.is_anonymous:
+        authorize(request, operation)
+    with key_requests.recorded(action, status_of):
+        authorize(request, operation)
+        if operation != "CreateBucket":
+            standby_refusals.refuse_bucket_change(request.bucket)
+        return OPERATIONS[operation](request)
 
 
 def _check_query(request: S3Request) -> None:

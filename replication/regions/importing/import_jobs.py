@@ -10,7 +10,7 @@ from cluster.errors import PeerError
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
 from replication.jobs.turns import Turn
-from replication.log import job_owners
+from replication.log import job_owners, write_holds
 from replication.log.core.circuit_breaker import Outcome, Permission
 from replication.log.errors import (
     ControlError,
@@ -89,6 +89,7 @@ def start(
     if options.bytes_per_second < 0:
         raise ControlError("The limit is a number of bytes a second, or 0 for no limit.")
     target = selectors.find_bucket(bucket) or bucket_writes.create_bucket(name=bucket)
+    write_holds.check_accepts_writes(target)
     if options.has_versions and not options.is_exact and target.versioning != "Enabled":
         bucket_writes.put_bucket_setting(
             bucket=target, name="versioning", value="Enabled", author=author

@@ -133,8 +133,14 @@ def _render_object(
         ),
         **(_details_context(bucket, entry, version_id) if entry is not None else {}),
     }
-    if entry is not None and context["may_download"]:
-        context["preview"] = preview_of(entry)
+    preview = preview_of(entry) if entry is not None and context["may_download"] else {}
+    context["preview"] = preview
+    if entry is not None and not entry.is_delete_marker:
+        # The browser fetches other previews by a request of their own.
+        shows_content = "text" in preview
+        current_actor().log(
+            bucket, "GetObject" if shows_content else "HeadObject", entry, version_id
+        )
     response = respond(request, "s3/object.html", context)
     if link is not None:
         response["Cache-Control"] = "no-store"

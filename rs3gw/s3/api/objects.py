@@ -148,9 +148,9 @@ class ObjectView(APIView):
     def get(self, request: Request, name: str) -> Response:
         """Return all metadata of a version."""
         bucket, key, version_id = _requested_version(request, name)
-        return Response(
-            _detail_fields(admin_actions.get_version(bucket, key, version_id), bucket, version_id)
-        )
+        entry = admin_actions.get_version(bucket, key, version_id)
+        current_actor().log(bucket, "HeadObject", entry, version_id)
+        return Response(_detail_fields(entry, bucket, version_id))
 
     @extend_schema(
         operation_id="buckets_object_destroy", parameters=[KEY, VERSION], responses={204: None}
@@ -193,6 +193,7 @@ class ContentView(APIView):
         span = None if header is None else parse_range(header, entry.size_bytes)
         start, length = span or (0, entry.size_bytes)
         response = StreamingHttpResponse(bodies_service.open_body(entry, start, length))
+        current_actor().log(bucket, "GetObject", entry, version_id, sent_bytes=length)
         response["Content-Length"] = str(length)
         response["Content-Type"] = "application/octet-stream"
         response["Content-Disposition"] = admin_actions.content_disposition(key)
@@ -384,7 +385,9 @@ class TagsView(APIView):
     )
     def get(self, request: Request, name: str) -> Response:
         """Return the tags of a version."""
-        entry = admin_actions.get_version(*_requested_version(request, name), "GetObjectTagging")
+        bucket, key, version_id = _requested_version(request, name)
+        entry = admin_actions.get_version(bucket, key, version_id, "GetObjectTagging")
+        current_actor().log(bucket, "GetObjectTagging", key, version_id)
         return Response({"tags": dict(entry.headers.tags)})
 
     @extend_schema(

@@ -59,6 +59,10 @@ BUCKET = {
         for method, name in api.operations().items()
     },
 }
+# They create or delete a bucket, or change one of its settings.
+BUCKET_CHANGES = frozenset(
+    name for (method, _), name in BUCKET.items() if method in ("PUT", "DELETE")
+)
 OBJECT = {
     ("GET", ""): "GetObject",
     ("HEAD", ""): "HeadObject",

@@ -104,7 +104,7 @@ def store_object(
     )
     bucket_consistency.preflight(bucket)
     body = blobs.stage(chunks, key=sealing.data_key)
-    with _audit_object_change(bucket, key, None, {"size_bytes": body.size_bytes}):
+    with _recorded(bucket, "PutObject", key, None, {"size_bytes": body.size_bytes}):
         return object_writes.put_object(
             bucket=bucket,
             key=key,
@@ -123,16 +123,21 @@ def apply_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
 
 
 @contextmanager
-def _audit_object_change(
-    bucket: Bucket, key: str, before: audit_trail.Value, after: audit_trail.Value
+def _recorded(
+    bucket: Bucket, operation: str, key: str, before: audit_trail.Value, after: audit_trail.Value
 ) -> Iterator[None]:
-    """Add a change to the audit log once it is stored here, even if it is unconfirmed."""
+    """Add a change to the audit and access logs once it is stored here, even if unconfirmed."""
+
+    def record() -> None:
+        audit_trail.record_change("object", f"{bucket.name}/{key}", before, after)
+        current_actor().log(bucket, operation, key)
+
     try:
         yield
     except WriteIndeterminate:
-        audit_trail.record_change("object", f"{bucket.name}/{key}", before, after)
+        record()
         raise
-    audit_trail.record_change("object", f"{bucket.name}/{key}", before, after)
+    record()
 
 
 def make_folder(*, bucket: Bucket, key: str) -> Entry:
@@ -168,7 +173,7 @@ def remove_object(
             object_lock.check_delete(current.headers.lock, now, bypasses=False)
 
     bucket_consistency.preflight(bucket)
-    with _audit_object_change(bucket, key, {"version_id": version_id or "the newest"}, None):
+    with _recorded(bucket, "DeleteObject", key, {"version_id": version_id or "the newest"}, None):
         return object_writes.delete_object(
             bucket=bucket, key=key, version_id=version_id, condition=check
         )
@@ -182,7 +187,7 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
     bucket_consistency.preflight(bucket)
     headers = headers_of_copy(bucket, entry, version_id, bucket, key)
     check_member_quota(bucket, key, entry.size_bytes)
-    with _audit_object_change(bucket, key, None, {"brought_back": version_id}):
+    with _recorded(bucket, "CopyObject", key, None, {"brought_back": version_id}):
         return object_writes.copy_object(bucket=bucket, key=key, source=entry, headers=headers)
 
 
@@ -194,7 +199,7 @@ def set_tags(
     entry = get_version(bucket, key, version_id, "GetObjectTagging")
     current_actor().require(bucket, "PutObjectTagging", entry, version_id, tags=checked)
     before = {"tags": dict(entry.headers.tags)}
-    with _audit_object_change(bucket, key, before, {"tags": checked}):
+    with _recorded(bucket, "PutObjectTagging", key, before, {"tags": checked}):
         object_writes.set_attribute(
             bucket=bucket, key=key, version_id=version_id, name=TAGGING, value=lambda _: checked
         )

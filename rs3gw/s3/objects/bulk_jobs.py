@@ -1,7 +1,6 @@
 """Shared code of the bulk jobs on a bucket's objects."""
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import asdict
 from functools import partial
 from itertools import groupby, islice
 from typing import Any
@@ -10,14 +9,16 @@ from replication.core.job_state import JobSpec
 from replication.jobs import controls, member_jobs
 from replication.jobs.job_registers import publish_progress
 from replication.jobs.turns import JobHandler, Turn
-from replication.log.errors import ControlError, WriteIndeterminate
+from replication.log import write_holds
+from replication.log.errors import ControlError, WriteIndeterminate, WritesHeld
 from replication.log.writes import bucket_consistency, object_writes
 from replication.models import CopyJob, CopyKind
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people.members import NotForMember
 from rs3gw.s3.core import object_lock
-from rs3gw.s3.member_access import Actor, NotInTeam, acting_as, current_actor
+from rs3gw.s3.member_access import NotInTeam, acting_as, current_actor
+from rs3gw.s3.objects import job_askers
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
@@ -37,22 +38,38 @@ def define_job_kind(work: Callable[[Turn[CopyJob], Bucket], None], path: str) ->
             turn.finish("The bucket was deleted.")
             return
         try:
-            with acting_as(Actor(**turn.job.options.get(member_jobs.ACTOR, {}))):
+            write_holds.check_accepts_writes(bucket)
+            job_askers.require_asker(turn.job.options)
+            with acting_as(job_askers.actor_of(turn.job.options)):
                 work(turn, bucket)
+        except WritesHeld:
+            # It would wait, and run unexpectedly at the next fail-over.
+            _cancel(turn, "Another region takes the writes of the bucket now. Start it there.")
+        except job_askers.AskerIsOut as error:
+            _cancel(turn, error.message)
         except NotForMember:
-            turn.set_error("The member who started it has left the team, or may no longer do this.")
-            turn.save()
-            controls.cancel(turn.job, author="")
+            _cancel(turn, "The member who started it has left the team, or may no longer do this.")
 
     return JobHandler(work=work_in_bucket, started_by=f"Use POST /api/buckets/{{name}}/{path}/.")
+
+
+def _cancel(turn: Turn[CopyJob], reason: str) -> None:
+    turn.set_error(reason)
+    turn.save()
+    controls.cancel(turn.job, author="")
 
 
 def start(
     job_kind: CopyKind, bucket: Bucket, prefix: str, options: Mapping[str, Any], author: str
 ) -> CopyJob:
-    """Start a job; raise `ControlError` while the bucket has another one of its kind."""
-    if (actor := current_actor()).member_id:
-        options = {**options, member_jobs.ACTOR: asdict(actor)}
+    """Start a job for the person who is asking.
+
+    Raises:
+        ControlError: The bucket has another one of its kind.
+        WritesHeld: Another region takes the bucket's writes.
+    """
+    write_holds.check_accepts_writes(bucket)
+    options = {**options, **job_askers.job_options()}
     order = JobSpec(kind=job_kind, bucket=bucket.name, key=prefix, options=options)
     job = controls.start(order, "asked for", author=author)
     # This node runs the job: it has the objects that the user saw.
@@ -72,6 +89,7 @@ def delete_all(
         oldest_first = (entry for versions in key_batch for entry in reversed(versions))
         due = (entry for entry in oldest_first if entry.last_modified <= job.started_at)
         while batch := list(islice(due, BATCH)):
+            job_askers.require_asker(job.options)
             errors = delete_if_unchanged(bucket, batch, permanently=permanently)
             for entry, error in zip(batch, errors, strict=True):
                 record_result(job, entry, error)
@@ -118,8 +136,12 @@ def delete_if_unchanged(
             allowed.append(one)
         else:
             one.result = NotForMember()
+            actor.log(bucket, "DeleteObject", one.key, one.version_id, is_refused=True)
     if allowed:
         object_writes.delete_objects(bucket, allowed)
     # A delete that times out is stored here, and the other nodes get it later.
     done = (object_writes.DeleteResult, WriteIndeterminate)
+    for one in allowed:
+        if isinstance(one.result, done):
+            actor.log(bucket, "DeleteObject", one.key, one.version_id)
     return [None if isinstance(one.result, done) else one.result for one in deletes]

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from replication.jobs.turns import Turn
-from replication.log import bodies, bucket_owners
+from replication.log import bodies, bucket_owners, write_holds
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_consistency, object_writes
 from replication.models import CopyJob, CopyKind
@@ -16,7 +16,7 @@ from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import encryption, quota_checks
 from rs3gw.s3.core import name_checks
 from rs3gw.s3.member_access import current_actor
-from rs3gw.s3.objects import admin_actions, bulk_jobs
+from rs3gw.s3.objects import admin_actions, bulk_jobs, job_askers
 from rs3gw.s3.objects.selection import Selection
 from rs3gw.storage import blobs, selectors
 from rs3gw.storage.core.objects import Entry, ObjectHeaders
@@ -25,6 +25,8 @@ from rs3gw.storage.models import Bucket
 
 def check_move(selection: Selection, target: Bucket, to_prefix: str) -> None:
     selection.require_listing()
+    for bucket in (selection.bucket, target):
+        write_holds.check_accepts_writes(bucket)
     is_inside = to_prefix == selection.prefix or to_prefix.startswith(selection.folders())
     if target.name == selection.bucket.name and is_inside:
         raise ControlError("Choose a destination outside the folder that you are moving.")
@@ -53,6 +55,7 @@ def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
         turn.finish(f"{target.name} was deleted, and another account has its name now.")
         return
     for entry in _remaining_entries(job, bucket):
+        job_askers.require_asker(job.options)
         key = job.options["to_prefix"] + entry.key[len(job.key) :]
         try:
             if entry.last_modified <= job.started_at:
@@ -124,5 +127,6 @@ def move_object(
     audit_trail.record_change(
         "object", f"{bucket.name}/{entry.key}", {}, {"moved_to": f"{target.name}/{key}"}
     )
+    current_actor().log(target, "CopyObject", key)
     if error := bulk_jobs.delete_if_unchanged(bucket, [entry])[0]:
         raise error

@@ -11,7 +11,7 @@ from replication.jobs.turns import Turn
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.models import CopyJob, CopyKind
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.objects import admin_actions, bulk_jobs
+from rs3gw.s3.objects import admin_actions, bulk_jobs, job_askers
 from rs3gw.s3.objects.selection import Selection
 from rs3gw.storage import past_versions
 from rs3gw.storage.core.objects import Entry
@@ -77,8 +77,8 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
             if then is not None and not has_same_content(then, now):
                 _restore_version(job, bucket, then)
             is_newer = deletes and then is None and not now.is_delete_marker
-            if is_newer and (error := bulk_jobs.delete_if_unchanged(bucket, [now])[0]):
-                bulk_jobs.record_result(job, now, error)
+            if is_newer:
+                _delete_newer(job, bucket, now)
         job.done_objects += len(entries)
         job.cursor_key = key
         if not turn.should_continue():
@@ -111,6 +111,7 @@ def has_same_content(then: Entry, now: Entry) -> bool:
 
 
 def _restore_version(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
+    job_askers.require_asker(job.options)
     try:
         # A restore that times out is stored here, and the other nodes get it later.
         with suppress(WriteIndeterminate):
@@ -120,3 +121,9 @@ def _restore_version(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
     else:
         job.sent_objects += 1
         job.sent_bytes += entry.size_bytes
+
+
+def _delete_newer(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
+    job_askers.require_asker(job.options)
+    if error := bulk_jobs.delete_if_unchanged(bucket, [entry])[0]:
+        bulk_jobs.record_result(job, entry, error)

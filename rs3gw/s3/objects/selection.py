@@ -148,6 +148,9 @@ def _zip_chunks(selection: Selection) -> Iterator[bytes]:
                 info = zipfile.ZipInfo(path, moment)
                 info.file_size = entry.size_bytes
                 info.external_attr = (0o40755 if is_folder else 0o100644) << 16
+                selection.actor.log(
+                    selection.bucket, "GetObject", entry, sent_bytes=entry.size_bytes
+                )
                 with archive.open(info, "w") as file:
                     for chunk in chain(bodies.open_body(entry), [b""]):
                         file.write(chunk)
@@ -161,6 +164,7 @@ def _zip_chunks(selection: Selection) -> Iterator[bytes]:
 def _why_left_out(selection: Selection, entry: Entry) -> str:
     version_id = entry.version_id if selection.as_of else None
     if not selection.actor.may(selection.bucket, "GetObject", entry, version_id):
+        selection.actor.log(selection.bucket, "GetObject", entry.key, version_id, is_refused=True)
         return "A policy does not let you read these objects:"
     if entry.headers.encryption.get("alg") == CUSTOMER_KIND:
         return "These objects are encrypted with a key that only their client has:"

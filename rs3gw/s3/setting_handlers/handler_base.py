@@ -188,6 +188,10 @@ class S3SettingHandler(SettingHandler):
             raise S3Error("InvalidRequest", self.why_permanent)
         else:
             self.delete(self._request("DELETE", bucket, author=author))
+        current_actor().log(bucket, self._operation("PUT" if document else "DELETE"))
+
+    def _operation(self, method: str) -> str:
+        return self._api.operations().get(method, self._api.put)
 
     def request_headers(self, bucket: Bucket) -> dict[str, str]:
         """Return the headers that `write` sends along with a document."""
@@ -207,7 +211,7 @@ class S3SettingHandler(SettingHandler):
         owner = bucket.owner
         request.caller = ANONYMOUS._replace(access_key_id=author, user_id=owner, owner=owner)
         if method != "GET" and (actor := current_actor()).member_id:
-            actor.sign(request, self._api.operations().get(method, self._api.put), author)
+            actor.sign(request, self._operation(method), author)
         return request
 
 
