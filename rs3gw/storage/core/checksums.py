@@ -1,14 +1,8 @@
-"""Computes S3's checksums and entity tags, and combines those of parts.
-
-A CRC is linear: appending n zero bytes to a text applies a fixed linear map to its CRC. That map,
-a matrix over GF(2), is made by squaring the map of one bit; it is kept, because all parts of an
-object but the last usually have one length.
-"""
+"""Computes S3's checksums and entity tags, and combines those of parts."""
 
 import base64
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Sequence
-from functools import lru_cache
 from typing import Any
 
 from awscrt import checksums as crt
@@ -32,14 +26,7 @@ _XXHASHES = {
     "xxhash64": crt.XXHash.new_xxhash64,
     "xxhash128": crt.XXHash.new_xxhash3_128,
 }
-# Polynomials with their bits reversed, as these CRCs process the low bit first.
-_POLYNOMIALS = {
-    "crc32": (0xEDB88320, 32),
-    "crc32c": (0x82F63B78, 32),
-    "crc64nvme": (0x9A6C9329AC4BC9B5, 64),
-}
-Matrix = tuple[int, ...]
-
+CRC_ALGORITHMS = frozenset({"crc32", "crc32c", "crc64nvme"})
 ALGORITHMS = tuple(DIGEST_BYTES)
 
 
@@ -59,7 +46,7 @@ class Digests:
         self._crcs: dict[str, int] = {}
         self._hashes: dict[str, Any] = {}
         for name in {*algorithms, *also}:
-            if name in _POLYNOMIALS:
+            if name in CRC_ALGORITHMS:
                 self._crcs[name] = 0
             elif name in _XXHASHES:
                 self._hashes[name] = _XXHASHES[name]()
@@ -107,52 +94,13 @@ def is_well_formed(algorithm: str, text: str) -> bool:
         return False
 
 
-CRC_ALGORITHMS = frozenset(_POLYNOMIALS)
-
-
-def _matrix_times_vector(matrix: Matrix, vector: int) -> int:
-    result = 0
-    for row in matrix:
-        if not vector:
-            break
-        if vector & 1:
-            result ^= row
-        vector >>= 1
-    return result
-
-
-def _multiply(left: Matrix, right: Matrix) -> Matrix:
-    return tuple(_matrix_times_vector(left, row) for row in right)
-
-
-@lru_cache(maxsize=64)
-def _zero_padding_matrix(algorithm: str, size_bytes: int) -> Matrix:
-    """Return the map that so many zero bytes apply to a CRC."""
-    polynomial, width = _POLYNOMIALS[algorithm]
-    power: Matrix = (polynomial, *(1 << bit for bit in range(width - 1)))
-    result: Matrix = tuple(1 << bit for bit in range(width))
-    bits = size_bytes * 8
-    while bits:
-        if bits & 1:
-            result = _multiply(power, result)
-        power = _multiply(power, power)
-        bits >>= 1
-    return result
-
-
-def combine(algorithm: str, first: int, second: int, second_bytes: int) -> int:
-    """Return the CRC of two joined texts, from their CRCs and the length of the second."""
-    return _matrix_times_vector(_zero_padding_matrix(algorithm, second_bytes), first) ^ second
-
-
 def combine_all(algorithm: str, parts: Iterable[tuple[str, int]]) -> str:
     """Return the CRC of an object, from the CRC and size of each part; all CRCs in base64."""
-    width = _POLYNOMIALS[algorithm][1]
-    total = 0
+    combine, total = getattr(crt, f"combine_{algorithm}"), 0
     for text, size_bytes in parts:
         value = int.from_bytes(base64.b64decode(text), "big")
-        total = combine(algorithm, total, value, size_bytes)
-    return base64.b64encode(total.to_bytes(width // 8, "big")).decode()
+        total = combine(total, value, size_bytes)
+    return base64.b64encode(total.to_bytes(DIGEST_BYTES[algorithm], "big")).decode()
 
 
 def multipart_etag(part_md5s_hex: Sequence[str]) -> str:
