@@ -283,10 +283,7 @@ class PeerClient:
             raise PeerUnreachable(node_confirmation.NOTHING_SENT)
 
     def _require_level(self, call: _Call, level: int) -> None:
-        if (
-            announced_levels.is_too_old(level)
-            and call.path not in announced_levels.MEMBERSHIP_PATHS
-        ):
+        if announced_levels.is_refused(level, call.path):
             raise PeerTooOld.at(self.name, diagnoses.too_old(level))
 
     def _exchange(

@@ -55,6 +55,11 @@ def is_too_old(level: int) -> bool:
     return level < OLDEST_NEIGHBOUR
 
 
+def is_refused(level: int, path: str) -> bool:
+    """Return whether a node of this level neither gets nor may send a request of this path."""
+    return is_too_old(level) and path not in MEMBERSHIP_PATHS
+
+
 def describe_too_old(level: int = 0) -> str:
     """Return what is wrong with a neighbour, in words that follow its name."""
     oldest = OLDEST_NEIGHBOUR.release

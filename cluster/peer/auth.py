@@ -179,8 +179,7 @@ def _require_level(request: SignedRequest) -> None:
     level = announced_levels.parse(request.META.get(_LEVEL_KEY, "")) or _gossiped_level(
         request.peer
     )
-    is_too_old = level and announced_levels.is_too_old(level)
-    if is_too_old and request.path not in announced_levels.MEMBERSHIP_PATHS:
+    if level and announced_levels.is_refused(level, request.path):
         raise ReleaseTooOld(request.peer.node_id, level)
 
 

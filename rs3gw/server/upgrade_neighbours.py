@@ -31,24 +31,27 @@ def member_checks() -> Iterator[Check]:
     peers = [node_info_from_row(row) for row in rows.order_by("node_id")]
     errors = call_many([_client(one) for one in peers if one.is_too_old], PING, None).errors
     for peer in peers:
-        error = errors.get(peer.node_id)
-        verdict, found, advice = Verdict.OK, format_release(peer.version, peer.commit), ""
-        if error is not None and _is_silent(error):
-            verdict, found = Verdict.WARNING, f"{found}, which is too old; it does not answer"
-            advice = f"Start it only with {CURRENT.release} or {OLDEST_NEIGHBOUR.release}."
-        elif error is not None:
-            verdict, found = Verdict.FAILED, f"it {describe_too_old(peer.level)}"
-            advice = (
-                f"Install {OLDEST_NEIGHBOUR.release} on every node first. Or stop all nodes of "
-                "the region, and upgrade them together."
-            )
-        elif peer.level > CURRENT + 1:
-            verdict, advice = (
-                Verdict.FAILED,
-                f"{CURRENT.release} is too old for it. Install a newer one.",
-            )
-        title = f"Release of {peer.node_id}"
-        yield Check(name="peer", title=title, verdict=verdict, found=found, advice=advice)
+        yield _member_check(peer, errors.get(peer.node_id))
+
+
+def _member_check(peer: NodeInfo, error: PeerError | None) -> Check:
+    verdict, found, advice = Verdict.OK, format_release(peer.version, peer.commit), ""
+    if error is not None and _is_silent(error):
+        verdict, found = Verdict.WARNING, f"{found}, which is too old; it does not answer"
+        advice = f"Start it only with {CURRENT.release} or {OLDEST_NEIGHBOUR.release}."
+    elif error is not None:
+        verdict, found = Verdict.FAILED, f"it {describe_too_old(peer.level)}"
+        advice = (
+            f"Install {OLDEST_NEIGHBOUR.release} on every node first. Or stop all nodes of "
+            "the region, and upgrade them together."
+        )
+    elif peer.level > CURRENT + 1:
+        verdict, advice = (
+            Verdict.FAILED,
+            f"{CURRENT.release} is too old for it. Install a newer one.",
+        )
+    title = f"Release of {peer.node_id}"
+    return Check(name="peer", title=title, verdict=verdict, found=found, advice=advice)
 
 
 def region_checks() -> Iterator[Check]:
