@@ -1,5 +1,7 @@
 """Other spellings of a command line: switches, steps as options, and what argparse accepted."""
 
+import os
+import sys
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
@@ -13,7 +15,7 @@ from rs3gw.remote import catalog
 NO_VALUE = "<alone>"
 # In `Context.meta`: the step was written as an option.
 STEP_AS_OPTION = "rs3gw.step_as_option"
-_IGNORED: Mapping[str, Any] = {"hidden": True, "expose_value": False}
+_HIDDEN: Mapping[str, Any] = {"hidden": True, "expose_value": False}
 _DJANGO_FLAGS = ("--no-color", "--force-color", "--skip-checks", "--traceback")
 # Options that each step of a command takes, also where they mean nothing.
 _OF_EVERY_STEP = {"failover": ("--yes", "--hold-seconds"), "drill": ("--other-region",)}
@@ -70,9 +72,27 @@ def ignored_options(command: str, params: Sequence[click.Parameter]) -> list[cli
         name for name in _OF_EVERY_STEP.get(command.split(maxsplit=1)[0], ()) if name not in own
     ]
     return [
-        click.Option(names, is_flag=names[0] in (*_DJANGO_FLAGS, "--yes"), **_IGNORED)
+        click.Option(names, is_flag=names[0] in (*_DJANGO_FLAGS, "--yes"), **_HIDDEN)
         for names in (["--verbosity", "-v"], *([name] for name in (*_DJANGO_FLAGS, *shared)))
     ]
+
+
+def settings_options() -> list[click.Parameter]:
+    """Return Django's options that choose the module of settings, for the same commands."""
+    return [
+        click.Option(["--settings"], callback=_use_settings, **_HIDDEN),
+        click.Option(["--pythonpath"], callback=_add_to_path, **_HIDDEN),
+    ]
+
+
+def _use_settings(_ctx: click.Context, _param: click.Parameter, module: str | None) -> None:
+    if module:
+        os.environ["DJANGO_SETTINGS_MODULE"] = module
+
+
+def _add_to_path(_ctx: click.Context, _param: click.Parameter, folder: str | None) -> None:
+    if folder:
+        sys.path.insert(0, folder)
 
 
 def read_values(command: str, params: Mapping[str, Any]) -> dict[str, Any]:

@@ -130,6 +130,7 @@ def _add_commands(parent: click.Group, prefix: str, declared: Mapping[str, dict[
         given["params"] = [*given.get("params", ()), *common_options()]
         if catalog.has_management_name(name):
             given["params"] += command_aliases.ignored_options(name, given["params"])
+            given["params"] += command_aliases.settings_options()
         given["hidden"] = name in catalog.FORMER_NAMES
         given["short_help"] = given["help"].partition("\n")[0]
         if any(other.startswith(f"{name} ") for other in declared):

@@ -118,3 +118,9 @@ def test_public_url_with_path_aborts_startup(tmp_path):
     done = run(tmp_path, "serve", RS3GW_PUBLIC_URL="https://example.com/storage")
     assert done.returncode == 1
     assert done.stderr.startswith("rs3gw: RS3GW_PUBLIC_URL=")
+
+
+def test_api_command_takes_djangos_options_for_other_settings(node, tmp_path):
+    (tmp_path / "own_settings.py").write_text("from rs3gw.settings import *\nprint('loaded')")
+    output = node("jobs", "--pythonpath", str(tmp_path), "--settings", "own_settings")
+    assert output.startswith("loaded")
