@@ -145,3 +145,9 @@ def test_s3_compatibility_page_is_up_to_date():
     assert text_of("docs/reference/s3-compatibility.md") == s3_model.page(), (
         "write it with: python -m tests.s3_model"
     )
+
+
+def test_every_screenshot_is_shown_by_a_page():
+    text = "".join(path.read_text(encoding="utf-8") for path in DOCUMENTS)
+    pictures = (MANUAL / "screenshots").iterdir()
+    assert [one.name for one in pictures if f"screenshots/{one.name}" not in text] == []

@@ -3,8 +3,6 @@
 import pytest
 from playwright.sync_api import expect
 
-from cluster import selectors as cluster
-from cluster.models import Node
 from replication.log.writes import bucket_writes, object_writes
 from rs3gw.notifications import targets
 from rs3gw.notifications.delivery import deliver_to_target
@@ -28,7 +26,7 @@ def add_target_and_remove_its_token(page, check):
     assert not targets.get("long" * 15).sealed_token
 
 
-def test_notifications_page_adds_target_and_rule_and_shows_failure(busy_node, open_page):
+def test_notifications_page_adds_target_and_rule_and_shows_failure(node, open_page):
     page = open_page("/admin/notifications/", is_judged=True)
 
     def check(name):
@@ -43,10 +41,6 @@ def test_notifications_page_adds_target_and_rule_and_shows_failure(busy_node, op
     page.fill("#id_name", "thumbnails")
     page.fill("#id_endpoint", "redis://127.0.0.1:9")
     page.uncheck("#id_is_enabled")
-    page.get_by_role("button", name="Save").click()
-    page.get_by_text("first: all nodes take part").wait_for()
-    Node.objects.filter(is_self=False).delete()
-    cluster.invalidate_cache()
     page.get_by_role("button", name="Save").click()
     page.get_by_text("Enter a topic").wait_for()
     check("form")

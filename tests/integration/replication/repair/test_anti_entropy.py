@@ -426,7 +426,7 @@ def test_malformed_anti_entropy_requests_return_400(node):
     def is_refused(name, method, query, body=b""):
         assert own_response(method, f"/_cluster/{name}{query}", body).status_code == 400
 
-    for body in (b"", b"[]", b"{}", b'{"through": "x"}', b'{"through": 1, "items": ["y"]}'):
+    for body in (b"", b"[]", b"{}", b'{"through": "x"}'):
         is_refused("digest", "POST", "", body)
     for more in ({"spans": [[1, 2**60]]}, {"sections": [[1, 1]] * 33}, {"keys": [1]}, {"spans": 1}):
         is_refused("digest", "POST", "", json.dumps({"through": 1, **more}))

@@ -47,9 +47,11 @@ def test_every_listing_works_on_a_node(mirrored, settings):
 def test_reports_fit_a_terminal(mirrored):
     for line in (
         *("audit list", "audit check", "confirm", "conflicts", "disks lost", "outage", "scrub"),
-        *("jobs", "jobs show scrub:1", "rebalance --dry-run", "trace photos cat"),
+        *("jobs", "rebalance --dry-run", "trace photos cat"),
     ):
         assert run(mirrored[0], line).strip()
+    scrub = json.loads(run(mirrored[0], "scrub --json"))
+    assert run(mirrored[0], f"jobs show scrub:{scrub['id']}").strip()
     assert f"mirror (1 bucket)  {US}" in run(mirrored[1], "failover")
     assert "1 objects match" in run(mirrored[0], f"rules preview photos {EU}")
 
