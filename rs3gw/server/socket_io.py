@@ -33,6 +33,8 @@ SENDFILE_BYTES = 16 * 1024 * 1024
 QUICK_FILE_BYTES, QUICK_FILE_SECONDS = 4 * 2**20, 0.002
 # In a crowd, the kernel buffers only this much beyond what is on its way. Its default is megabytes.
 UNSENT_BYTES = 128 * 1024
+# Linux's number: a Python that was built for old systems, as by conda-forge, lacks the name.
+TCP_NOTSENT_LOWAT = 25
 SPARE_BUFFERS_MAX = 8
 _SEND, _SEND_MORE = int(socket.MSG_DONTWAIT), int(socket.MSG_DONTWAIT | socket.MSG_MORE)
 
@@ -151,7 +153,7 @@ class Channel:
         if self._is_unsent_limited != crowd.is_present():
             self._is_unsent_limited = not self._is_unsent_limited
             limit_bytes = UNSENT_BYTES if self._is_unsent_limited else 0
-            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, limit_bytes)
+            self.socket.setsockopt(socket.IPPROTO_TCP, TCP_NOTSENT_LOWAT, limit_bytes)
         if self.transfer is not None:
             self.transfer.let_others_go()
 
