@@ -338,8 +338,13 @@ def on_member_recovered(node_id: str) -> None:
 def _probe_member_early(node_id: str, reschedule: Callable[..., Breaker]) -> None:
     for traffic in LinkTraffic:
         key = member_key(node_id, traffic)
-        if _probe_early(key, reschedule) and traffic is LinkTraffic.CONTROL:
+        if _probe_early(key, reschedule) and not _is_probed_by_lane(key):
             start_probe(key)
+
+
+def _is_probed_by_lane(key: LinkKey) -> bool:
+    """A lane probes its link only before it sends."""
+    return key.traffic == LinkTraffic.DATA and key in map(lane_key, lanes.unfinished_member_lanes())
 
 
 def on_region_message(name: str) -> None:

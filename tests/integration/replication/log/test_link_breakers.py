@@ -216,3 +216,12 @@ def test_clock_set_back_does_not_keep_breaker_open():
     fail(5)
     move_probe(3600 * 5)
     assert link_breakers.send_permission(KEY) is Permission.PROBE
+
+
+def test_link_of_a_returning_member_is_probed_although_nothing_waits_for_it(monkeypatch):
+    probed = []
+    monkeypatch.setattr(link_breakers, "start_probe", probed.append)
+    lane()
+    link_breakers.on_member_failed("node-2")
+    link_breakers.on_member_recovered("node-2")
+    assert set(probed) == {KEY, CONTROL}
