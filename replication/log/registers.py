@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import datetime
+from functools import cached_property
 from typing import Any, Generic, TypedDict, TypeVar, cast, is_typeddict
 
 from django.db.models import Count, Max, Q, QuerySet, Sum
@@ -78,7 +79,7 @@ class Write(Generic[T]):
         return Stamp(self.actor, self.seq, self.hlc)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Kind(Generic[T]):
     """The declaration of a scope, and the only way to read it. `rs3gw.wiring` lists all of them.
 
@@ -162,6 +163,8 @@ class Kind(Generic[T]):
 
         Conditions are Django's lookups on `name`, `value`, `is_deleted`, `hlc`, `actor`, `author`.
         """
+        if not (conditions or where or self.has_parts) and limit is None:
+            return self._read_current()
         rows = self._rows(*conditions, **where).order_by(*BY_STAMP)
         columns = rows.values_list("scope", "name", *_WRITE_COLUMNS, "updated_at")
         return [Write(self, *row) for row in columns[:limit]]
@@ -197,6 +200,10 @@ class Kind(Generic[T]):
         columns = ("register__scope", "register__name", *_WRITE_COLUMNS, "created_at", "is_winner")
         found = rows.filter(**named, **where).order_by(*order_by).values_list(*columns)
         return [Write(self, *row) for row in found[:limit]]
+
+    @cached_property
+    def _read_current(self) -> Callable[[], list[Write[T]]]:
+        return self.prepared()
 
     @property
     def _has_several_scopes(self) -> bool:
