@@ -105,12 +105,21 @@ def _run_management_command(args: list[str]) -> None:
     os.environ.setdefault("LOGNAME", system_user())
     try:
         _refuse_unknown_command(args)
+        run = _run_without_apps if args[:1] == ["devcluster"] else execute_from_command_line
         with audit_command(args):
-            execute_from_command_line(["rs3gw" if _is_module() else sys.argv[0], *args])
+            run(["rs3gw" if _is_module() else sys.argv[0], *args])
     except Rs3gwError as error:
         sys.exit(terminal.wrap_error(f"rs3gw: {error.message}"))
     if args in ([], ["help"], ["--help"]):
         sys.stdout.write("\n`rs3gw --help` lists all commands, which manage.py runs too.\n")
+
+
+def _run_without_apps(line: list[str]) -> None:
+    """Run a command that only starts other processes: loading the apps is most of a start."""
+    from django.core.management import load_command_class
+
+    gc.enable()
+    load_command_class("rs3gw.server", line[1]).run_from_argv(line)
 
 
 def _is_module() -> bool:

@@ -25,6 +25,7 @@ from rs3gw.server.devcluster.state import (
     Node,
     State,
     broker_pid,
+    commands_of,
     node_state,
     process_state,
     save,
@@ -136,12 +137,10 @@ def start_nodes(state: State, directory: Path, nodes: Sequence[Node]) -> None:
     }
     for node in nodes:
         env = _clean_environment() | processes | node["env"] | first_start
-        node["pids"]["web"] = _spawn(
-            node, "web", installation.management_command_line("serve", "--init"), env
-        )
-        node["pids"]["worker"] = _spawn(
-            node, "worker", installation.management_command_line("worker"), env
-        )
+        for name, words in commands_of(node).items():
+            node["pids"][name] = _spawn(
+                node, name, installation.management_command_line(*words), env
+            )
         save(directory, state)
 
 
@@ -205,7 +204,7 @@ def _is_ready(state: State, node: Node) -> bool:
 def _all_members_active(state: State, region: str) -> bool:
     """Return whether each running node of a region lists all running ones as active."""
     members = [node for node in state["nodes"] if node["region"] == region]
-    running = [node for node in members if node_state(node["pids"]) == "running"]
+    running = [node for node in members if node_state(node) == "running"]
     for node in running:
         try:
             listed = call(state, node, "GET", "/api/cluster/nodes").json()["nodes"]
@@ -310,7 +309,7 @@ def report(state: State) -> dict[str, Any]:
         if broker and pids:
             pids["broker"] = broker
         keys = ("node_id", "region", "s3_url", "cluster_url", "admin_url", "data_dir")
-        status = {"state": node_state(node["pids"]), "pids": pids, "env": node["env"]}
+        status = {"state": node_state(node), "pids": pids, "env": node["env"]}
         nodes.append({key: node[key] for key in keys} | status)
     names = ("access_key", "secret_key", "admin_user", "admin_password")
     shared = {name: state[name] for name in names} | {"ca_file": state.get("ca_file", "")}

@@ -24,6 +24,7 @@ class Options:
     database: str
     is_tls: bool = False
     disks: int = 0
+    has_child_workers: bool = False
 
 
 def parse_topology(text: str) -> list[tuple[str, int]]:
@@ -54,6 +55,7 @@ def plan_nodes(options: Options, directory: Path) -> list[Node]:
                 "cluster_port": port + 1,
                 "data_dir": str(directory / node_id),
                 "is_tls": options.is_tls,
+                "has_child_worker": options.has_child_workers,
                 "s3_url": f"{scheme}://{HOST}:{port}",
                 "cluster_url": f"{scheme}://{HOST}:{port + 1}",
                 "admin_url": f"{scheme}://{HOST}:{port}/admin/",

@@ -2,7 +2,6 @@
 
 import json
 import os
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -80,14 +79,21 @@ def process_state(pid: int) -> str:
     return "" if letter in "ZX" else letter
 
 
-def node_state(pids: Mapping[str, int]) -> str:
+def commands_of(node: Node) -> dict[str, tuple[str, ...]]:
+    """Return the commands that run a node, by the names of their processes."""
+    if node.get("has_child_worker"):
+        return {"web": ("serve", "--init", "--worker")}
+    return {"web": ("serve", "--init"), "worker": ("worker",)}
+
+
+def node_state(node: Node) -> str:
     """Return `running`, `degraded`, `paused` or `stopped`."""
-    letters = [process_state(pids[name]) for name in ("web", "worker") if pids.get(name)]
+    letters = [process_state(node["pids"].get(name, 0)) for name in commands_of(node)]
     if not any(letters):
         return "stopped"
     if all(letter == "T" for letter in letters if letter):
         return "paused"
-    return "running" if all(letters) and len(letters) == 2 else "degraded"
+    return "running" if all(letters) else "degraded"
 
 
 def broker_pid(data_dir: str) -> int:

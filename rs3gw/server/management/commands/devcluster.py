@@ -57,6 +57,11 @@ class Command(ReportCommand):
             help="use TLS on all ports; for the cluster ports only, set RS3GW_CLUSTER_TLS=auto",
         )
         parser.add_argument(
+            "--child-workers",
+            action="store_true",
+            help="run each node by `serve --worker`, as the container does, which starts faster",
+        )
+        parser.add_argument(
             "--no-wait", action="store_true", help="restart: do not wait for the node"
         )
         parser.add_argument(
@@ -118,6 +123,7 @@ class Command(ReportCommand):
                 database=options["database"],
                 is_tls=options["tls"],
                 disks=options["disks"],
+                has_child_workers=options["child_workers"],
             )
             state = control.new_state(wanted, directory)
             save(directory, state)
@@ -125,7 +131,7 @@ class Command(ReportCommand):
 
     def _start(self, state: State, directory: Path, *, has_samples: bool) -> None:
         """Start the nodes that do not run; stop them again if the start fails."""
-        stopped = [n for n in state["nodes"] if node_state(n["pids"]) == "stopped"]
+        stopped = [n for n in state["nodes"] if node_state(n) == "stopped"]
         control.check_ports(stopped, "start a new cluster with another --dir and --base-port")
         if has_samples:
             demo.configure(state)
