@@ -78,8 +78,8 @@ probe: setup apt programs image ## end-to-end tests with real node processes
 browser: setup apt ## the admin in a real browser
 	$(PYTEST) tests/browser
 
-clients: setup apt ## boto3, aws-cli, rclone and s3cmd against real nodes
-	$(PYTEST) tests/probe/test_clients.py
+clients: all-clients ## all S3 clients against real nodes
+	$(PYTEST) tests/clients/test_client_matrix.py
 
 terraform: setup programs ## OpenTofu and the AWS provider against real nodes
 	$(PYTEST) tests/clients/test_terraform.py

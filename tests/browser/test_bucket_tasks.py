@@ -15,14 +15,14 @@ from playwright.sync_api import Locator
 from tests.browser.keyboard import focused
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import LISTEN, TIMEOUT_MS
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture(scope="module")
 def world():
-    with DevCluster(topology="us-east-1:2") as cluster:
+    with LightCluster(topology="us-east-1:2") as cluster:
         yield cluster
 
 

@@ -16,7 +16,7 @@ from tests.browser.object_reads import read
 from tests.browser.one_time_codes import code_of
 from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import PASSWORD
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.machines import Machine
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
@@ -87,7 +87,7 @@ def smtp():
 
 @pytest.fixture(scope="module")
 def world():
-    with DevCluster(topology="us-east-1:2,eu-west-1:1") as cluster:
+    with LightCluster(topology="us-east-1:2,eu-west-1:1") as cluster:
         cluster.s3(cluster.nodes[0]).create_bucket(Bucket="photos")
         yield cluster
 

@@ -10,7 +10,7 @@ import pytest
 from tests.browser.object_reads import read
 from tests.browser.page_checks import SHOTS, shoot
 from tests.browser.page_setup import LISTEN
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
@@ -51,7 +51,7 @@ REPLACE_TEXT = """([before, after]) => {
 
 @pytest.fixture(scope="module")
 def world():
-    with DevCluster(topology="us-east-1:3,eu-west-1:1") as cluster:
+    with LightCluster(topology="us-east-1:3,eu-west-1:1") as cluster:
         yield cluster
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.probe.cluster import ROOT, DevCluster
+from tests.probe.cluster import ROOT, LightCluster
 from tests.programs import INSTALLED, program
 
 pytestmark = [
@@ -33,8 +33,7 @@ CHANGES = {'"/apps/"': '"/jobs/"', '"test"': '"live"', '["s3:GetObject"]': '["s3
 
 @pytest.fixture(scope="module")
 def cluster():
-    settings = {"RS3GW_WEB_PROCESSES": "1"}
-    with DevCluster(topology="us-east-1:1,eu-west-1:1", settings=settings) as running:
+    with LightCluster(topology="us-east-1:1,eu-west-1:1") as running:
         yield running
 
 
@@ -47,7 +46,7 @@ def configuration(name):
     return provider + Path(__file__).with_name(name).read_text(encoding="utf-8")
 
 
-@pytest.mark.parametrize("name", ["example", pytest.param("terraform.tf", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("name", ["example", "terraform.tf"])
 def test_terraform_applies_without_drift_and_destroys(name, cluster, tmp_path):
     (tmp_path / "main.tf").write_text(configuration(name), encoding="utf-8")
     run = runner(tmp_path, cluster.report)

@@ -99,8 +99,6 @@ class Guard:
         Raises:
             LeavesThisMachine: It leads to another machine.
         """
-        if not event.startswith("socket."):
-            return
         host = host_of(event, arguments)
         if host is None or not is_outside(host, self._names) or namespace() != self._home:
             return
@@ -115,7 +113,14 @@ class Guard:
 
 def guard_this_process():
     """Refuse from now on, for as long as the process lives, what the environment says."""
-    sys.addaudithook(Guard(os.environ[NAMESPACE], os.environ[REFUSED]))
+    guard = Guard(os.environ[NAMESPACE], os.environ[REFUSED])
+
+    # Python calls it for every `id()`, `open()` and import too, so it must be cheap.
+    def hook(event, arguments):
+        if "socket." in event:
+            guard(event, arguments)
+
+    sys.addaudithook(hook)
 
 
 if NAMESPACE in os.environ:

@@ -29,6 +29,8 @@ BASE_PORT_MIN = 20_000
 BASE_PORT_MAX = 30_000
 COMMAND_SECONDS = 700
 UNAVAILABLE = 503
+# The default: how long a stopping node goes on serving, so that a balancer notices.
+WITH_BALANCER = {"RS3GW_DRAIN_SECONDS": "3"}
 # For a person who wants to read the nodes' logs afterwards.
 KEEP = bool(os.environ.get("PROBE_KEEP"))
 
@@ -120,12 +122,10 @@ class DevCluster:
         self.options = ["--topology", topology, "--mode", mode, "--database", database]
         self.options += words
         self.node_count = sum(int(part.rpartition(":")[2]) for part in topology.split(","))
-        self.ready_seconds = 0.0
         self._report = None
         self._known = {}
 
     def __enter__(self):
-        started = time.monotonic()
         base = str(free_base_port(self.node_count))
         try:
             if self.manage_file == MANAGE:
@@ -134,7 +134,6 @@ class DevCluster:
         except BaseException:
             self.__exit__(None, None, None)
             raise
-        self.ready_seconds = time.monotonic() - started
         return self
 
     def __exit__(self, *_):
@@ -219,6 +218,12 @@ class DevCluster:
     def restart(self, node_id):
         """Start a node again and wait until it is a member."""
         self.command("restart", "--node", node_id)
+
+    def set_variables(self, node_id, **variables):
+        """Change the environment of a node's next starts."""
+        stored = state.load(self.directory)
+        next(one for one in stored["nodes"] if one["node_id"] == node_id)["env"] |= variables
+        state.save(self.directory, stored)
 
     def start_alone(self, node_id):
         """Start a node that will not be a member; returns before it is ready."""
@@ -310,3 +315,18 @@ class DevCluster:
     def waiting_events(self, node):
         """Return how many events wait on a node, for any destination."""
         return self.api(node, "GET", "/api/cluster/replication")["stats"]["events_pending"]
+
+
+class LightCluster(DevCluster):
+    """Nodes that start and stop quickly: loading the code is most of what a test costs.
+
+    Each has one web process, shares its loaded code with its worker, and waits for no balancer.
+    """
+
+    SETTINGS = {"RS3GW_WEB_PROCESSES": "1", "RS3GW_DRAIN_SECONDS": "0"}
+
+    def __init__(self, *, words=(), settings=None, separate_workers=False, manage=MANAGE, **plan):
+        if manage == MANAGE and not separate_workers:
+            words = [*words, "--child-workers"]
+        settings = self.SETTINGS | (settings or {})
+        super().__init__(words=words, settings=settings, manage=manage, **plan)

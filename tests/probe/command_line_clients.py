@@ -1,4 +1,4 @@
-"""aws-cli, rclone and s3cmd, set up for a node."""
+"""aws-cli, rclone and s3cmd, set up to download the folder `up` from a node."""
 
 import os
 import shutil
@@ -50,23 +50,8 @@ class AwsCli:
     def _aws(self, *words):
         return _run([*self._command, *words], self._env)
 
-    def make_bucket(self, bucket):
-        self._aws("mb", f"s3://{bucket}")
-
-    def upload(self, directory, bucket):
-        # It would not download what it takes for archived.
-        words = ["--no-progress", "--storage-class", "GLACIER"]
-        self._aws("sync", *words, str(directory), f"s3://{bucket}/up")
-
     def download(self, bucket, directory):
         self._aws("cp", "--recursive", "--no-progress", f"s3://{bucket}/up", str(directory))
-
-    def listing(self, bucket):
-        return self._aws("ls", "--recursive", f"s3://{bucket}/up")
-
-    def remove(self, bucket):
-        self._aws("rm", "--recursive", f"s3://{bucket}/up")
-        self._aws("rb", f"s3://{bucket}")
 
 
 class Rclone:
@@ -81,27 +66,12 @@ class Rclone:
             f"endpoint = {node['s3_url']}\nregion = {node['region']}\n"
         )
         self._command = [_program("rclone"), "--config", str(config), "--retries", "1"]
-        # Above this size rclone sends parts.
-        self._command += ["--s3-upload-cutoff", "8M", "--s3-chunk-size", "8M"]
 
     def _rclone(self, *words):
         return _run([*self._command, *words])
 
-    def make_bucket(self, bucket):
-        self._rclone("mkdir", f"node:{bucket}")
-
-    def upload(self, directory, bucket):
-        self._rclone("sync", str(directory), f"node:{bucket}/up")
-        self._rclone("check", "--download", str(directory), f"node:{bucket}/up")
-
     def download(self, bucket, directory):
         self._rclone("copy", f"node:{bucket}/up", str(directory))
-
-    def listing(self, bucket):
-        return self._rclone("lsf", "-R", f"node:{bucket}/up")
-
-    def remove(self, bucket):
-        self._rclone("purge", f"node:{bucket}")
 
 
 class S3cmd:
@@ -120,18 +90,5 @@ class S3cmd:
     def _s3cmd(self, *words):
         return _run([*self._command, *words])
 
-    def make_bucket(self, bucket):
-        self._s3cmd("mb", f"s3://{bucket}")
-
-    def upload(self, directory, bucket):
-        self._s3cmd("sync", f"{directory}/", f"s3://{bucket}/up/")
-
     def download(self, bucket, directory):
         self._s3cmd("sync", f"s3://{bucket}/up/", f"{directory}/")
-
-    def listing(self, bucket):
-        return self._s3cmd("ls", "--recursive", f"s3://{bucket}/up/")
-
-    def remove(self, bucket):
-        self._s3cmd("del", "--recursive", "--force", f"s3://{bucket}/up/")
-        self._s3cmd("rb", f"s3://{bucket}")

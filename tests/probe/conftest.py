@@ -6,63 +6,18 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.probe.cluster import DevCluster
+from tests.probe.cluster import LightCluster
 from tests.probe.remote_shell import laptop  # noqa: F401
 
-# What shares the cluster, quiet measurements first and broken nodes last; then the others.
+# Files that share a cluster follow each other, those that break it last. Then come all others.
 ORDER = [
-    "test_idle",
-    "test_clients",
-    "test_mc",
-    "test_admin",
-    "test_remote",
-    "test_terraform",
-    "test_replication",
-    "test_logs",
-    "test_versions_and_settings",
-    "test_conflicts",
-    "test_consistency",
-    "test_multipart",
-    "test_faults",
-    "test_notifications",
-    "test_other_regions",
-    "test_memory",
-    "test_tls",
-    "test_proxies",
-    "test_history",
-    "test_one_address",
-    "test_installed",
-    "test_image",
-    "test_chart",
-    "test_systemd",
-    "test_join",
-    "test_lagging_node",
-    "test_concurrent_settings",
-    "test_catch_up",
-    "test_celery",
-    "test_sts",
-    "test_s3_regions",
-    "test_throttle",
-    "test_real_servers",
-    "test_releases",
-    "test_upgrade",
-    "test_body_healing",
-    "test_overload",
-    "test_node_lifecycle",
-    "test_tombstones_and_eviction",
-    "test_copy_jobs",
+    *("test_idle", "test_mc", "test_admin", "test_remote_cli", "test_terraform"),
+    *("test_replication", "test_replication_status", "test_forwarded_bodies", "test_logs"),
+    *("test_versions_and_settings", "test_conflicts", "test_consistency", "test_multipart"),
+    *("test_faults", "test_notifications", "test_iam_on_several_nodes", "test_lagging_node"),
+    *("test_concurrent_settings", "test_catch_up", "test_celery"),
+    *("test_history", "test_read_through_and_site_routing"),
 ]
-# Regions of their own that are broken in many ways: `make probe` runs them, CI does not.
-SLOW = frozenset(
-    {
-        "test_body_healing",
-        "test_copy_jobs",
-        "test_overload",
-        "test_tombstones_and_eviction",
-        "test_node_lifecycle",
-        "test_upgrade",
-    }
-)
 # On a busy machine a region alone may take minutes to start.
 TEST_SECONDS_MAX = 900
 _numbers = itertools.count(1)
@@ -83,10 +38,6 @@ def pytest_collection_modifyitems(items):
         item.add_marker(pytest.mark.timeout(TEST_SECONDS_MAX))
         if "cluster" in item.fixturenames:
             item.add_marker(pytest.mark.shared_cluster)
-        elif "clusters" in item.fixturenames:
-            item.add_marker(pytest.mark.own_cluster)
-        if Path(item.path).stem in SLOW:
-            item.add_marker(pytest.mark.slow)
         items[index] = item
 
 
@@ -97,13 +48,10 @@ class Clusters:
         self._plan = self._running = None
 
     def get(self, **plan):
-        """Return a running cluster of this plan, the arguments of `DevCluster`."""
-        # Each web process imports the admin, so only the shared cluster has several by default.
-        if plan:
-            plan["settings"] = {"RS3GW_WEB_PROCESSES": "1", **plan.get("settings", {})}
+        """Return a running cluster of this plan, the arguments of `LightCluster`."""
         if self._running is None or self._plan != plan:
             self.end()
-            self._running, self._plan = DevCluster(**plan).__enter__(), plan
+            self._running, self._plan = LightCluster(**plan).__enter__(), plan
         return self._running
 
     def end(self):
@@ -130,8 +78,8 @@ def _no_idle_cluster(request):
 
 @pytest.fixture
 def cluster(clusters):
-    """The cluster that most tests share."""
-    return clusters.get()
+    """The cluster that most tests share, with the processes of a node under systemd."""
+    return clusters.get(separate_workers=True, settings={"RS3GW_WEB_PROCESSES": "2"})
 
 
 @pytest.fixture(scope="module")
@@ -139,7 +87,9 @@ def pair(clusters):
     """Two nodes in async mode."""
     # A busy machine may need long for what a test does while nothing arrives.
     patient = {"RS3GW_CATCH_UP_WAIT": "1h"}
-    running = clusters.get(topology="us-east-1:2", mode="async", settings=patient)
+    running = clusters.get(
+        topology="us-east-1:2", mode="async", settings=patient, separate_workers=True
+    )
     running.wait_healthy()
     return running
 
@@ -167,7 +117,7 @@ def bucket(cluster, east):
 @pytest.fixture(scope="module")
 def sites(clusters):
     """One node in us-east-1 and two in eu-west-1, whose copies turn stale soon."""
-    settings = {"RS3GW_WEB_PROCESSES": "1", "RS3GW_LAG_TARGET": "8s"}
+    settings = {"RS3GW_LAG_TARGET": "8s"}
     cluster = clusters.get(topology="us-east-1:1,eu-west-1:2", mode="async", settings=settings)
     cluster.wait_healthy("eu-west-1")
     us, eu, eu2 = cluster.nodes

@@ -140,7 +140,7 @@ class Machine:
     def start_second_node(self):
         """Start a node of the same region on another machine, with a join token; return that."""
         second = Machine(self.name.replace("1", "2"), self._ports, first=self)
-        token = token_in(self.shell("rs3gw join_token create --approved"))
+        token = self.api("POST", "/api/cluster/join-tokens", {"is_preapproved": True})["token"]
         second.start(f"rs3gw setup {token} {second._own_flags}")
         return second
 

@@ -7,7 +7,7 @@ import sys
 
 import requests
 
-from tests.probe.cluster import MANAGE, free_base_port
+from tests.probe.cluster import MANAGE, LightCluster, free_base_port
 
 
 class Newcomer:
@@ -22,6 +22,7 @@ class Newcomer:
         self.node = {"s3_url": f"http://127.0.0.1:{port}", "region": "us-east-1"}
         self.env = {
             "PATH": "/usr/bin:/bin",
+            **LightCluster.SETTINGS,
             "RS3GW_DATA_DIR": str(self.directory),
             "RS3GW_SECRET_KEY": "a key that only this node has, " + name,
             "RS3GW_BIND_ADDR": f"127.0.0.1:{port}",

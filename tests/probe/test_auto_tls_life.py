@@ -12,8 +12,6 @@ from tests.line.sites import START_SECONDS, create_bucket, wait_until_mirrored
 from tests.probe.cluster import MANAGE, wait_until
 from tests.probe.tapped_nodes import BUCKET, TappedNodes, refuses_plain, restart, write
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def net():

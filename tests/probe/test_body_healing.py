@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import body_of, put_many, read
 
 COPIES = 3
@@ -64,7 +64,7 @@ class Bodies:
 @pytest.fixture(scope="module")
 def five():
     words = ["--replication-factor", str(COPIES)]
-    with DevCluster(topology="us-east-1:5", mode="async", words=words, settings=SETTINGS) as run:
+    with LightCluster(topology="us-east-1:5", mode="async", words=words, settings=SETTINGS) as run:
         run.wait_healthy()
         yield run
 

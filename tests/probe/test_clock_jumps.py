@@ -5,7 +5,7 @@ import time
 import pytest
 
 from tests.chaos.lab import shim
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 
 # More than nodes accept of each other, and less than they accept of a client.
 AHEAD_SECONDS = 800
@@ -21,7 +21,7 @@ def versions(s3):
 @pytest.mark.needs("gcc")
 def test_members_that_were_ahead_together_recover(tmp_path):
     clocks = shim.Shim(tmp_path / "control", shim.build(tmp_path))
-    with DevCluster(topology="us-east-1:2", mode="async", settings=clocks.env()) as cluster:
+    with LightCluster(topology="us-east-1:2", mode="async", settings=clocks.env()) as cluster:
         first, second = map(cluster.s3, cluster.nodes)
         first.create_bucket(Bucket="photos")
         first.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})

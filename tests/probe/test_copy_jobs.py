@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import body_of, list_all, put_many, read, wait_for_bodies
 
 # What takes a day takes seconds here; a node that joins must still find the first events.
@@ -26,7 +26,7 @@ LARGE = {"large": body_of("large", 200_000)}
 
 @pytest.fixture(scope="module")
 def pair():
-    with DevCluster(topology="us-east-1:2,eu-west-1:1", mode="async", settings=HASTE) as running:
+    with LightCluster(topology="us-east-1:2,eu-west-1:1", mode="async", settings=HASTE) as running:
         yield running
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from boto3.s3.transfer import TransferConfig
 
 from rs3gw.server.devcluster import control, state
-from tests.probe.cluster import DevCluster
+from tests.probe.cluster import LightCluster
 from tests.probe.objects import body_of, read
 
 PART_BYTES = 5 * 2**20
@@ -39,7 +39,7 @@ def write_each_kind(five, nodes, label):
 
 def test_five_nodes_with_factor_three_lose_no_write_and_accept_more_without_two():
     words = ["--replication-factor", "3"]
-    with DevCluster(topology="us-east-1:5", words=words, settings=SETTINGS) as five:
+    with LightCluster(topology="us-east-1:5", words=words, settings=SETTINGS) as five:
         five.wait_healthy()
         killed, frozen, *left = five.nodes
         promised = five.api(killed, "GET", "/api/cluster/status")["durability"]

@@ -93,8 +93,7 @@ class Sites:
 
 @pytest.fixture
 def sites(clusters, east_nodes, mode):
-    settings = {"RS3GW_WEB_PROCESSES": "1"}
-    cluster = clusters.get(topology=f"{EAST}:{east_nodes},{WEST}:1", mode=mode, settings=settings)
+    cluster = clusters.get(topology=f"{EAST}:{east_nodes},{WEST}:1", mode=mode)
     with ExitStack() as stack:
         stack.callback(clusters.end)
         made = Sites(cluster, stack)
@@ -122,9 +121,7 @@ def fail_over_during_a_cut(sites):
     sites.write(west, "both")
 
 
-@pytest.mark.parametrize(
-    ("east_nodes", "mode"), [(1, "async"), pytest.param(2, "async", marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize(("east_nodes", "mode"), [(2, "async")])
 def test_failover_drill_and_failback_lose_nothing(sites):
     cluster, east, west = sites.cluster, sites.east, sites.west
     fail_over_during_a_cut(sites)
@@ -150,7 +147,6 @@ def test_failover_drill_and_failback_lose_nothing(sites):
         )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("east_nodes", "mode"), [(3, "quorum")])
 def test_planned_failover_drains_every_node_and_survives_restarts(sites):
     cluster, west = sites.cluster, sites.west

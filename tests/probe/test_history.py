@@ -28,7 +28,8 @@ def test_deleted_versions_can_be_downloaded_and_restored(sites, tmp_path):
     us.put_bucket_versioning(Bucket="vault", VersioningConfiguration={"Status": "Enabled"})
     rule = {"name": "vault", "bucket": "vault", "region": "eu-west-1"}
     sites.api(sites.us, "POST", "/api/rules/", rule)
-    version_id = us.put_object(Bucket="vault", Key="up/a", Body=b"good")["VersionId"]
+    # aws-cli would not download what it takes for archived.
+    good = us.put_object(Bucket="vault", Key="up/a", Body=b"good", StorageClass="GLACIER")
     wait_until(lambda: list_all(eu, "vault"), SECONDS, "the copy arrives")
     rs3gw(f"login --user {report['admin_user']}", report["admin_password"])
     rs3gw("buckets keep-history vault 30 --delete-older true")
@@ -43,7 +44,7 @@ def test_deleted_versions_can_be_downloaded_and_restored(sites, tmp_path):
     wait_until(lambda: clock.utcnow() > moment + timedelta(seconds=0.1), SECONDS, "time passes")
 
     us.put_object(Bucket="vault", Key="up/a", Body=b"encrypted")
-    us.delete_object(Bucket="vault", Key="up/a", VersionId=version_id)
+    us.delete_object(Bucket="vault", Key="up/a", VersionId=good["VersionId"])
     us.put_object(Bucket="vault", Key="up/note", Body=b"pay")
     for s3 in (eu, sites.s3(sites.eu)):
         wait_until(lambda c=s3: read(c, "vault", "up/note"), SECONDS, "the changes arrive")

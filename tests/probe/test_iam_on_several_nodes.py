@@ -2,20 +2,12 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
 from tests.integration.s3.iam.iam_clients import new_policy
 from tests.integration.s3.sample_policies import READ
 
-# On a loaded machine a node may count as down, and is then not waited for.
-pytestmark = pytest.mark.slow
 
-
-def test_no_concurrent_attachment_is_lost(clusters):
-    region = clusters.get(
-        topology="us-east-1:2", mode="async", settings={"RS3GW_WEB_PROCESSES": "1"}
-    )
-    clients = [region.s3(node, service="iam") for node in region.nodes]
+def test_no_concurrent_attachment_is_lost(pair):
+    clients = [pair.s3(node, service="iam") for node in pair.nodes]
     clients[0].create_user(UserName="ci")
 
     def attach(number):

@@ -87,12 +87,15 @@ def _peaks(cluster):
     return found
 
 
-@pytest.fixture(scope="module", params=["plain", pytest.param("tls", marks=pytest.mark.slow)])
+@pytest.fixture(scope="module", params=["plain", "tls"])
 def pair(request, clusters):
     """Two nodes, and one copy of each body: the other node has to fetch it."""
     words = ["--replication-factor", "1", *(["--tls"] if request.param == "tls" else [])]
     running = clusters.get(
-        topology="us-east-1:2", words=words, settings={"RS3GW_WEB_PROCESSES": "2"}
+        topology="us-east-1:2",
+        words=words,
+        separate_workers=True,
+        settings={"RS3GW_WEB_PROCESSES": "2"},
     )
     for node in running.nodes:
         running.s3(node).list_buckets()

@@ -60,7 +60,7 @@ def start_import(cluster, node, minio):
 
 @pytest.fixture
 def two(clusters):
-    cluster = clusters.get(topology="us-east-1:2", settings={"RS3GW_WEB_PROCESSES": "1"})
+    cluster = clusters.get(topology="us-east-1:2")
     cluster.wait_healthy()
     return cluster
 
@@ -76,7 +76,6 @@ def minio():
         yield server
 
 
-@pytest.mark.slow
 def test_migration_under_load_keeps_access_keys_and_data(two, minio):
     first, old, stop = two.nodes[0], minio.client("app"), threading.Event()
     new = [two.client_with(node, "app", SECRET_KEY) for node in two.nodes]

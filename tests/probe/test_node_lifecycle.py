@@ -3,7 +3,6 @@
 import os
 import shutil
 import signal
-import time
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,7 @@ import requests
 from botocore.exceptions import ClientError
 
 from tests.probe.balancer import Balancer
-from tests.probe.cluster import DevCluster, is_running, wait_until
+from tests.probe.cluster import WITH_BALANCER, LightCluster, is_running, wait_until
 from tests.probe.objects import body_of, put_many, wait_for_bodies
 from tests.probe.writers import Writers
 
@@ -21,7 +20,8 @@ LARGE_BYTES = 40 * 1024
 
 @pytest.fixture(scope="module")
 def region():
-    with DevCluster(topology="us-east-1:3", words=("--replication-factor", "2")) as running:
+    words = ("--replication-factor", "2")
+    with LightCluster(topology="us-east-1:3", words=words, settings=WITH_BALANCER) as running:
         yield running
 
 
@@ -50,8 +50,12 @@ def test_rolling_restart_fails_no_request(region, nodes):
         wait_for_bodies(region.s3(node), "rolling", writers.acknowledged, 60, node["node_id"])
 
 
-def test_stopping_node_reports_unready_while_still_serving(region, nodes):
+def test_stopping_node_is_unready_and_serves_until_a_second_signal(region, nodes):
     node = nodes[2]
+    region.kill(node["node_id"])
+    region.set_variables(node["node_id"], RS3GW_DRAIN_SECONDS="300")
+    region.restart(node["node_id"])
+    region.set_variables(node["node_id"], RS3GW_DRAIN_SECONDS="0")
     web = region.status_of(node["node_id"])["pids"]["web"]
     os.kill(web, signal.SIGTERM)
 
@@ -59,23 +63,14 @@ def test_stopping_node_reports_unready_while_still_serving(region, nodes):
     assert answer == (503, "stopping")
     assert region.s3(node).list_buckets()["Buckets"] is not None
     wait_until(lambda: _is_shown_stopping(region, nodes[0], node), 15, "the others show it")
-    wait_until(lambda: not is_running(web), 15, "the web process ends")
-
-
-def test_second_signal_stops_at_once(region, nodes):
-    pid = region.status_of(nodes[2]["node_id"])["pids"]["web"]
-    started = time.monotonic()
-    os.kill(pid, signal.SIGTERM)
-    wait_until(lambda: _unready(nodes[2]), 5, "the node is unready")
-    os.kill(pid, signal.SIGTERM)
-    wait_until(lambda: not is_running(pid), 15, "the web process ends")
-    assert time.monotonic() - started < 2.9
+    os.kill(web, signal.SIGTERM)
+    wait_until(lambda: not is_running(web), 10, "the web process ends")
 
 
 def _is_shown_stopping(region, other, node):
     found = region.api(other, "GET", "/api/cluster/nodes")["nodes"]
     [shown] = [each for each in found if each["node_id"] == node["node_id"]]
-    # Its process may have ended meanwhile.
+    # Its worker, which sends the heartbeats, may have ended meanwhile.
     return shown["is_stopping"] and shown["state"] in {"leaving", "failed"} and shown["commit"]
 
 
@@ -164,8 +159,8 @@ def test_removed_node_refuses_writes_and_rejoins_with_its_data(region, nodes):
     node_id = victim["node_id"]
     region.s3(other).create_bucket(Bucket="removed")
     wait_until(lambda: _knows_bucket(region, victim, "removed"), 10, "the bucket is known")
-    for node in region.status()["nodes"][:2]:
-        os.kill(node["pids"]["web"], signal.SIGKILL)
+    for node in nodes[:2]:
+        region.kill(node["node_id"])
     # Nobody has noticed yet, so the write is taken, stored, and cannot be confirmed.
     with pytest.raises(ClientError) as caught:
         region.s3(victim).put_object(Bucket="removed", Key="unsent", Body=b"only here")

@@ -116,7 +116,6 @@ def test_events_arrive_once_in_order_despite_node_crash(cluster, east, bucket, h
     assert sizes(hook) == list(range(75))
 
 
-@pytest.mark.slow
 def test_events_of_unreplicated_writes_keep_order_and_survive_leave(clusters):
     cluster = clusters.get(topology="us-east-1:2", mode="async")
     cluster.wait_healthy()

@@ -3,7 +3,7 @@
 import pytest
 import requests
 
-from tests.probe.cluster import DevCluster
+from tests.probe.cluster import LightCluster
 from tests.probe.objects import body_of
 from tests.probe.released_code import FORMAT_2, code_of
 from tests.probe.shop import opened_backup
@@ -16,7 +16,7 @@ def test_backup_of_earlier_release_is_served_temporarily_and_leaves_no_files(
     key, file, body = tmp_path / "key", tmp_path / "file", body_of("cat", 200_000)
     key.write_text("only for this test, and long enough")
     earlier = code_of(FORMAT_2, tmp_path_factory.mktemp("earlier"))
-    with DevCluster(topology="eu-west-1:1", manage=earlier) as region:
+    with LightCluster(topology="eu-west-1:1", manage=earlier) as region:
         [node] = region.nodes
         live = region.s3(node)
         live.create_bucket(Bucket="photos")

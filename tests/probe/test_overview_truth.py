@@ -122,14 +122,19 @@ def full_disk(node):
 @pytest.fixture(scope="module")
 def regions(clusters):
     settings = {
-        "RS3GW_WEB_PROCESSES": "1",
         "RS3GW_HEARTBEAT_INTERVAL": "0.5s",
         "RS3GW_HEARTBEAT_TIMEOUT": "2s",
         "RS3GW_CANARY_INTERVAL": "2s",
         "PYTHONPATH": str(FULL_DISK),
     }
     words = ("--replication-factor", "1")
-    cluster = clusters.get(topology=f"{US}:2,{EU}:1", mode="async", words=words, settings=settings)
+    cluster = clusters.get(
+        topology=f"{US}:2,{EU}:1",
+        mode="async",
+        words=words,
+        settings=settings,
+        separate_workers=True,
+    )
     with ExitStack() as stack:
         yield Regions(cluster, stack)
 

@@ -20,7 +20,7 @@ import requests
 from botocore.config import Config
 
 from tests.integration.s3.signing import Chunks, Signed
-from tests.probe.cluster import is_running, wait_until
+from tests.probe.cluster import WITH_BALANCER, is_running, wait_until
 from tests.probe.objects import body_of, list_all, put_many
 from tests.probe.proxies import DOMAIN, Proxy
 
@@ -40,7 +40,7 @@ ODD_KEYS = [
 
 @pytest.fixture(scope="module")
 def region(clusters):
-    return clusters.get(topology="us-east-1:2", mode="async", settings=SETTINGS)
+    return clusters.get(topology="us-east-1:2", mode="async", settings=SETTINGS | WITH_BALANCER)
 
 
 @pytest.fixture(scope="module")

@@ -14,7 +14,7 @@ from tests.probe.objects import read
 from tests.probe.released_code import FORMAT_3, code_of
 from tests.probe.writers import Writers
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(1500)]
+pytestmark = pytest.mark.timeout(1500)
 SECONDS = 180
 FIELDS = ("Metadata", "ObjectLockMode", "ObjectLockRetainUntilDate", "ObjectLockLegalHoldStatus")
 

@@ -3,14 +3,14 @@
 import os
 
 from tests.probe.balancer import Balancer
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import read
 
 BUCKET = "films"
 
 
 def test_pieces_of_bodies_meet_at_one_node():
-    with DevCluster(topology="us-east-1:1,eu-west-1:2", mode="async") as cluster:
+    with LightCluster(topology="us-east-1:1,eu-west-1:2", mode="async") as cluster:
         cluster.wait_healthy("eu-west-1")
         east, *west = cluster.nodes
         near, far = cluster.s3(east), cluster.s3(west[0])

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.probe.balancer import Balancer
-from tests.probe.cluster import MANAGE, DevCluster, wait_until
+from tests.probe.cluster import MANAGE, WITH_BALANCER, LightCluster, wait_until
 from tests.probe.objects import body_of, list_all, wait_for_bodies
 from tests.probe.released_code import FORMAT_2, FORMAT_3, FORMAT_4, RELEASED, code_of
 from tests.probe.shop import BUCKET, Application, StoredData, client
@@ -26,9 +26,11 @@ def start(clusters, tmp_path):
     clusters.end()
     with ExitStack() as stack:
 
-        def run(commit, nodes, mode="async"):
+        def run(commit, nodes, mode="async", **plan):
             manage, topology = code_of(commit, tmp_path / "code"), f"{US}:{nodes},{EU}:1"
-            return stack.enter_context(DevCluster(topology=topology, mode=mode, manage=manage))
+            return stack.enter_context(
+                LightCluster(topology=topology, mode=mode, manage=manage, **plan)
+            )
 
         yield run
 
@@ -51,7 +53,7 @@ def write(region, node, stored, prefix):
 
 
 def test_three_nodes_and_a_standby_upgrade_without_a_failed_request(start, tmp_path):
-    region = start(FORMAT_4, 3, "quorum")
+    region = start(FORMAT_4, 3, "quorum", settings=WITH_BALANCER)
     east, [west] = region.in_region(US), region.in_region(EU)
     region.api(east[0], "POST", "/api/mirrors/", {"region": EU})
     region.api(west, "POST", f"/api/mirrors/{US}/accept")

@@ -16,8 +16,7 @@ def keys(s3):
 
 @pytest.mark.long
 def test_restored_standby_gets_the_later_changes(clusters, tmp_path):
-    settings = {"RS3GW_WEB_PROCESSES": "1"}
-    cluster = clusters.get(topology=f"{EAST}:1,{WEST}:1", mode="async", settings=settings)
+    cluster = clusters.get(topology=f"{EAST}:1,{WEST}:1", mode="async")
     east, west = cluster.nodes
     at_east, at_west, standby = cluster.s3(east), cluster.s3(west), west["node_id"]
     key, backup = tmp_path / "key", str(tmp_path / "backup")

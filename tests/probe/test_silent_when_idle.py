@@ -10,7 +10,6 @@ from tests.webhooks import webhook
 
 # Several rounds of each of these fit into the window.
 SETTINGS = {
-    "RS3GW_WEB_PROCESSES": "1",
     "RS3GW_METRICS_TOKEN": idle_nodes.METRICS_TOKEN,
     "RS3GW_HEARTBEAT_INTERVAL": "2s",
     "RS3GW_CANARY_INTERVAL": "2s",

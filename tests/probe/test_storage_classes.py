@@ -145,7 +145,6 @@ def test_transitioned_objects_can_be_read_copied_and_deleted(clusters, minio):  
     assert get(other, "copy") == data
 
 
-@pytest.mark.slow
 def test_transitioned_objects_survive_node_kill_and_replacement(clusters, minio, laptop):
     slowly = {**QUICK, "RS3GW_HEAL_BYTES_PER_SECOND": "1000000"}
     cluster = clusters.get(topology="us-east-1:2", mode="async", settings=slowly)
@@ -193,7 +192,6 @@ def test_transitioned_objects_survive_node_kill_and_replacement(clusters, minio,
     assert {key: get(other, key) for key in objects} == objects
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("total", "copies"), [(60, 1), (1030, 2)], ids=["one_copy", "two_pages"])
 def test_objects_survive_node_freeze_during_transition(clusters, minio, total, copies):
     cluster = clusters.get(
@@ -230,7 +228,6 @@ def test_objects_survive_node_freeze_during_transition(clusters, minio, total, c
     assert {key: get(s3, key) for key in objects} == objects
 
 
-@pytest.mark.slow
 def test_transitioned_objects_can_be_replicated_copied_and_restored(clusters, minio):
     cluster = clusters.get(topology="us-east-1:1,eu-west-1:1", settings=QUICK)
     site, west = Site(cluster, minio), cluster.s3(cluster.in_region("eu-west-1")[0])

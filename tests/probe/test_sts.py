@@ -55,7 +55,6 @@ def region(clusters, provider):
         "RS3GW_OIDC_CLIENT_ID": "rs3gw",
         "RS3GW_OIDC_ROLES": "staff=viewer",
         "RS3GW_STS_ACCOUNT": "root",
-        "RS3GW_WEB_PROCESSES": "1",
     }
     region = clusters.get(topology="us-east-1:2", mode="async", settings=settings)
     region.wait_healthy()

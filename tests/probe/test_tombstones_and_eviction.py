@@ -5,7 +5,7 @@ import re
 import pytest
 import requests
 
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import read
 
 # Everything that takes a day takes a moment here.
@@ -23,7 +23,7 @@ MANY = 30
 
 @pytest.fixture(scope="module")
 def hasty():
-    with DevCluster(topology="us-east-1:3", mode="async", settings=HASTE) as running:
+    with LightCluster(topology="us-east-1:3", mode="async", settings=HASTE) as running:
         running.s3(running.nodes[0]).create_bucket(Bucket=BUCKET)
         for node in running.nodes:
             s3 = running.s3(node)

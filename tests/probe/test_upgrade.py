@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.probe.cluster import DevCluster, wait_until
+from tests.probe.cluster import LightCluster, wait_until
 
 NEXT_RELEASE = Path(__file__).with_name("next_release.py")
 
@@ -16,7 +16,7 @@ NEXT_RELEASE = Path(__file__).with_name("next_release.py")
 def region(clusters):
     """Two nodes of this release."""
     clusters.end()
-    with DevCluster(topology="us-east-1:2", mode="async") as found:
+    with LightCluster(topology="us-east-1:2", mode="async") as found:
         yield found
 
 

@@ -1,5 +1,6 @@
 """Clients that keep writing while a test disturbs the nodes."""
 
+import random
 import threading
 import time
 
@@ -19,7 +20,7 @@ class Writers:
         self.acknowledged = {}
         self.failures = []
         self._stopping = threading.Event()
-        self._bucket = bucket
+        self._bucket, self._wanted = bucket, 0
         self._threads = [
             threading.Thread(target=self._write, args=(number, client), daemon=True)
             for number, client in enumerate(clients)
@@ -37,7 +38,7 @@ class Writers:
 
     def _write(self, number, client):
         count = 0
-        while not self._stopping.wait(PAUSE_SECONDS):
+        while not self._stopping.wait(self._pause_seconds()):
             key, body = f"{number}/{count:05}", body_of(f"{number} {count}", OBJECT_BYTES)
             try:
                 client.put_object(Bucket=self._bucket, Key=key, Body=body)
@@ -47,11 +48,20 @@ class Writers:
                 self.acknowledged[key] = body
             count += 1
 
+    def _pause_seconds(self):
+        """Write five objects a second unless a test waits: a starting node needs the processor."""
+        is_awaited = len(self.acknowledged) < self._wanted
+        return (
+            PAUSE_SECONDS
+            if is_awaited
+            else random.uniform(1, 3) * PAUSE_SECONDS * len(self._threads)
+        )
+
     def failures_after(self, moment):
         """Return what failed after a moment of the monotonic clock."""
         return [failure for failure in self.failures if failure[0] > moment]
 
     def write_more(self, count):
         """Wait until so many more writes were acknowledged."""
-        wanted = len(self.acknowledged) + count
+        wanted = self._wanted = len(self.acknowledged) + count
         wait_until(lambda: len(self.acknowledged) >= wanted, 60, f"{count} more writes")

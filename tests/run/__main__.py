@@ -26,9 +26,7 @@ Left to `make test-all`, which needs root and micromamba:
   - simulations, and properties of the protocols (tests/property/cluster and replication)
   - copies to and from other S3 servers (`OTHER_STORES` in tests/run/lanes.py)
   - PostgreSQL, Python 3.14, the lowest versions of packages, known vulnerabilities""",
-    "test-all": """\
-Not in CI: make chaos, make crash, make foreign, and the tests marked `slow`
-  (make probe, make terraform).""",
+    "test-all": "Not in CI: make chaos, make crash, make foreign.",
 }
 
 

@@ -13,20 +13,22 @@ PYTHON = ".venv/bin/python"
 NEWEST_PYTHON = ".venv-3.14/bin/python"
 LOWEST_PACKAGES = ".venv-lowest/bin/python"
 PYTEST = ("-m", "pytest", "-q", "--durations", "5", "--continue-on-collection-errors")
-# Real nodes often wait for each other, so they get the processor first. The others fill the gaps.
-FIRST, NORMAL, LAST = 0, 2, 5
 
-QUICK = "not (needs or long or slow)"
-LEFT = "(needs or long) and not slow"
-ALL = "not slow"
+QUICK = "not (needs or long)"
+LEFT = "needs or long"
+ALL = ""
 
 
 @dataclass(frozen=True)
 class Lane:
     name: str
     command: tuple[str, ...]
-    niceness: int = NORMAL
+    has_nodes: bool = False
     env: dict[str, str] = field(default_factory=dict)
+
+
+def probes(*names):
+    return tuple(f"tests/probe/test_{name}.py" for name in names)
 
 
 def integration(*names):
@@ -48,6 +50,19 @@ S3_UNIT = ("tests/unit/s3", "tests/unit/server", "tests/unit/common")
 UNIT = ("tests",)
 # `make test` runs none of these.
 PROBES = ("tests/probe",)
+LOST_SITES = probes("rebuilt_sites", "two_sites", "failover", "restored_standby")
+LOST_NODES = probes(
+    "node_lifecycle", "body_healing", "durability", "tombstones_and_eviction", "join", "overload"
+)
+UPGRADES = probes("releases", "upgrade", "open_backup")
+TLS_AND_PROXIES = probes(
+    "tls", "auto_tls_life", "auto_tls_rollout", "proxies", "site_recipes", "memory"
+)
+INSTALLATIONS = probes("installed", "image", "chart", "systemd", "setup", "guide")
+COPIES = probes(
+    *("copy_jobs", "minio", "region_behind_a_balancer", "round_trips", "s3_regions"),
+    *("storage_classes", "throttle"),
+)
 BROWSER = ("tests/browser",)
 SIMULATIONS = ("tests/simulation",)
 PROTOCOL_PROPERTIES = ("tests/property/cluster", "tests/property/replication")
@@ -63,16 +78,18 @@ CHAOS = ("tests/chaos",)
 _WITHOUT_CLUSTER = UNIT + S3_UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
 _NAMED = (*_WITHOUT_CLUSTER, *README, *CLIENTS, *PROBES, *BROWSER, *SIMULATIONS)
 _NAMED += (*PROTOCOL_PROPERTIES, *OTHER_STORES, *CHAOS)
+_NAMED += LOST_SITES + LOST_NODES + UPGRADES + TLS_AND_PROXIES + INSTALLATIONS + COPIES
 
 
-def pytest_lane(name, paths, markers, *options, python=PYTHON, niceness=NORMAL):
+def pytest_lane(name, paths, markers, *options, python=None, has_nodes=False):
     """Return a lane for these paths, without what another group names below them."""
     below = tuple(f"{path}/" for path in paths)
     ignored = [path for path in _NAMED if path.startswith(below) and path not in paths]
     words = [path for path in paths if not path.startswith(below)]
     words += [*(f"--ignore={path}" for path in ignored), "-m", markers, *options]
     env = {FORBIDDEN: "1"} if markers == QUICK else {}
-    return Lane(name, (python, *PYTEST, *words), niceness, env)
+    python = python or (PYTHON if markers == QUICK else NEWEST_PYTHON)
+    return Lane(name, (python, *PYTEST, *words), has_nodes, env)
 
 
 def _make_lane(name, *targets):
@@ -85,9 +102,9 @@ def _after_make(target, lane):
     return replace(lane, command=("sh", "-c", script, "sh", *lane.command))
 
 
-def _probe_lane(name, markers):
+def _node_lane(name, paths, markers=ALL):
     # -v undoes -q: there are few tests, so show a percentage for each file.
-    return pytest_lane(name, PROBES, f"{markers} and not slow", "-v", niceness=FIRST)
+    return pytest_lane(name, paths, markers, "-v", has_nodes=True)
 
 
 def packages():
@@ -117,8 +134,8 @@ def fast(package_names=()):
 
 # The last two take equally long, so that no core is idle at the end.
 TEST = [
-    pytest_lane("README on real nodes", README, QUICK, "-v", niceness=FIRST),
-    _after_make(".venv-clients/.installed", pytest_lane("Clients from PyPI", CLIENTS, QUICK)),
+    _node_lane("README on real nodes", README, QUICK),
+    _after_make(".venv-clients/.installed", _node_lane("Clients from PyPI", CLIENTS, QUICK)),
     _make_lane("Static checks", "lint"),
     pytest_lane("Unit tests", UNIT + S3_UNIT, QUICK),
     pytest_lane("Cluster and server", NODE, QUICK),
@@ -160,19 +177,25 @@ _BUILT_ON_PACKAGES = (
     "tests/probe/test_celery.py",
 )
 
+# Of each kind, the longest come first.
 TEST_ALL = [
-    _probe_lane("Shared cluster", "shared_cluster"),
-    _probe_lane("Other clusters", "own_cluster"),
-    _probe_lane("Single nodes", "not (shared_cluster or own_cluster)"),
-    pytest_lane("Browser", BROWSER, ALL, "-v", niceness=FIRST),
-    pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, "--database", "postgres", python=NEWEST_PYTHON),
-    pytest_lane("Other clients, TLS, three nodes", CLIENTS, LEFT),
-    pytest_lane("Other S3 servers", OTHER_STORES, ALL),
+    _node_lane("Other real nodes", PROBES, "not shared_cluster"),
+    _node_lane("Browser", BROWSER),
+    _node_lane("Lost sites", LOST_SITES),
+    _node_lane("Lost nodes", LOST_NODES),
+    _node_lane("Copies", COPIES),
+    _node_lane("Other clients, TLS, three nodes", CLIENTS, LEFT),
+    _node_lane("TLS and proxies", TLS_AND_PROXIES),
+    _node_lane("Upgrades", UPGRADES),
+    _node_lane("Installations", INSTALLATIONS),
+    _node_lane("Shared cluster", PROBES, "shared_cluster"),
+    _node_lane("Restart of the demo", README, LEFT),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
-    pytest_lane("Simulations", SIMULATIONS, ALL, python=NEWEST_PYTHON, niceness=LAST),
-    pytest_lane("Properties of the protocols", PROTOCOL_PROPERTIES, ALL, niceness=LAST),
+    pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, "--database", "postgres"),
+    pytest_lane("Other S3 servers", OTHER_STORES, ALL),
     pytest_lane("Lowest versions", _BUILT_ON_PACKAGES, ALL, python=LOWEST_PACKAGES),
-    pytest_lane("Restart of the demo", README, LEFT, "-v", niceness=FIRST),
+    pytest_lane("Simulations", SIMULATIONS, ALL),
+    pytest_lane("Properties of the protocols", PROTOCOL_PROPERTIES, ALL),
     # Status 77: the advisories cannot be fetched, which breaks no build.
     Lane("Vulnerabilities", ("bash", "-c", f"{PYTHON} -m tests.audit --offline || test $? -eq 77")),
 ]

@@ -13,6 +13,7 @@ from tests.run.lanes import ROOT, Lane
 
 PROGRESS_SECONDS = 30
 STOP_SECONDS = 60
+FILLER_NICENESS = 5
 PERCENT = re.compile(r"(\d+%)\]$", re.MULTILINE)
 SUMMARY = re.compile(r"^=* ?(\d+ \w+.*) in [\d.]+s.*$", re.MULTILINE)
 COUNT = re.compile(r"(\d+) (passed|failed|error|deselected)")
@@ -49,7 +50,7 @@ class _Running:
         self.log = logs / f"{re.sub(r'[^a-z0-9]+', '-', lane.name.lower())}.log"
         with self.log.open("wb") as output:
             self.process = subprocess.Popen(
-                ["nice", "-n", str(lane.niceness), *lane.command],
+                ["nice", "-n", str(0 if lane.has_nodes else FILLER_NICENESS), *lane.command],
                 cwd=ROOT,
                 env=os.environ | lane.env,
                 stdin=subprocess.DEVNULL,
@@ -80,6 +81,18 @@ def _stop(running):
             one.process.wait()
 
 
+def _next_lane(waiting, running, at_once):
+    """Return the lane that may start now, if there is one.
+
+    Real nodes use the processor also while they wait for it, so too many of them only slow each
+    other down. One place is kept for a lane without nodes, which fills their pauses.
+    """
+    if len(running) >= at_once:
+        return None
+    has_room_for_nodes = sum(lane.has_nodes for lane in running) < max(1, at_once - 1)
+    return next((lane for lane in waiting if has_room_for_nodes or not lane.has_nodes), None)
+
+
 def run(lanes, *, at_once, logs):
     """Run the lanes in their order, `at_once` of them at a time; return their results."""
     logs.mkdir(parents=True, exist_ok=True)
@@ -87,8 +100,9 @@ def run(lanes, *, at_once, logs):
     started = shown = time.monotonic()
     try:
         while waiting or running:
-            while waiting and len(running) < at_once:
-                running.append(_Running(waiting.pop(0), logs))
+            while lane := _next_lane(waiting, [one.lane for one in running], at_once):
+                waiting.remove(lane)
+                running.append(_Running(lane, logs))
             time.sleep(0.2)
             now = time.monotonic()
             for one in [one for one in running if one.process.poll() is not None]:

@@ -8,7 +8,7 @@ from tests import programs
 from tests.run import lanes, runner
 
 FILES = [str(path.relative_to(lanes.ROOT)) for path in (lanes.ROOT / "tests").rglob("test_*.py")]
-MARKERS = ("needs", "long", "slow", "shared_cluster", "own_cluster")
+MARKERS = ("needs", "long", "shared_cluster")
 # These run a selection of tests in another environment on purpose.
 OTHER_ENVIRONMENTS = {"PostgreSQL", "Lowest versions"}
 
@@ -23,11 +23,11 @@ def runs(lane, file, markers):
     words = lane.command[lane.command.index("pytest") :]
     ignored = [word.removeprefix("--ignore=") for word in words if word.startswith("--ignore=")]
     expression = words[words.index("-m") + 1]
-    is_chosen = eval(expression, {name: name in markers for name in MARKERS})
+    is_chosen = eval(expression or "True", {name: name in markers for name in MARKERS})
     return is_chosen and is_below(file, words) and not is_below(file, ignored)
 
 
-@pytest.mark.parametrize("cluster", ["", "shared_cluster", "own_cluster"])
+@pytest.mark.parametrize("cluster", ["", "shared_cluster"])
 @pytest.mark.parametrize("marker", ["", "needs", "long"])
 def test_each_test_is_in_exactly_one_lane(marker, cluster):
     markers = [marker, cluster]
