@@ -7,13 +7,15 @@ from django.db.models import QuerySet
 
 from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job
+from replication.jobs.member_jobs import OBJECT_KINDS
 from replication.jobs.turns import kinds
-from replication.log import bucket_owners
+from replication.log import bucket_owners, write_holds
 from replication.log.errors import ControlError
 from replication.log.job_owners import ORDERS, JobValue, has_bucket_owner_changed
 from replication.models import (
     OPEN_STATES,
     CopyJob,
+    CopyKind,
     HealingJob,
     Job,
     JobKind,
@@ -21,6 +23,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from rs3gw.common import clock
+from rs3gw.storage.selectors import find_bucket
 
 FORMER_MAX = 20
 JOBS_KEPT = 200
@@ -136,6 +139,8 @@ def _set_desired_state(
         order = ORDERS.read(job.name)
         is_changed = False
         if order is not None and job.state in allowed:
+            if wish is DesiredState.RUN:
+                _refuse_at_standby(job)
             if options is not None:
                 order["options"] = options
             publish_job(job.name, {**order, "wish": str(wish)}, author)
@@ -149,6 +154,11 @@ def _set_desired_state(
     job.refresh_from_db()
     if not is_changed:
         raise ControlError(f"{job} is {job.get_state_display().lower()}.")
+
+
+def _refuse_at_standby(job: CopyJob) -> None:
+    if job.kind in (*OBJECT_KINDS, CopyKind.IMPORT) and (bucket := find_bucket(job.bucket)):
+        write_holds.check_accepts_writes(bucket)
 
 
 def prune_finished_jobs(jobs: QuerySet[Any], kept: int) -> None:

@@ -20,6 +20,7 @@ from rs3gw.common.cache import cached
 from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import bucket_settings, virtual_hosts
 from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.accounts.core import iam_records
 from rs3gw.s3.bucket_settings import BucketSettings
 from rs3gw.s3.core import operation_routing, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
@@ -84,7 +85,7 @@ class Identity(NamedTuple):
             return "anonymous"
         is_account = self.user_id == self.owner
         user = "" if is_account else f"/{cached_users.display_name(self.user_id)}"
-        return f"{(self.owner + user)[:40]} ({self.access_key_id[:20]})"
+        return iam_records.author_name(self.owner + user, self.access_key_id)
 
 
 ANONYMOUS = Identity(

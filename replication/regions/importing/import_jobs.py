@@ -167,6 +167,12 @@ def run_import(turn: Turn[CopyJob]) -> None:
         lost = "bucket" if bucket is None else "source"
         turn.set_error(f"The {lost} no longer exists. Cancel the import.")
         return
+    if bucket.writes_held_for:
+        # It would wait, and go on unexpectedly at the next fail-over.
+        turn.set_error(f"Paused, because {bucket.writes_held_for} takes the bucket's writes now.")
+        turn.save()
+        controls.pause(job, author="")
+        return
     if link_breakers.send_permission(link) is Permission.WAIT:
         retry_at = link_breakers.next_try_at(link)
         turn.set_error(f"The link to {job.region} is not retried until {retry_at:%H:%M:%S} UTC.")

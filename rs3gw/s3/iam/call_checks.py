@@ -1,8 +1,7 @@
 """Refuses calls that the caller may not make, and changes that this region must not take."""
 
-from replication.regions.agreed import mirror_terms
 from rs3gw.people.core.roles import TeamRole
-from rs3gw.s3 import policy_context
+from rs3gw.s3 import policy_context, standby_refusals
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.s3.accounts.core import member_users
 from rs3gw.s3.accounts.iam_entities import Entity, Kind
@@ -11,8 +10,6 @@ from rs3gw.s3.iam.core.iam_decision import IamContext, Values, is_allowed, tag_c
 from rs3gw.s3.iam.core.query_protocol import IamError
 from rs3gw.s3.iam.iam_calls import NAMED_BY, Call
 from rs3gw.s3.request import S3Request
-from rs3gw.storage.models import Bucket
-from rs3gw.storage.selectors import SERVED_STATES
 
 _LISTS = ("ListUsers", "ListGroups", "ListPolicies")
 
@@ -100,14 +97,4 @@ def check_region_takes_change(call: Call) -> None:
         or call.parameters.get("Status") == "Inactive"
     ):
         return
-    writable = Bucket.objects.filter(
-        owner=call.account, state__in=SERVED_STATES, writes_held_for=""
-    )
-    for mirror in mirror_terms.active_mirrors():
-        # A concurrent change at the main region would replace this one without a word.
-        if mirror_terms.roles(mirror).refuses_writes and not writable.exists():
-            raise IamError(
-                "ServiceUnavailable",
-                f"This region is the standby of {mirror.region}. Nothing was changed. Send the "
-                "request there.",
-            )
+    standby_refusals.refuse_account_change(call.account)

@@ -1,23 +1,18 @@
 """Handles IAM requests: authenticates the caller, runs the action, and records changes."""
 
 import logging
-from collections import Counter
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
 
 from django.db import Error as DatabaseError
 
 from replication.log.errors import KeyClaimed
 from replication.log.writes import key_claims
 from replication.repair import catch_up
+from rs3gw.audit import key_requests
 from rs3gw.audit import services as audit
-from rs3gw.audit.middleware import REFUSALS_PER_MINUTE
-from rs3gw.common import clock, process_state
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import authentication
-from rs3gw.s3.accounts import cached_users, users
-from rs3gw.s3.accounts.core import iam_records
+from rs3gw.s3.accounts import users
 from rs3gw.s3.iam import (
     absent_features,
     call_checks,
@@ -42,7 +37,6 @@ ACTIONS = {
     **absent_features.ACTIONS,
 }
 BODY_BYTES_MAX = 256 * 1024
-_refusals_by_minute: Counter[int] = process_state.resettable(Counter())
 
 
 def is_iam(request: S3Request) -> bool:
@@ -63,8 +57,9 @@ def handle_request(request: S3Request) -> tuple[str, S3Response]:
         given = endpoint_actions.read_parameters(request, bytes_max=BODY_BYTES_MAX)
         author = _authenticate(request)
         name = _action_name(given)
-        with _audited(request, author, given):
-            result = _run(request, author, ACTIONS[name], Parameters(given))
+        entry = _audit_action(request, author, given)
+        with key_requests.recorded(entry, lambda error: as_iam_error(error).status):
+            result = run_action(request, author, ACTIONS[name], Parameters(given))
     except Rs3gwError as cause:
         error = as_iam_error(cause)
     except DatabaseError:
@@ -86,8 +81,7 @@ def _authenticate(request: S3Request) -> str:
     # Signatures of version 2 have no scope, and do not cover the parameters.
     if not caller.claim.scope:
         raise IamError("MissingAuthenticationToken", "Sign the request (AWS4-HMAC-SHA256).")
-    user = "" if caller.user_id == caller.owner else f"/{cached_users.display_name(caller.user_id)}"
-    return iam_records.author_name(caller.owner + user, caller.access_key_id)
+    return caller.audit_name
 
 
 def _action_name(given: Mapping[str, str]) -> str:
@@ -101,7 +95,9 @@ def _action_name(given: Mapping[str, str]) -> str:
     return name
 
 
-def _run(request: S3Request, author: str, action: Action, parameters: Parameters) -> str | None:
+def run_action(
+    request: S3Request, author: str, action: Action, parameters: Parameters
+) -> str | None:
     parameters.check(None if action.parameters is None else action.parameters.split())
     call = Call(request.caller, author, parameters)
     call_checks.authorize(request, call, action.kind)
@@ -121,43 +117,8 @@ def _run(request: S3Request, author: str, action: Action, parameters: Parameters
         ) from None
 
 
-@contextmanager
-def _audited(request: S3Request, author: str, given: Mapping[str, str]) -> Iterator[None]:
-    """Record a call that changes something or is denied."""
-    outcome, status = "failed", 500
-    with audit_trail.collect_changes() as changes:
-        try:
-            yield
-            outcome, status = "done", 200
-        except IamError as error:
-            outcome, status = "refused" if error.status == 403 else "failed", error.status
-            raise
-        finally:
-            if changes or (outcome == "refused" and _may_record_refusal()):
-                names = [
-                    given[one]
-                    for one in ("Action", *NAMED_BY.values(), "PolicyName")
-                    if one in given
-                ]
-                entry = audit.Action(
-                    who=author,
-                    via="iam",
-                    address=request.client.address,
-                    action=f"IAM {' '.join(names)}",
-                    outcome=outcome,
-                    status=status,
-                    changes=changes,
-                )
-                try:
-                    audit.record(entry)
-                except DatabaseError:
-                    # The change is made, and its answer may hold the only copy of a secret.
-                    logger.exception("No entry in the audit log for %s", entry.action)
-
-
-def _may_record_refusal() -> bool:
-    minute = int(clock.monotonic() // 60)
-    if minute not in _refusals_by_minute:
-        _refusals_by_minute.clear()
-    _refusals_by_minute[minute] += 1
-    return _refusals_by_minute[minute] <= REFUSALS_PER_MINUTE
+def _audit_action(request: S3Request, author: str, given: Mapping[str, str]) -> audit.Action:
+    names = [given[one] for one in ("Action", *NAMED_BY.values(), "PolicyName") if one in given]
+    return audit.Action(
+        who=author, via="iam", address=request.client.address, action=f"IAM {' '.join(names)}"
+    )

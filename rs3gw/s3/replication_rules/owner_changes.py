@@ -48,6 +48,7 @@ def delete(user: Any, stored: BucketReplicationConfig) -> None:
         _put(user, bucket, others)
     else:
         operations.delete_replication(_request(user, bucket, "DeleteBucketReplication"))
+        member_access.current_actor().log(bucket, "DeleteBucketReplication")
 
 
 def _bucket_and_other_rules(
@@ -86,6 +87,7 @@ def _put(user: Any, bucket: Bucket, rules: Sequence[Rule]) -> list[str]:
     documents = conversion.rules_to_documents(rules, stored)
     body = replication_xml(role, documents)
     operations.put_replication(_request(user, bucket, "PutBucketReplication", body))
+    member_access.current_actor().log(bucket, "PutBucketReplication")
     return [one.rule_id for one in documents]
 
 
