@@ -6,11 +6,13 @@ change counts. A delete removes what was written whole before it, with all chang
 later ones.
 
 A value that is written again as it is counts as whole, since `written_hlc` is no longer its time.
+A repair sends `repeated` instead, which claims nothing new.
 """
 
 import json
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import reduce
 from typing import Any, NamedTuple
 
 from rs3gw.storage.core.siblings import Stamp
@@ -45,11 +47,36 @@ def content_of(value: Json | None) -> Json | None:
     return value and {name: item for name, item in value.items() if name != CHANGES}
 
 
+def times_of(value: Json | None) -> str:
+    """Return a text that tells apart two results of merging that have the same stamp."""
+    return json.dumps(value and value.get(CHANGES), sort_keys=True)
+
+
+def merge_arrival(
+    merge: Merge,
+    current: Written,
+    arriving: Written,
+    last_delete: Written | None,
+    earlier_values: Callable[[], Iterable[Written]],
+) -> Written:
+    """Merge a write, and keep what a delete has ended out of a register that was set again."""
+    if arriving.value is not None:
+        return merge(current, merge(last_delete, arriving) if last_delete else arriving)
+    result = merge(current, arriving)
+    if result.value is None or (last_delete and later(last_delete, arriving) is last_delete):
+        return result
+    # The delete comes after the value that follows it, which may be merged with older ones.
+    again = reduce(merge, (merge(arriving, one) for one in earlier_values()), arriving)
+    return result if again.value is None else again
+
+
 class _State(NamedTuple):
     parts: dict[str, _Part]
     whole_hlc: int
     # Only where they differ from `whole_hlc`.
     times: dict[str, int]
+    # The delete before `whole_hlc`, if a repair has told of it.
+    deleted_hlc: int = 0
 
     def time_of(self, name: str) -> int:
         return self.times.get(name, self.whole_hlc)
@@ -76,7 +103,10 @@ class ByField:
             return newest
         if one.value is None or other.value is None:
             delete, kept = (one, other) if one.value is None else (other, one)
-            return kept if self._state(kept).whole_hlc > delete.stamp.hlc else delete
+            return kept if self.whole_hlc(kept) > delete.stamp.hlc else delete
+        for kept, ended in ((one, other), (other, one)):
+            if self._state(kept).deleted_hlc > self.whole_hlc(ended):
+                return kept
         state = self._joined(self._state(newest), self._state(one if newest is other else other))
         if state == self._state(newest):
             return newest
@@ -91,8 +121,18 @@ class ByField:
         is_crowded = len(state.times) > TIMES_MAX
         return _value_of(_State(state.parts, hlc, {}) if is_crowded else state, hlc)
 
+    def repeated(self, current: Written, hlc: int, *, deleted_hlc: int) -> Json:
+        """Return the value to write at a time for those who have missed `current` or a delete."""
+        state = self._state(current)
+        return _value_of(state._replace(deleted_hlc=max(state.deleted_hlc, deleted_hlc)), hlc)
+
+    def whole_hlc(self, write: Written) -> int:
+        """Return the time after which a delete ends a value."""
+        return self._state(write).whole_hlc
+
     def _joined(self, newest: _State, other: _State) -> _State:
-        joined = _State({}, max(newest.whole_hlc, other.whole_hlc), {})
+        deleted_hlc = max(newest.deleted_hlc, other.deleted_hlc)
+        joined = _State({}, max(newest.whole_hlc, other.whole_hlc), {}, deleted_hlc)
         for name in {*newest.parts, *newest.times, *other.parts, *other.times}:
             winner = max(newest, other, key=lambda state: self._rank(state, name))
             if name in winner.parts:
@@ -113,7 +153,9 @@ class ByField:
             changes = value[CHANGES]
             if changes["written_hlc"] == hlc:
                 times = {str(name): min(int(at), hlc) for name, at in changes["fields_hlc"]}
-                return _State(self._parts(value), min(int(changes["whole_hlc"]), hlc), times)
+                whole_hlc = min(int(changes["whole_hlc"]), hlc)
+                deleted_hlc = min(int(changes.get("deleted_hlc", 0)), whole_hlc)
+                return _State(self._parts(value), whole_hlc, times, deleted_hlc)
         except (LookupError, TypeError, ValueError):
             pass
         return _State(self._parts(value), hlc, {})
@@ -149,5 +191,6 @@ def _value_of(state: _State, written_hlc: int) -> Json:
         "written_hlc": written_hlc,
         "whole_hlc": state.whole_hlc,
         "fields_hlc": sorted([name, at] for name, at in state.times.items()),
+        **({"deleted_hlc": state.deleted_hlc} if state.deleted_hlc else {}),
     }
     return value

@@ -3,21 +3,25 @@
 Only the log and its repairs may use this module; everything else goes through a `registers.Kind`.
 """
 
-from functools import reduce
 from typing import Any
 
 from django.db.models import F, Q, QuerySet
 
-from replication.core.register_merging import Merge, Written, content_of, later
+from replication.core.register_merging import Merge, Written, content_of, later, merge_arrival
 from replication.core.setting_table import ACCESS_SETTINGS, SETTINGS, Scope
 from replication.log import notification_hooks
-from replication.log.registers import ACCOUNT_SCOPE, Kind, Value, defined_kinds, kind_of
+from replication.log.registers import Kind, Value, defined_kinds, kind_of
 from replication.models.register import Register, RegisterRevision
 from rs3gw.common import clock, database
 from rs3gw.common.logs import audit_trail
 from rs3gw.storage.core.siblings import Stamp
 
 _EXISTS = "SELECT 1 FROM replication_register WHERE scope = %s AND name = %s"
+
+
+def merged_scopes() -> list[str]:
+    """Return the scopes whose values are made of several writes, and whose deletes last."""
+    return [kind.scope for kind in defined_kinds() if kind.merge]
 
 
 def permanent_revisions() -> QuerySet[RegisterRevision]:
@@ -32,8 +36,7 @@ def permanent_revisions() -> QuerySet[RegisterRevision]:
 def revisions_for_snapshots() -> QuerySet[RegisterRevision]:
     """Return the permanent revisions, and the earlier ones that say who had access to a bucket."""
     of_access = Q(register__scope__startswith="bucket:", register__name__in=ACCESS_SETTINGS)
-    merged = [kind.scope for kind in defined_kinds() if kind.merge]
-    deletes = Q(register__scope__in=[ACCOUNT_SCOPE, *merged], is_deleted=True)
+    deletes = Q(register__scope__in=merged_scopes(), is_deleted=True)
     earlier = RegisterRevision.objects.filter(of_access | deletes, hlc__lt=F("register__hlc"))
     return permanent_revisions() | earlier
 
@@ -118,15 +121,9 @@ def _winner(kind: Kind[Any], name: str, current: Written, arriving: Written) -> 
 def _merged(
     kind: Kind[Any], merge: Merge, name: str, current: Written, arriving: Written
 ) -> Written:
-    """Merge a write, and keep what a delete has ended out of a register that was set again."""
+    def earlier_values() -> list[Written]:
+        return [Written(one.json, one.stamp) for one in kind.history(name, is_deleted=False)]
+
     newest = kind.history(name, is_deleted=True, order_by=("-hlc",), limit=1)
     delete = Written(None, newest[0].stamp) if newest else None
-    if arriving.value is not None:
-        return merge(current, merge(delete, arriving) if delete else arriving)
-    result = merge(current, arriving)
-    if result.value is None or (delete and later(delete, arriving) is delete):
-        return result
-    # The delete comes after the value that follows it, which may be merged with older ones.
-    writes = [Written(one.json, one.stamp) for one in kind.history(name, is_deleted=False)]
-    again = reduce(merge, (merge(arriving, one) for one in writes), arriving)
-    return result if again.value is None else again
+    return merge_arrival(merge, current, arriving, delete, earlier_values)

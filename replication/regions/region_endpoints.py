@@ -359,6 +359,7 @@ class SettingSummaries(TypedDict):
     """By scope and name, the fields of a `share_differences.Summary`."""
 
     scopes: dict[str, dict[str, tuple[str, int, int, str, bool, str]]]
+    whole_hlcs: NotRequired[dict[str, dict[str, int]]]
 
 
 class SettingNames(TypedDict):

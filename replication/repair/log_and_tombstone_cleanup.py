@@ -28,7 +28,6 @@ from replication.log import (
     bucket_state,
     notification_hooks,
     register_store,
-    registers,
 )
 from replication.log.core.applied_by_all import (
     BacklogLimits,
@@ -245,9 +244,9 @@ def _purge_revisions() -> int:
     for register_id in list(crowded):
         kept = RegisterRevision.objects.filter(register=register_id).order_by("-pk")
         oldest = kept.values_list("pk", flat=True)[REVISIONS_KEPT - 1]
-        # The deletion of an account tells it from a later one of its name.
+        # The deletion of an account, a key or the like tells it from a later one of its name.
         older = kept.filter(pk__lt=oldest).exclude(
-            register__scope=registers.ACCOUNT_SCOPE, is_deleted=True
+            register__scope__in=register_store.merged_scopes(), is_deleted=True
         )
         removed += older.delete()[0]
     return removed

@@ -2,6 +2,7 @@
 
 from typing import NotRequired, TypedDict
 
+from replication.core.register_merging import ByField
 from replication.log import registers
 from replication.regions.core.shares import TARGET_SCOPE
 
@@ -20,4 +21,8 @@ class TargetValue(TypedDict):
     queue_limit: NotRequired[int]
 
 
-TARGETS = registers.Kind(TARGET_SCOPE, TargetValue)
+_MERGE = ByField(
+    collections=("accounts",),
+    together={"connection": ("endpoint", "target_secret", "token_secret", "topic", "exchange")},
+)
+TARGETS = registers.Kind(TARGET_SCOPE, TargetValue, merge=_MERGE)

@@ -78,8 +78,12 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     if home := shared_targets.owning_region(name):
         fields["home"] = home
     value = json_codec.decode(TargetValue, fields)
-    event = register_writes.write_register(TARGETS, name, value, author=author)
-    write_modes.wait_for_members(event)
+    if stored := TARGETS.read(name):
+        event = register_writes.change_register(TARGETS, name, stored, value, author=author)
+    else:
+        event = register_writes.write_register(TARGETS, name, value, author=author)
+    if event:
+        write_modes.wait_for_members(event)
     return generated
 
 
@@ -130,8 +134,8 @@ def revoke_account(account: str, *, author: str) -> None:
     for name, value in TARGETS.read_all().items():
         accounts = value["accounts"]
         if account in accounts:
-            value["accounts"] = [other for other in accounts if other != account]
-            register_writes.write_register(TARGETS, name, value, author=author)
+            after: TargetValue = {**value, "accounts": [one for one in accounts if one != account]}
+            register_writes.change_register(TARGETS, name, value, after, author=author)
 
 
 def revoke_deleted_accounts() -> None:

@@ -19,6 +19,7 @@ from cluster import conf, transport
 from cluster.core.node import NodeInfo
 from cluster.rpc import call, call_many, peer_threads
 from replication.core.events import ReplicationEvent
+from replication.core.register_merging import times_of
 from replication.log import bodies, bucket_state, entry_conversion, register_store, registers
 from replication.log.bucket_state import BucketResolver
 from replication.log.core.applied_sequences import AppliedRanges
@@ -283,11 +284,27 @@ def _merge_bucket(record: Mapping[str, Any]) -> None:
 def _merge_register(record: Mapping[str, Any]) -> None:
     stamp = Stamp(record["actor"], record["seq"], record["hlc"])
     row = Register.objects.filter(scope=record["scope"], name=record["name"]).first()
-    if row is None or Stamp(row.actor, row.seq, row.hlc) != stamp:
+    is_known = row is not None and Stamp(row.actor, row.seq, row.hlc) == stamp
+    if row is not None and row.scope in register_store.merged_scopes():
+        # One of the two nodes may have missed a write before the last one.
+        is_known &= times_of(row.value) == times_of(record["value"])
+        is_known &= not _merge_missed_deletes(row, record)
+    if not is_known:
         value, author = None if record["is_deleted"] else record["value"], record["author"]
         register_store.write(record["scope"], record["name"], value, stamp=stamp, author=author)
     if "revisions" in record:
         _merge_revisions(record)
+
+
+def _merge_missed_deletes(row: Register, record: Mapping[str, Any]) -> bool:
+    """Apply the earlier deletes that this node has not seen; return whether there were any."""
+    deletes = [one for one in record.get("revisions", ()) if one["is_deleted"]]
+    known_hlc = registers.kind_of(row.scope).last_delete_hlc(row.name) if deletes else 0
+    missed = [one for one in deletes if one["hlc"] > known_hlc]
+    for one in missed:
+        stamp = Stamp(one["actor"], one["seq"], one["hlc"])
+        register_store.write(row.scope, row.name, None, stamp=stamp, author=one["author"])
+    return bool(missed)
 
 
 def _merge_revisions(record: Mapping[str, Any]) -> None:

@@ -44,8 +44,8 @@ def write_registers(
 
 def change_register(
     kind: registers.Kind[T], name: str, before: T, after: T, *, author: str = ""
-) -> None:
-    """Write only the fields that differ, so that concurrent changes of others stay.
+) -> ReplicationEvent | None:
+    """Write only the fields that differ, if any, so that concurrent changes of others stay.
 
     Raises:
         DeletedMeanwhile: The register no longer exists.
@@ -61,13 +61,26 @@ def change_register(
             raise DeletedMeanwhile(f"{name} was deleted meanwhile.")
         return by_field.changed(Written(last.json, last.stamp), old, new, stamp.hlc)
 
-    if old != new:
-        _put(kind.single_scope, {name: value_at}, author)
+    return _put(kind.single_scope, {name: value_at}, author)[0] if old != new else None
 
 
 def repeat_write(write: registers.Write[T], *, author: str = "") -> None:
     """Write a stored value again exactly as it is, so that lanes send it."""
     _put(write.scope, {write.name: write.json}, author)
+
+
+def resend_write(write: registers.Write[T], *, author: str = "") -> None:
+    """Like `repeat_write`, but fields that merge keep their times, so they undo no other change."""
+    kind, name, by_field = write.kind, write.name, write.kind.merge
+    if write.is_deleted or not isinstance(by_field, ByField):
+        repeat_write(write, author=author)
+        return
+
+    def value_at(stamp: Stamp) -> registers.Value:
+        stored = Written(write.json, write.stamp)
+        return by_field.repeated(stored, stamp.hlc, deleted_hlc=kind.last_delete_hlc(name))
+
+    _put(write.scope, {name: value_at}, author)
 
 
 def write_local_register(

@@ -20,6 +20,7 @@ class Summary(NamedTuple):
         identity: Distinguishes people or targets of the same name.
         is_own: Whether its region keeps it to itself.
         label: How people know it, if not by its name.
+        whole_hlc: When a value that merges by field was created; 0 for others, and from 807d75d1.
     """
 
     digest: str
@@ -28,6 +29,7 @@ class Summary(NamedTuple):
     identity: str = ""
     is_own: bool = False
     label: str = ""
+    whole_hlc: int = 0
 
 
 Summaries = Mapping[str, Summary]
@@ -91,7 +93,7 @@ def differing_names(ours: Summaries, theirs: Summaries) -> list[str]:
 def names_to_send(scope: str, ours: Summaries, theirs: Summaries) -> list[str]:
     """Return the differing settings that the region with `ours` must send again.
 
-    Sending makes a value the newest, so a region must not send an outdated one.
+    Sending makes a delete or a whole value the newest, so a region must not send an outdated one.
     """
     return [
         name
@@ -106,7 +108,12 @@ def _is_local_value_current(scope: str, ours: Summary, theirs: Summary) -> bool:
     if scope in (PERSON_SCOPE, TOKEN_SCOPE):
         # Their values decide which one wins, whichever is written later.
         return True
-    if ours.digest and theirs.digest and ours.revocations != theirs.revocations:
+    if not (ours.digest and theirs.digest):
+        return (ours.whole_hlc or ours.hlc) >= (theirs.whole_hlc or theirs.hlc)
+    if ours.whole_hlc and theirs.whole_hlc:
+        # Each may have a change that the other lacks.
+        return True
+    if ours.revocations != theirs.revocations:
         return ours.revocations > theirs.revocations
     return ours.hlc >= theirs.hlc
 

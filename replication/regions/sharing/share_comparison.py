@@ -5,9 +5,10 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from replication.core.register_merging import ByField, Written
 from replication.core.register_sharing import Comparison
 from replication.log import registers
-from replication.log.writes.register_writes import repeat_write
+from replication.log.writes.register_writes import resend_write
 from replication.models import StorageClass
 from replication.regions.agreed import mirror_terms, pairing_keys
 from replication.regions.agreed.secrets_between_regions import TARGET_HOMES, convert_secrets
@@ -86,7 +87,14 @@ def resend_differing_settings(
 @serve_encrypted(SETTING_SUMMARIES)
 def handle_summary_request(region: str, _: dict[str, Any]) -> SettingSummaries:
     """Return digests of the settings that are shared with the calling region."""
-    return {"scopes": {scope: dict(each) for scope, each in _register_summaries(region).items()}}
+    found = _register_summaries(region).items()
+    return {
+        "scopes": {scope: {name: one[:6] for name, one in each.items()} for scope, each in found},
+        "whole_hlcs": {
+            scope: {name: one.whole_hlc for name, one in each.items() if one.whole_hlc}
+            for scope, each in found
+        },
+    }
 
 
 @serve_encrypted(RESEND_SETTINGS)
@@ -96,8 +104,14 @@ def handle_resend_request(region: str, request: SettingNames) -> None:
 
 
 def _fetch_summaries(region: str) -> ByScope:
-    scopes = call_region(region, SETTING_SUMMARIES, {})["scopes"]
-    return {scope: {n: Summary(*one) for n, one in each.items()} for scope, each in scopes.items()}
+    answer = call_region(region, SETTING_SUMMARIES, {})
+    whole = answer.get("whole_hlcs", {})
+    return {
+        scope: {
+            name: Summary(*one, whole.get(scope, {}).get(name, 0)) for name, one in each.items()
+        }
+        for scope, each in answer["scopes"].items()
+    }
 
 
 def _compared_scopes(region: str) -> list[str]:
@@ -114,7 +128,7 @@ def _rewrite_registers(region: str, names: Mapping[str, Sequence[str]], author: 
         for name in names.get(scope, ()):
             last = registers.kind_of(scope).last_write(name)
             if last and not shares.stays_in_region(registers.shared_scopes(), scope, last.json):
-                repeat_write(last, author=author)
+                resend_write(last, author=author)
 
 
 def _register_summaries(region: str) -> ByScope:
@@ -146,13 +160,14 @@ def _summarise_register(row: registers.Write[Any]) -> Summary | None:
     # Each region ranks the people of a name by itself.
     content = {"login": value["login"]} if row.scope == PERSON_SCOPE else value
     text = json.dumps(convert_secrets(row.scope, content, _unseal), sort_keys=True)
-    is_token = row.scope == TOKEN_SCOPE
+    is_token, merge = row.scope == TOKEN_SCOPE, row.kind.merge
     return Summary(
         hashlib.sha256(text.encode()).hexdigest(),
         row.hlc,
         revocations=int(value.get("revoked", 0)),
         identity=str(value.get("origin") or value.get("home") or ""),
         label=f"{value['name'] or 'token'} of {value['username']}" if is_token else "",
+        whole_hlc=merge.whole_hlc(Written(value, row.stamp)) if isinstance(merge, ByField) else 0,
     )
 
 
