@@ -78,6 +78,7 @@ class BucketSetting:
         column: A column of the bucket's row that repeats its value, for SQL queries. Requests do
             not need one: they read `rs3gw.s3.bucket_settings`.
         grants_access: Whether a copy drops it when the bucket is deleted and created again.
+        outlives_bucket: Whether the same account's next bucket of this name gets it.
         minio_file: Its file in MinIO's export of a bucket.
         protects_objects: Whether an import that cannot set it must not copy the objects.
     """
@@ -91,6 +92,7 @@ class BucketSetting:
     s3: S3Api | None = None
     column: str = ""
     grants_access: bool = False
+    outlives_bucket: bool = False
     minio_file: str = ""
     protects_objects: bool = False
 
@@ -209,6 +211,9 @@ _ROWS = (
         s3=_s3("publicAccessBlock", "PublicAccessBlock", action="BucketPublicAccessBlock"),
     ),
     BucketSetting(
+        name="public_access_lock", scope=Scope.COPIES, standby=Standby.SAME, outlives_bucket=True
+    ),
+    BucketSetting(
         name="policy",
         scope=Scope.COPIES,
         standby=Standby.SAME,
@@ -304,5 +309,6 @@ _ROWS = (
 )
 SETTINGS = {row.name: row for row in _ROWS}
 S3_APIS = [row.s3 for row in _ROWS if row.s3]
+LASTING_SETTINGS = [row.name for row in _ROWS if row.outlives_bucket]
 # These decide who may read a bucket.
 ACCESS_SETTINGS = ("policy", "acl", "ownership", "public_access_block")

@@ -23,11 +23,13 @@ from django.db.models import Count, F, Min, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Liveness
+from replication.core.setting_table import LASTING_SETTINGS
 from replication.log import (
     bucket_owners,
     bucket_state,
     notification_hooks,
     register_store,
+    registers,
 )
 from replication.log.core.applied_by_all import (
     BacklogLimits,
@@ -288,6 +290,8 @@ def _purge_buckets(common: CommonProgress) -> int:
 
 def _may_still_be_referenced(bucket: Bucket) -> bool:
     """Return whether a region, a setting or a renamed bucket may still refer to the bucket."""
+    if registers.settings_of(bucket).exists(name__in=LASTING_SETTINGS):
+        return True
     name = bucket_state.base_name(bucket)
     is_remote = bucket.region != settings.RS3GW_REGION
     renamed = Bucket.objects.filter(state=BucketState.RENAMED, name__startswith=name)

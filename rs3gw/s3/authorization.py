@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from replication.regions.kept_back import bucket_past
 from rs3gw.s3 import bucket_settings, kept_access, policy_context
-from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.accounts import cached_users, other_accounts
 from rs3gw.s3.accounts.core.member_users import member_id_in
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import allows, without_public_grants
@@ -136,7 +136,10 @@ def _is_owners_only_acl(request: S3Request, principal: Principal, bucket_owner: 
     """
     owner = principal.account or bucket_owner
     acl = acl_from_headers(
-        request.headers, owner=owner, bucket_owner=bucket_owner, directory=cached_users.DIRECTORY
+        request.headers,
+        owner=owner,
+        bucket_owner=bucket_owner,
+        directory=other_accounts.directory_for(owner),
     )
     return acl is None or {g.grantee for g in acl.grants} <= {owner, bucket_owner}
 
@@ -269,6 +272,9 @@ def _access_query(
         public_access_block=config.public_access_block,
         ownership=config.ownership,
         is_implied=is_implied,
+        # The account's own callers were refused with their credentials.
+        is_owner_disabled=request.caller.owner != bucket.owner
+        and cached_users.is_disabled(bucket.owner),
     )
 
 

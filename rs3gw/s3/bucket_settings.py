@@ -20,7 +20,7 @@ from rs3gw.s3.core.cors_rules import CorsRule
 from rs3gw.s3.core.cors_rules import from_json as cors_from_json
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.object_lock import LockConfiguration, parse_configuration
-from rs3gw.s3.core.policies import review
+from rs3gw.s3.core.policies import public_access_locks, review
 from rs3gw.s3.core.policies.acl import Acl, canned_acl
 from rs3gw.s3.core.policies.acl import from_json as acl_from_json
 from rs3gw.s3.core.policies.decision import has_empty_acl
@@ -30,6 +30,7 @@ from rs3gw.s3.core.policies.ownership import (
     PublicAccessBlock,
     parse_ownership,
     parse_public_access_block,
+    public_access_block_xml,
 )
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 from rs3gw.storage.core.objects import Entry
@@ -47,7 +48,7 @@ class BucketSettings:
     """The settings of a bucket.
 
     Attributes:
-        texts: All settings as they were put, by name.
+        texts: All settings as they were put, by name; the public access block with that of staff.
         lock: None without Object Lock.
         acl: None when no list was put.
         backpressure: When writes are delayed or refused because other nodes lag behind.
@@ -202,9 +203,19 @@ def _parse_backpressure(text: str, bucket_name: str) -> BackpressureLimits:
         return member_backlog.default_limits()
 
 
+def _with_blocks_of_staff(texts: Mapping[str, str]) -> Mapping[str, str]:
+    if not (locks := public_access_locks.from_text(texts.get(public_access_locks.SETTING, ""))):
+        return texts
+    block = public_access_locks.as_block(locks)
+    if own := texts.get("public_access_block"):
+        block = block.merge(parse_public_access_block(own.encode()))
+    return {**texts, "public_access_block": public_access_block_xml(block).decode()}
+
+
 def _parse_settings(
     bucket: Bucket, texts: Mapping[str, str], offers: allowed_buckets.Offers | None
 ) -> BucketSettings:
+    texts = _with_blocks_of_staff(texts)
     lock, acl, policy = texts.get("object_lock"), texts.get("acl"), texts.get("policy")
     block, ownership = texts.get("public_access_block"), texts.get("ownership", "ObjectWriter")
     config = BucketSettings(

@@ -1,10 +1,14 @@
-"""Reports the warnings about a policy that came by S3 or STS, whose answers have no such field."""
+"""Collects the warnings about a policy, and puts them into a header for S3 and STS."""
 
 import logging
 import re
-from functools import lru_cache
+from contextlib import suppress
+from functools import cache, lru_cache
 
-from rs3gw.s3.core.policies import review
+from rs3gw.s3.accounts import cached_users, iam_entities
+from rs3gw.s3.core.policies import review, unknown_names
+from rs3gw.s3.core.policies.policy_parser import PolicyError, parse_bucket_policy
+from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
 HEADER = "x-rs3gw-warning"
@@ -12,14 +16,27 @@ HEADER = "x-rs3gw-warning"
 HEADER_CHARS_MAX = 1000
 
 
-def report(policy: str, *, bucket: str = "") -> dict[str, str]:
+def bucket_warnings(text: str, bucket: Bucket) -> list[str]:
+    """Return the warnings about a bucket's policy, also about the users that it names."""
+    found = review.warnings(text, bucket=bucket.name)
+    with suppress(PolicyError):
+        found += unknown_names.warnings(
+            parse_bucket_policy(text, bucket=bucket.name),
+            cached_users.principal_of(bucket.owner),
+            cache(lambda: iam_entities.principals_of(bucket.owner)),
+        )
+    return found
+
+
+def report(policy: str, *, bucket: Bucket | None = None) -> dict[str, str]:
     """Log the warnings about a bucket's or else a session's policy; return them as headers."""
-    text = re.sub(r"[^ -~]", "?", " ".join(review.warnings(policy, bucket=bucket)))
+    found = bucket_warnings(policy, bucket) if bucket else review.warnings(policy)
+    text = re.sub(r"[^ -~]", "?", " ".join(found))
     if not text:
         return {}
     if len(text) > HEADER_CHARS_MAX:
         text = f"{text[: HEADER_CHARS_MAX - 3]}..."
-    _log_once(f"the bucket {bucket}" if bucket else "a session", text)
+    _log_once(f"the bucket {bucket.name}" if bucket else "a session", text)
     return {HEADER: text}
 
 

@@ -8,7 +8,7 @@ from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
 from rs3gw.common.web.plain_response import PlainResponse
-from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.accounts import other_accounts
 from rs3gw.s3.core import xml
 
 
@@ -38,10 +38,6 @@ def _http_date(seconds: int) -> str:
     return formatdate(seconds, usegmt=True)
 
 
-def owner_xml(owner: str, element: str = "Owner") -> str:
-    return f"<{element}>{_id_and_name_xml(owner)}</{element}>"
-
-
-def _id_and_name_xml(canonical_id: str) -> str:
-    name = cached_users.display_name(canonical_id)
-    return f"{xml.tag('ID', canonical_id)}{xml.tag('DisplayName', name)}"
+def owner_xml(viewer: str, owner: str, element: str = "Owner") -> str:
+    name = other_accounts.name_shown_to(viewer, owner)
+    return xml.element(element, xml.tag("ID", owner), xml.tag("DisplayName", name))

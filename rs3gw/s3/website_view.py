@@ -14,6 +14,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.logs import request_ids
 from rs3gw.s3 import cors, traffic, views
+from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.core.conditional_requests import READ_CONDITIONS
 from rs3gw.s3.core.errors import S3Error, status_of
 from rs3gw.s3.core.operation_routing import READS, Target, parse_target
@@ -82,6 +83,8 @@ def _respond(visit: S3Request) -> HttpResponseBase:
         return cors.preflight(visit)
     if SETTING not in visit.settings.texts:
         raise S3Error("NoSuchWebsiteConfiguration", "This bucket is not published as a website.")
+    if cached_users.is_disabled(visit.bucket.owner):
+        raise S3Error("AccessDenied", "Access Denied")
     site = visit.settings.parsed(SETTING, parse_website)
     if rule := redirects.find_rule(site, key):
         return _redirect_by_rule(visit, rule)

@@ -14,7 +14,7 @@ from django.conf import settings
 
 from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind, ReplicationEvent
-from replication.core.setting_table import SETTINGS, Scope
+from replication.core.setting_table import LASTING_SETTINGS, SETTINGS, Scope
 from replication.log import (
     bucket_state,
     event_log,
@@ -102,9 +102,19 @@ def create_bucket(*, name: str, owner: str = "root") -> Bucket:
 
     bucket, event = commit.run(change)
     audit_trail.record_change("bucket", name, None, {"owner": owner})
-    write_modes.replicate_and_wait(event, shard=shard)
-    region_hooks.bucket_created(bucket)
+    try:
+        write_modes.replicate_and_wait(event, shard=shard)
+        region_hooks.bucket_created(bucket)
+    finally:
+        _inherit_lasting_settings(bucket)
     return bucket
+
+
+def _inherit_lasting_settings(bucket: Bucket) -> None:
+    earlier = bucket_state.other_incarnations(str(bucket.incarnation))
+    for name in LASTING_SETTINGS:
+        if (last := registers.BUCKET_SETTINGS.within(*earlier).last_write(name)) and last.value:
+            _change_setting(bucket, name, last.value, last.author)
 
 
 def delete_bucket(*, bucket: Bucket) -> None:

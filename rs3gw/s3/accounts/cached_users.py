@@ -9,10 +9,9 @@ from functools import lru_cache
 from rs3gw.common import database
 from rs3gw.common.cache import cached
 from rs3gw.s3.accounts.account_registers import GROUPS, USERS
-from rs3gw.s3.accounts.core import iam_records
+from rs3gw.s3.accounts.core import iam_records, member_users
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.core.policies.account_numbers import derive_number
-from rs3gw.s3.core.policies.acl_documents import AccountDirectory
 from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.policies.model import Policy, Principal
 from rs3gw.s3.core.policies.policy_parser import parse_user_policy
@@ -27,6 +26,12 @@ _FIND_USER = (
     "SELECT u.user_id, u.account_id, u.display_name, u.email, u.is_enabled, u.quota, "
     "a.is_enabled FROM s3_s3user u LEFT JOIN s3_s3user a ON a.user_id = u.account_id "
     "WHERE u.user_id = %s"
+)
+_FIND_MEMBER_NAME = (
+    "SELECT u.display_name, EXISTS (SELECT 1 FROM s3_s3user o WHERE o.account_id = u.account_id "
+    "AND o.user_id NOT IN (u.user_id, u.account_id) AND u.display_name = CASE "
+    "WHEN SUBSTR(o.user_id, 1, 4) = 'iam=' OR SUBSTR(o.user_id, 1, 7) = 'member=' "
+    "THEN o.display_name ELSE o.user_id END) FROM s3_s3user u WHERE u.user_id = %s"
 )
 _FIND_POLICY = "SELECT document FROM s3_s3policy WHERE name = %s"
 _FIND_GROUP = "SELECT attached_policies, is_enabled FROM s3_s3group WHERE name = %s"
@@ -114,16 +119,26 @@ def is_same_account(id_or_number: str, account: str) -> bool:
 
 
 def principal_of(account: str, user_id: str = "") -> Principal:
-    # Policies name users by id: display names are not unique, and anyone may choose any.
+    if user_id.startswith(member_users.PREFIX):
+        name, is_shared = _member_name(user_id)
+        return Principal(account, user_id, user_id, account_number(account), "", name, is_shared)
+    # Policies name an admin's users by id: their display names are not unique.
     iam_name = _iam_name(user_id) if user_id.startswith(iam_records.USER_PREFIX) else ""
     return Principal(account, user_id, user_id, account and account_number(account), iam_name)
+
+
+@cached
+def _member_name(user_id: str) -> tuple[str, bool]:
+    """Return the name on the team's page, and whether another user of the team has it too."""
+    row = database.fetch_one(_FIND_MEMBER_NAME, (user_id,))
+    return (row[0], bool(row[1])) if row else ("", False)
 
 
 @cached
 def _iam_name(user_id: str) -> str:
     value = USERS.read(user_id)
     details = value.get("iam", {}) if value else iam_records.Details()
-    return f"{details.get('path', '/')[1:]}{details.get('name', '')}"
+    return iam_records.path_and_name(details)
 
 
 def user_exists(canonical_id: str) -> bool:
@@ -136,7 +151,9 @@ def find_by_email(email: str) -> str | None:
     return None if row is None else str(row[0])
 
 
-DIRECTORY = AccountDirectory(known=user_exists, resolve=find_by_email)
+def is_disabled(user_id: str) -> bool:
+    user = find_user(user_id)
+    return user is not None and not user.is_enabled
 
 
 @cached

@@ -12,6 +12,7 @@ from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.accounts.account_registers import GROUPS, POLICIES, USERS
 from rs3gw.s3.accounts.core import iam_records, member_users
 from rs3gw.s3.accounts.core.iam_records import BUILT_IN_POLICIES, BUILT_IN_PREFIX, Details
+from rs3gw.s3.core.policies.model import Principal
 from rs3gw.s3.models import S3User
 
 Kind = Literal["user", "group", "policy"]
@@ -123,3 +124,18 @@ def label_of(kind: Kind, name: str) -> str:
     account = iam_records.owner_of(name)
     value = REGISTERS[kind].read(name) if account else None
     return f"{value['iam']['name']} (IAM of {account})" if value and "iam" in value else name
+
+
+def principals_of(account: str) -> list[Principal]:
+    """Return the users and members of an account, with the names that policies know them by."""
+    users = users_of(account)
+    details = dict(_details("user", name__in=users.values("user_id")))
+    return [
+        Principal(
+            account,
+            user_id,
+            iam_name=iam_records.path_and_name(details.get(user_id) or Details()),
+            member_name=name if member_users.member_id_in(user_id) else "",
+        )
+        for user_id, name in users.values_list("user_id", "display_name")
+    ]

@@ -9,7 +9,7 @@ from django.http import HttpResponse
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_writes
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.accounts import other_accounts
 from rs3gw.s3.buckets.setting_writes import put_setting
 from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
@@ -100,7 +100,7 @@ def _requested_settings(request: S3Request) -> dict[str, str]:
     headers, owner = request.headers, request.caller.owner
     texts: dict[str, str] = {}
     acl = acl_from_headers(
-        headers, owner=owner, bucket_owner=owner, directory=cached_users.DIRECTORY
+        headers, owner=owner, bucket_owner=owner, directory=other_accounts.directory_for(owner)
     )
     if "x-amz-object-ownership" in headers:
         ownership = parse_ownership(headers["x-amz-object-ownership"])

@@ -1,13 +1,15 @@
 """Bucket policies, access control lists, Object Ownership and Block Public Access."""
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from django.http import HttpResponse
 
 from rs3gw.s3 import bucket_settings, policy_notices
-from rs3gw.s3.accounts import cached_users
-from rs3gw.s3.buckets.setting_writes import put_json_setting, put_setting
+from rs3gw.s3.accounts import other_accounts
+from rs3gw.s3.buckets import staff_blocks
+from rs3gw.s3.buckets.setting_writes import delete_setting, put_json_setting, put_setting
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import acl as acls
@@ -15,6 +17,7 @@ from rs3gw.s3.core.policies.acl import Acl, is_public_acl
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers, parse_acl
 from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.core.policies.ownership import (
+    PublicAccessBlock,
     check_acl_accepted,
     check_acl_can_be_disabled,
     ownership_controls_xml,
@@ -23,6 +26,7 @@ from rs3gw.s3.core.policies.ownership import (
     public_access_block_xml,
 )
 from rs3gw.s3.core.policies.ownership import new_object_acl as acl_by_ownership
+from rs3gw.s3.core.policies.public_access_locks import Rank
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import xml_response
@@ -47,9 +51,8 @@ def new_object_acl(
     headers: Mapping[str, str], bucket: Bucket, writer: str
 ) -> tuple[str, dict[str, Any]]:
     """Return owner and access control list of an object that the account `writer` stores."""
-    asked = acl_from_headers(
-        headers, owner=writer, bucket_owner=bucket.owner, directory=cached_users.DIRECTORY
-    )
+    directory = other_accounts.directory_for(writer)
+    asked = acl_from_headers(headers, owner=writer, bucket_owner=bucket.owner, directory=directory)
     if asked is not None:
         _check_acl_allowed(asked, headers.get("x-amz-acl"), bucket)
     ownership = bucket_settings.for_bucket(bucket).ownership
@@ -61,8 +64,9 @@ def new_object_acl(
 def requested_acl(request: S3Request, owner: str, bucket: Bucket) -> Acl:
     """Return the access control list that a request puts, in headers or as XML."""
     body = read_document(request)
+    directory = other_accounts.directory_for(request.caller.owner or bucket.owner)
     asked = acl_from_headers(
-        request.headers, owner=owner, bucket_owner=bucket.owner, directory=cached_users.DIRECTORY
+        request.headers, owner=owner, bucket_owner=bucket.owner, directory=directory
     )
     if body and asked is not None:
         raise S3Error("UnexpectedContent", "This request does not support content")
@@ -70,7 +74,7 @@ def requested_acl(request: S3Request, owner: str, bucket: Bucket) -> Acl:
         raise S3Error(
             "MissingSecurityHeader", "Your request was missing a required header: x-amz-acl."
         )
-    acl = asked or parse_acl(body, cached_users.DIRECTORY)
+    acl = asked or parse_acl(body, directory)
     if acl.owner != owner:
         raise S3Error("AccessDenied", "The owner of a bucket or object cannot be changed.")
     _check_acl_allowed(acl, request.headers.get("x-amz-acl"), bucket)
@@ -78,9 +82,12 @@ def requested_acl(request: S3Request, owner: str, bucket: Bucket) -> Acl:
 
 
 def get_bucket_acl(request: S3Request) -> HttpResponse:
-    return xml_response(
-        acls.acl_xml(request.settings.acl_of(request.bucket), cached_users.display_name)
-    )
+    return acl_response(request, request.settings.acl_of(request.bucket))
+
+
+def acl_response(request: S3Request, acl: Acl) -> HttpResponse:
+    name_of = partial(other_accounts.name_shown_to, request.caller.owner)
+    return xml_response(acls.acl_xml(acl, name_of))
 
 
 def put_bucket_acl(request: S3Request) -> HttpResponse:
@@ -114,8 +121,15 @@ def get_public_access_block(request: S3Request) -> HttpResponse:
 
 def put_public_access_block(request: S3Request) -> HttpResponse:
     block = parse_public_access_block(read_document(request))
+    staff_blocks.admit_change(request.bucket, block, Rank.ACCOUNT, request.caller.access_key_id)
     text = public_access_block_xml(block).decode()
     return put_setting(request, "public_access_block", text)
+
+
+def delete_public_access_block(request: S3Request) -> HttpResponse:
+    author = request.caller.access_key_id
+    staff_blocks.admit_change(request.bucket, PublicAccessBlock(), Rank.ACCOUNT, author)
+    return delete_setting("public_access_block")(request)
 
 
 # --- policy --------------------------------------------------------------------------------------
@@ -133,7 +147,7 @@ def put_policy(request: S3Request) -> HttpResponse:
     body = read_document(request)
     bucket_settings.check_policy(bucket, body)
     response = put_setting(request, "policy", body.decode(), 204)
-    for name, text in policy_notices.report(body.decode(), bucket=bucket.name).items():
+    for name, text in policy_notices.report(body.decode(), bucket=bucket).items():
         response[name] = text
     return response
 

@@ -109,13 +109,22 @@ def _rename(kind: Kind, call: Call) -> None:
             return
         message = f"An admin made {entity.name}, so its name and path are fixed. Create a new user."
         raise IamError("UnmodifiableEntity", message)
+    _require_enabled(entity)
     _check_name_is_free(call, kind, name, renamed=entity)
     shown = {"display_name": name} if kind == "user" else {}
     call.save(entity, iam={**entity.details, "name": name, "path": path}, **shown)
 
 
+def _require_enabled(entity: Entity) -> None:
+    """Keep the name taken: a new user or group could take the place of the disabled one."""
+    if not entity.read().get("is_enabled", True):
+        message = f"An admin has disabled {entity.name}. Ask an admin to enable or delete it."
+        raise IamError("AccessDenied", message)
+
+
 def _delete(kind: Kind, call: Call) -> None:
     entity = call.get(kind)
+    _require_enabled(entity)
     value = iam_calls.without_deleted_links(entity.read())
     links = [name for field in iam_calls.LISTED_IN.values() for name in value.get(field, [])]
     if not all(map(iam_records.is_of_iam, links)):

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 from urllib.parse import quote
 
-from rs3gw.s3.accounts import iam_entities
+from rs3gw.s3.accounts import cached_users, iam_entities
 from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.accounts.iam_entities import Entity, Kind
 from rs3gw.s3.core import xml
@@ -26,9 +26,20 @@ def _save_inline(call: Call, holder: Entity, policies: dict[str, str], changed: 
     if holder.kind == "group":
         call.save(holder, policies=policies)
         return
+    if _is_denial_of_admin(holder, changed):
+        message = f"An admin gave {holder.name} the Deny in {changed}. Ask an admin to change it."
+        raise IamError("AccessDenied", message)
     names = (iam_records.inline_names(holder.read()) | {changed}) & policies.keys()
     digests = {name: iam_records.digest(policies[name]) for name in sorted(names)}
     call.save(holder, policies=policies, iam_policies=digests)
+
+
+def _is_denial_of_admin(user: Entity, name: str) -> bool:
+    value = user.read()
+    text = value.get("policies", {}).get(name)
+    if text is None or name in iam_records.inline_names(value):
+        return False
+    return not all(one.allows for one in cached_users.parse_cached_policy(text).statements)
 
 
 def _put_inline(kind: Kind, call: Call) -> None:

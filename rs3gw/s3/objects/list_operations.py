@@ -57,7 +57,7 @@ def list_buckets(request: S3Request) -> HttpResponse:
     token = _encode_token(shown[-1].name) if len(found) > limit else None
     body = xml.document(
         "ListAllMyBucketsResult",
-        owner_xml(request.caller.owner),
+        owner_xml(request.caller.owner, request.caller.owner),
         f"<Buckets>{items}</Buckets>",
         xml.tags(ContinuationToken=token, Prefix=prefix or None),
     )
@@ -143,10 +143,10 @@ def list_objects(request: S3Request) -> HttpResponse:
         page = listing.list_key_rows(**where)
         lines = page.entries
     if has_metadata:
-        elements = (contents_xml([line], encoding, owner) for line in lines)
+        elements = (contents_xml([line], encoding, owner, request.caller.owner) for line in lines)
         objects = "".join(map(partial(_with_metadata, request), page.entries, elements))
     else:
-        objects = contents_xml(lines, encoding, owner)
+        objects = contents_xml(lines, encoding, owner, request.caller.owner)
     head = _pagination_xml_v2 if is_v2 else _pagination_xml_v1
     body = xml.document(
         "ListBucketResult",
@@ -208,7 +208,7 @@ def list_versions(request: S3Request) -> HttpResponse:
         max_keys=limit,
         is_visible=authorization.listing_filter(request, "s3:ListBucketVersions"),
     )
-    more, owner = "", cache(owner_xml)
+    more, owner = "", cache(partial(owner_xml, request.caller.owner))
     if page.is_truncated:
         more = xml.key_tag("NextKeyMarker", page.next_key_marker, encoding)
         more += xml.tag("NextVersionIdMarker", page.next_version_marker)
@@ -259,7 +259,9 @@ def _version_xml(entry: Entry, encoding: str, owner: str) -> str:
     )
 
 
-def contents_xml(lines: Sequence[ListingRow], encoding: str, bucket_owner: str) -> str:
+def contents_xml(
+    lines: Sequence[ListingRow], encoding: str, bucket_owner: str, viewer: str = ""
+) -> str:
     """Return the objects of a page as XML.
 
     A page has up to a thousand objects, so what many of them share is made once.
@@ -267,13 +269,14 @@ def contents_xml(lines: Sequence[ListingRow], encoding: str, bucket_owner: str) 
     Args:
         encoding: `url` for percent-encoded keys.
         bucket_owner: Owner of objects that name none; "" to leave owners out.
+        viewer: The account that asks.
     """
 
     @cache
     def rest(headers: str) -> str:
         found = json.loads(headers)
         shown = class_for_listing(found.get("tier") or found.get("storage_class", "STANDARD"))
-        owner = owner_xml(found.get("owner") or bucket_owner) if bucket_owner else ""
+        owner = owner_xml(viewer, found.get("owner") or bucket_owner) if bucket_owner else ""
         return f"{owner}{xml.tag('StorageClass', shown)}"
 
     shift = hlc.LOGICAL_BITS

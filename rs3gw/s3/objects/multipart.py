@@ -247,8 +247,8 @@ def list_parts(request: S3Request) -> HttpResponse:
     body = xml.document(
         "ListPartsResult",
         xml.tags(Bucket=request.target.bucket, Key=upload.key, UploadId=upload.upload_id),
-        owner_xml(upload.owner, "Initiator"),
-        owner_xml(_object_owner(upload)),
+        owner_xml(request.caller.owner, upload.owner, "Initiator"),
+        owner_xml(request.caller.owner, _object_owner(upload)),
         xml.tag("StorageClass", upload.headers.get("storage_class", "STANDARD")),
         xml.tag("PartNumberMarker", after),
         xml.tag("NextPartNumberMarker", shown[-1].number if shown else after),
@@ -298,7 +298,7 @@ def list_uploads(request: S3Request) -> HttpResponse:
         more,
         xml.key_tag("Prefix", prefix, encoding),
         page_xml(request, "MaxUploads", limit, is_truncated=page.is_truncated),
-        *(_upload_xml(upload, encoding) for upload in page.entries),
+        *(_upload_xml(upload, encoding, request.caller.owner) for upload in page.entries),
         common_prefixes_xml(page.common_prefixes, encoding),
     )
     return xml_response(body)
@@ -336,11 +336,11 @@ def _fill_page(
             key_marker, id_marker = seen_group + GROUP_END, ""
 
 
-def _upload_xml(upload: MultipartUpload, encoding: str) -> str:
+def _upload_xml(upload: MultipartUpload, encoding: str, viewer: str) -> str:
     storage_class = upload.headers.get("storage_class", "STANDARD")
     return (
         f"<Upload><Key>{xml.key_text(upload.key, encoding)}</Key>"
-        f"{xml.tag('UploadId', upload.upload_id)}{owner_xml(upload.owner, 'Initiator')}"
-        f"{owner_xml(_object_owner(upload))}{xml.tag('StorageClass', storage_class)}"
+        f"{xml.tag('UploadId', upload.upload_id)}{owner_xml(viewer, upload.owner, 'Initiator')}"
+        f"{owner_xml(viewer, _object_owner(upload))}{xml.tag('StorageClass', storage_class)}"
         f"{xml.tag('Initiated', iso_date(upload.initiated_at))}{_algorithm_xml(upload)}</Upload>"
     )

@@ -8,8 +8,7 @@ from django.http import HttpResponse
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.common import clock
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.accounts import cached_users
-from rs3gw.s3.buckets.policies_and_acls import requested_acl
+from rs3gw.s3.buckets.policies_and_acls import acl_response, requested_acl
 from rs3gw.s3.core import object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import acl
@@ -109,9 +108,7 @@ def put_legal_hold(request: S3Request) -> HttpResponse:
 
 def get_object_acl(request: S3Request) -> HttpResponse:
     entry, bucket = request.get_entry(), request.bucket
-    response = xml_response(
-        acl.acl_xml(bucket_settings.acl_of_object(entry, bucket), cached_users.display_name)
-    )
+    response = acl_response(request, bucket_settings.acl_of_object(entry, bucket))
     add_version_header(response, bucket, entry.version_id)
     return response
 

@@ -23,7 +23,7 @@ class Handler(S3SettingHandler):
 
     def parse(self, body: bytes) -> bytes:
         # A configuration file may name accounts that it has yet to create; `put` checks them.
-        directory = AccountDirectory(known=lambda _: True, resolve=cached_users.DIRECTORY.resolve)
+        directory = AccountDirectory(known=lambda _: True, resolve=cached_users.find_by_email)
         return acl_xml(parse_acl(body, directory), str)
 
     def read(self, bucket: Bucket) -> str:

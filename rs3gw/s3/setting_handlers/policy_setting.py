@@ -6,10 +6,9 @@ from typing import Any
 from django import forms
 
 from rs3gw.common.json_text import read_json
-from rs3gw.s3 import bucket_settings
+from rs3gw.s3 import bucket_settings, policy_notices
 from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.core.policies import review
 from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.core.policies.policy_parser import parse_bucket_policy
 from rs3gw.s3.setting_handlers.form_base import (
@@ -49,7 +48,7 @@ class Handler(S3SettingHandler):
         return policy_lines(text, bucket) if text else []
 
     def warnings(self, bucket: Bucket) -> list[str]:
-        return review.warnings(self.stored_text(bucket), bucket=bucket.name)
+        return policy_notices.bucket_warnings(self.stored_text(bucket), bucket)
 
     def preview(self, bucket: Bucket, document: str) -> Values:
         bucket_settings.check_policy(bucket, document)
@@ -57,7 +56,7 @@ class Handler(S3SettingHandler):
         return {
             "lines": policy_lines(document, bucket),
             "is_public": is_public(policy),
-            "warnings": review.warnings(document, bucket=bucket.name),
+            "warnings": policy_notices.bucket_warnings(document, bucket),
         }
 
 

@@ -2,11 +2,16 @@
 
 from dataclasses import asdict
 
+from rs3gw.people import current_login
+from rs3gw.people.core.roles import ADMIN_ONLY
 from rs3gw.s3 import bucket_settings
-from rs3gw.s3.buckets import policies_and_acls
+from rs3gw.s3.accounts import cached_users
+from rs3gw.s3.buckets import policies_and_acls, staff_blocks
 from rs3gw.s3.core.policies import ownership
 from rs3gw.s3.core.policies.acl import is_public_acl
 from rs3gw.s3.core.policies.model import is_public
+from rs3gw.s3.core.policies.public_access_locks import Rank
+from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.setting_handlers.form_base import SettingForm, Values, flag_field
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage.models import Bucket
@@ -22,6 +27,10 @@ BLOCKS = {
 class PublicAccessForm(SettingForm):
     def current_values(self) -> Values:
         self.fields = {name: flag_field(label) for name, label in BLOCKS.items()}
+        for name, rank in staff_blocks.locks_of(self.bucket).items():
+            if rank > _rank_of_actor():
+                self.fields[name].disabled = True
+                self.fields[name].help_text = f"An {rank.name.lower()} has set this."
         return asdict(self.settings.public_access_block)
 
     def to_document(self, values: Values) -> bytes:
@@ -37,21 +46,42 @@ class Handler(S3SettingHandler):
     is_exported = False
     get = staticmethod(policies_and_acls.get_public_access_block)
     put = staticmethod(policies_and_acls.put_public_access_block)
+    delete = staticmethod(policies_and_acls.delete_public_access_block)
 
     def parse(self, body: bytes) -> bytes:
         return ownership.public_access_block_xml(ownership.parse_public_access_block(body))
 
+    def write(self, bucket: Bucket, document: str, *, author: str) -> None:
+        if rank := _rank_of_actor():
+            text = self.normalize(document) if document else "<PublicAccessBlockConfiguration/>"
+            wanted = ownership.parse_public_access_block(text.encode())
+            current_actor().require(bucket, "PutPublicAccessBlock")
+            staff_blocks.admit_change(bucket, wanted, rank, author)
+        super().write(bucket, document, author=author)
+
     def summary(self, bucket: Bucket) -> list[str]:
         config = bucket_settings.for_bucket(bucket)
         state = "Private."
-        if is_bucket_public(bucket):
+        if cached_users.is_disabled(bucket.owner):
+            state = "Closed to everybody while its account is disabled."
+        elif is_bucket_public(bucket):
             state = "Public: anybody has access."
         elif policies_and_acls.honors_public_acls(config):
             state += " Clients can make single objects public."
+        locks = staff_blocks.locks_of(bucket).items()
+        notes = {name: f" (set by an {rank.name.lower()})" for name, rank in locks}
         blocks = [
-            text for name, text in BLOCKS.items() if getattr(config.public_access_block, name)
+            text + notes.get(name, "")
+            for name, text in BLOCKS.items()
+            if getattr(config.public_access_block, name)
         ]
         return [state, *(f"{text}." for text in blocks)]
+
+
+def _rank_of_actor() -> Rank:
+    if current_actor().member_id:
+        return Rank.ACCOUNT
+    return Rank.ADMIN if current_login.has_permission(ADMIN_ONLY) else Rank.OPERATOR
 
 
 def is_bucket_public(bucket: Bucket) -> bool:

@@ -57,6 +57,10 @@ def new_user_id(account: str, name: str, random_hex: str) -> str:
     return f"{USER_PREFIX}{readable}={random_hex[:RANDOM_CHARS]}"
 
 
+def path_and_name(details: Details) -> str:
+    return f"{details.get('path', '/')[1:]}{details.get('name', '')}"
+
+
 def is_iam_user(user_id: str) -> bool:
     return re.fullmatch(USER_ID_PATTERN, user_id) is not None
 

@@ -26,7 +26,7 @@ from rs3gw.s3.core.policies.ownership import Ownership, PublicAccessBlock
 Reason = Literal[
     "owner", "user_policy", "bucket_policy", "bucket_acl", "object_acl", "implied",
     "explicit_deny", "key_policy", "public_access_block", "no_allow", "other_account",
-    "object_ownership", "empty_acl",
+    "object_ownership", "empty_acl", "account_disabled",
 ]  # fmt: skip
 ALLOW_REASONS: frozenset[Reason] = frozenset(
     {"owner", "user_policy", "bucket_policy", "bucket_acl", "object_acl", "implied"}
@@ -97,7 +97,7 @@ class AccessQuery:
         user_policies: Ignored when the caller is the account itself.
         limits: See `Rights`; they bind an account too.
         object_owner: Or the account that started a multipart upload; "" for none.
-        public_access_block: The stricter of the bucket's and its account's.
+        is_owner_disabled: An admin has disabled the bucket's account.
         is_implied: The action only accompanies an allowed one, so only a Deny refuses it.
     """
 
@@ -114,6 +114,7 @@ class AccessQuery:
     public_access_block: PublicAccessBlock = PublicAccessBlock()
     ownership: Ownership = "BucketOwnerEnforced"
     is_implied: bool = False
+    is_owner_disabled: bool = False
     limits: tuple[tuple[Policy, ...], ...] = ()
 
     @property
@@ -144,6 +145,10 @@ def decide(question: AccessQuery) -> bool:
 
 def decision_reason(question: AccessQuery) -> Reason:
     """Return the reason that decides a query; it is allowed if that is in `ALLOW_REASONS`."""
+    return "account_disabled" if question.is_owner_disabled else _reason_of_settings(question)
+
+
+def _reason_of_settings(question: AccessQuery) -> Reason:
     principal, action = question.principal, question.action
     if question.limits and any(
         _evaluate_policies(limit, question) != "allow" for limit in question.limits

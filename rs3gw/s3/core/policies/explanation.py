@@ -38,6 +38,7 @@ _SUMMARIES: dict[Reason, str] = {
         "The bucket policy covers only the objects of the bucket's owner."
     ),
     "empty_acl": "The access control list of the bucket has no grant, so nobody may write.",
+    "account_disabled": "The bucket's account is disabled, so nobody has access.",
 }
 
 
@@ -117,7 +118,7 @@ def _cited_statements(question: AccessQuery, reason: Reason) -> Iterator[CitedSt
         for limit in question.limits:
             yield from _cite_policies(limit, question.policy_query())
         return
-    if reason in ("owner", "implied", "empty_acl", "public_access_block"):
+    if reason in ("owner", "implied", "empty_acl", "public_access_block", "account_disabled"):
         return
     if question.principal.is_user:
         yield from _cite_policies(question.user_policies, question.policy_query())
@@ -143,6 +144,8 @@ def _cite_policies(policies: Iterable[Policy], query: PolicyQuery) -> Iterator[C
 
 
 def _mismatches(statement: Statement, query: PolicyQuery) -> Iterator[str]:
+    if query.principal.has_namesake:
+        yield f"The name {query.principal.member_name} allows nothing: another user has it too."
     if not statement.matches_action(query.action):
         yield f"Its actions do not include {query.action}."
     if not statement.matches_principal(query):

@@ -3,8 +3,9 @@
 `decision` combines the results of all policies and access control lists.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import repeat
 from typing import Any, Literal, Protocol
 
 from rs3gw.s3.core.policies.account_numbers import derive_number
@@ -38,6 +39,8 @@ class Principal:
     Attributes:
         number: That of its account, which policies may use instead of the ID.
         iam_name: Path and name of a user that was made through IAM, such as "apps/ci".
+        member_name: A member's name on the team's page. Policies may use it, or the ID.
+        has_namesake: Another user of the account has that name, so it can deny, but not allow.
     """
 
     account: str = ""
@@ -45,6 +48,8 @@ class Principal:
     user_name: str = ""
     number: str = ""
     iam_name: str = ""
+    member_name: str = ""
+    has_namesake: bool = False
 
     def is_of_account(self, id_or_number: str) -> bool:
         return bool(id_or_number) and id_or_number in (self.account, self.number)
@@ -134,7 +139,24 @@ class PolicyQuery:
             return (self.bucket_owner,)
         return self.context.get(key, ())
 
+    def with_member_name(self, name: str) -> "PolicyQuery":
+        """Return a member's query with a single name; "" for the ID."""
+        principal = replace(self.principal, iam_name=name, member_name="", has_namesake=False)
+        return replace(self, principal=principal)
+
+    def spellings(self) -> Iterator["PolicyQuery"]:
+        """Yield the query, which has a member's ID, and then the same with their name."""
+        yield self
+        if self.principal.member_name:
+            yield self.with_member_name(self.principal.member_name)
+
     def fulfils(self, condition: Condition) -> bool:
+        if not self.principal.member_name:
+            return self._fulfils(condition)
+        results = map(PolicyQuery._fulfils, self.spellings(), repeat(condition))
+        return all(results) if condition.negated else any(results)
+
+    def _fulfils(self, condition: Condition) -> bool:
         """Return whether a condition holds, with accounts named by their IDs or their numbers."""
         holds = condition.holds(self.values(condition.key), self.lookup)
         if condition.numbers and holds is condition.negated:
@@ -191,7 +213,8 @@ class PrincipalRef:
         principal = query.principal
         if self.account:
             same = principal.is_of_account(self.account) and principal.is_user
-            return same and self.name in (principal.user_name, principal.iam_name)
+            names = (principal.user_name, principal.iam_name, principal.member_name)
+            return same and self.name in names
         if self.name == (principal.user_id or principal.account):
             return True
         # Without an account, a user name means a user of the bucket's owner.
@@ -220,6 +243,12 @@ class Statement:
     source: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
 
     def applies(self, query: PolicyQuery) -> bool:
+        if not query.principal.has_namesake:
+            return self._applies(query)
+        results = map(self._applies, (query, query.with_member_name("")))
+        return all(results) if self.allows else any(results)
+
+    def _applies(self, query: PolicyQuery) -> bool:
         return (
             self.matches_action(query.action)
             and self.matches_principal(query)
@@ -232,7 +261,11 @@ class Statement:
         return any(p.matches(name, no_variables) for p in self.actions) is not self.not_actions
 
     def matches_resource(self, query: PolicyQuery) -> bool:
-        matches = any(p.matches(query.resource, query.lookup) for p in self.resources)
+        matches = any(
+            p.matches(query.resource, one.lookup)
+            for one in query.spellings()
+            for p in self.resources
+        )
         if query.resource_alias and not matches:
             matches = any(p.matches(query.resource_alias, query.lookup) for p in self.resources)
         return matches is not self.not_resources

@@ -20,7 +20,7 @@ class PublicAccessBlock:
     restrict_public_buckets: bool = False
 
     def merge(self, other: "PublicAccessBlock") -> "PublicAccessBlock":
-        """Return the stricter value of each setting, for a bucket and its account."""
+        """Return the stricter value of each setting."""
         pairs = zip(astuple(self), astuple(other), strict=True)
         return PublicAccessBlock(*(mine or theirs for mine, theirs in pairs))
 

@@ -35,7 +35,7 @@ def test_any_order_of_arrival_gives_the_same_value(db, story):
 
 
 @pytest.mark.parametrize("story", STORIES)
-def test_comparison_finds_and_repairs_a_missed_write_before_the_last_one(node, story):
+def test_comparison_finds_and_repairs_a_missed_write_before_the_last_one(db, story):
     writes = writes_in(story)
     store_only(writes)
     snapshot, checksum = copy_on_join.control_snapshot(), control_state_checksum(ALL_TIMES)
