@@ -9,9 +9,15 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3 import authentication, authorization, ignored_headers, policy_notices
-from rs3gw.s3.accounts import cached_users, group_claim, groups_and_policies, iam_entities, sessions
+from rs3gw.s3.accounts import (
+    cached_users,
+    group_claim,
+    groups_and_policies,
+    iam_entities,
+    other_accounts,
+    sessions,
+)
 from rs3gw.s3.accounts.core import iam_records, member_users
-from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.accounts.sessions import Session
 from rs3gw.s3.core import known_headers, signature_v4, xml
 from rs3gw.s3.models import S3Group, S3Policy
@@ -177,8 +183,11 @@ def _narrow_to_role(source: Session, asked: parameters_and_responses.SessionRequ
     """Narrow a session to the policy that has the name of its role, and to its session policies."""
     limits, role = list(source.limits), DEFAULT_ROLE
     is_own_account = cached_users.is_same_account(asked.role_account, source.account_id)
-    # Any other account counts as a placeholder, so that nobody learns whether it exists.
-    is_known_account = is_own_account or asked.role_account == ROOT
+    # To a team any other account is a placeholder, so that it cannot probe for one.
+    is_known_account = is_own_account or (
+        cached_users.user_exists(asked.role_account)
+        and not other_accounts.is_team(source.account_id)
+    )
     if is_known_account and not is_own_account:
         raise _denied(f"{source.user_id} can assume only roles of the account {source.account_id}.")
     if cached_users.find_policy(asked.role):

@@ -43,7 +43,7 @@ def test_special_character_in_one_of_many_keys_is_escaped():
 
 
 def test_listing_shows_storage_class_and_owner_per_object(monkeypatch):
-    monkeypatch.setattr(response.cached_users, "display_name", str.title)
+    monkeypatch.setattr(response.other_accounts, "name_shown_to", lambda _, owner: owner.title())
     named = line(headers=json.dumps({"owner": "olga", "storage_class": "GLACIER"}))
     first, second = parsed(named, line(), owner="root")
     assert (first.findtext("Owner/ID"), second.findtext("Owner/ID")) == ("olga", "root")
