@@ -81,6 +81,7 @@ MIDDLEWARE = [
     "allauth.account.middleware.AccountMiddleware",
     "rs3gw.audit.middleware.AuditMiddleware",
     "rs3gw.shared_people.middleware.share_people",
+    "rs3gw.people.middleware.end_lapsed_sessions",
     "rs3gw.people.middleware.second_factor",
     "rs3gw.people.current_login.middleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
@@ -120,6 +121,7 @@ AUTHENTICATION_BACKENDS = [
 AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.MinimumLengthValidator"},
     {"NAME": "django.contrib.auth.password_validation.CommonPasswordValidator"},
+    {"NAME": "rs3gw.people.passwords.ResetByDjango"},
 ]
 
 CSRF_FAILURE_VIEW = "rs3gw.console.refused_form.csrf_failure"

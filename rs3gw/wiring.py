@@ -101,14 +101,16 @@ from rs3gw.notifications import (
     shared_targets,
     targets,
 )
-from rs3gw.people import current_login, members, one_time_codes
+from rs3gw.people import current_login, members, one_time_codes, passwords, sources
 from rs3gw.people import services as people
 from rs3gw.s3 import arriving_changes, quota_checks
 from rs3gw.s3.accounts import (
     access_keys,
     groups_and_policies,
+    key_sources,
     last_use,
     memberships,
+    personal_keys,
     sessions,
     users,
 )
@@ -116,7 +118,13 @@ from rs3gw.s3.objects import admin_actions, bulk_jobs, emptying, moving, restori
 from rs3gw.s3.replication_rules import owner_changes
 from rs3gw.s3.tiers import classes, transition_job
 from rs3gw.s3.tiers import reading as tier_reading
-from rs3gw.shared_people import arriving_people, people_registers, token_registers, used_codes
+from rs3gw.shared_people import (
+    arriving_people,
+    people_registers,
+    sign_on_registers,
+    token_registers,
+    used_codes,
+)
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket
@@ -293,6 +301,13 @@ def _connect_notifications() -> None:
 
 def _connect_shared_settings() -> None:
     people.publish_revocation.connect(token_registers.publish_revocation)
+    people.publish_block.connect(sign_on_registers.set_blocked)
+    people.publish_groups.connect(sign_on_registers.confirm)
+    sources.is_blocked.connect(sign_on_registers.is_blocked)
+    sources.has_lapsed.connect(sign_on_registers.has_lapsed)
+    sources.is_end_replicated.connect(token_registers.is_revoked)
+    sources.delete_ended_access.connect(personal_keys.delete_ended)
+    passwords.sources_of_keys.connect(key_sources.of_members_keys)
     members.read_roles.connect(memberships.roles_of)
     members.read_enabled_roles.connect(memberships.enabled_roles_of)
     members.remove_namesakes.connect(memberships.end_namesakes)

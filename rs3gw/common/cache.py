@@ -25,11 +25,12 @@ logger = logging.getLogger(__name__)
 FILE_NAME = "cache-version"
 VERSION_BYTES = 8
 FRESH_SECONDS = 1.0
+UNCHANGED_SECONDS = 300.0
 ENTRIES_MAX = 10_000
 T = TypeVar("T")
 
 
-def cached(read: Callable[[str], T]) -> Callable[[str], T]:
+def cached(read: Callable[[str], T], seconds: float | None = None) -> Callable[[str], T]:
     """Cache a function that reads by name. Threads share its results and must not change them."""
     values: dict[str, tuple[bytes, float, T]] = {}
 
@@ -37,7 +38,11 @@ def cached(read: Callable[[str], T]) -> Callable[[str], T]:
     def lookup(name: str) -> T:
         # The version is taken first: what was read during a change is out of date afterwards.
         seen, now, known = _version_mmap()[:], clock.monotonic(), values.get(name)
-        if known is not None and known[0] == seen and 0 <= now - known[1] < FRESH_SECONDS:
+        if (
+            known is not None
+            and known[0] == seen
+            and 0 <= now - known[1] < (seconds or FRESH_SECONDS)
+        ):
             return known[2]
         value = read(name)
         # Other threads will answer from it without asking the database. Reads go on if the
@@ -52,6 +57,11 @@ def cached(read: Callable[[str], T]) -> Callable[[str], T]:
         return value
 
     return lookup
+
+
+def cached_until_changed(read: Callable[[str], T]) -> Callable[[str], T]:
+    """The same for a check that must add no query to requests: its values last for minutes."""
+    return cached(read, UNCHANGED_SECONDS)
 
 
 class Expiring(Generic[T]):

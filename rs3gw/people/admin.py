@@ -21,7 +21,7 @@ from django.utils.safestring import SafeString
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, ServiceModelAdmin, badge
 from rs3gw.common.web.search import HITS_MAX, Hit, register_finder
-from rs3gw.people import current_login, members, services
+from rs3gw.people import current_login, members, passwords, services
 from rs3gw.people.core.roles import ROLE_DESCRIPTIONS, Role, TeamRole
 from rs3gw.people.login import PASSWORD_HELP
 from rs3gw.people.models import ApiToken
@@ -107,6 +107,11 @@ class NewPasswordForm(_PasswordForm):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         _override_field_labels(self.fields)
+
+    def save(self, commit: bool = True) -> User:  # noqa: FBT001, FBT002
+        has_password = self.cleaned_data["set_usable_password"]
+        passwords.reset(self.user, self.cleaned_data["password1"] if has_password else None)
+        return self.user
 
 
 class PersonForm(RoleForm):
@@ -234,14 +239,15 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
                 self.message_user(request, error.message, "error")
 
     def save_model(self, request: HttpRequest, obj: User, form: Any, change: bool) -> None:  # noqa: FBT001
-        obj.save()
+        columns = {field.name for field in User._meta.fields} & set(form.changed_data)
+        obj.save(update_fields=columns if change else None)
         if not change:
             services.inherit_sharing(obj, creator=request.user)
         services.set_second_factor_required(obj, is_needed=form.cleaned_data["needs_second_factor"])
         services.set_role(obj, Role(form.cleaned_data["role"]))
         services.set_accounts(obj, form.cleaned_data["accounts"])
         if "is_active" in form.changed_data:
-            services.enable_memberships(obj)
+            services.spread_block(obj)
 
     def delete_model(self, request: HttpRequest, obj: User) -> None:
         services.remove_person(obj)
@@ -253,11 +259,17 @@ class ApiTokenAdmin(ReadOnlyModelAdmin):
     """Tokens can be viewed and deleted here; the REST API creates them."""
 
     list_title = "API tokens"
-    list_display = ["__str__", "user", "role", "created_at", "expires_at", "last_use"]
+    list_display = ["__str__", "user", "role", "source", "created_at", "expires_at", "last_use"]
     list_select_related = ["user"]
     search_fields = ["name", "user__username"]
     exclude = ["digest", "last_used_at"]
-    readonly_fields = ["last_use"]
+    readonly_fields = ["source", "last_use"]
+
+    @admin.display(description="made with")
+    def source(self, token: ApiToken) -> str | None:
+        if token.source_token_id:
+            return str(ApiToken.objects.filter(digest=token.sources[-1]).first() or "another token")
+        return "a login" if token.sources else None
 
     @admin.display(description="last used at", ordering="last_used_at")
     def last_use(self, token: ApiToken) -> datetime | None:

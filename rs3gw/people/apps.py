@@ -1,7 +1,7 @@
 """Django app of people."""
 
 from django.apps import AppConfig
-from django.db.models.signals import post_migrate
+from django.db.models.signals import m2m_changed, post_migrate, post_save
 
 
 class PeopleConfig(AppConfig):
@@ -10,6 +10,11 @@ class PeopleConfig(AppConfig):
     verbose_name = "People"
 
     def ready(self) -> None:
-        from rs3gw.people import services
+        from django.contrib.auth.models import User
+
+        from rs3gw.people import services, sources
 
         post_migrate.connect(services.sync_role_permissions, dispatch_uid="people-roles")
+        post_save.connect(sources.forget_people, sender=User)
+        post_save.connect(sources.forget_people, sender=self.get_model("Person"))
+        m2m_changed.connect(sources.forget_people, sender=User.groups.through)

@@ -6,6 +6,7 @@ Commands on a node, S3 requests and background tasks have no person.
 
 from collections.abc import Callable
 from contextvars import ContextVar
+from datetime import datetime
 from typing import Any
 
 from django.contrib.auth.models import AnonymousUser, User
@@ -14,8 +15,9 @@ from django.http import HttpRequest, HttpResponse
 
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
-from rs3gw.people import services
+from rs3gw.people import services, sources
 from rs3gw.people.core.roles import Role, is_allowed
+from rs3gw.people.models import ApiToken
 
 # Whether this region keeps copies that it protects from the logins of a mirror's origin.
 is_region_protected: Slot[[], bool] = Slot()
@@ -59,6 +61,22 @@ def person() -> Any:
 
 def name() -> str:
     return str(person().get_username())
+
+
+def api_token() -> ApiToken | None:
+    used = getattr(_request.get(), "auth", None)
+    return used if isinstance(used, ApiToken) else None
+
+
+def sources_now() -> list[str]:
+    """Return the sources of what is being made; none without a person."""
+    return sources.of_login(person(), api_token()) if getattr(person(), "pk", None) else []
+
+
+def ends_at() -> datetime | None:
+    """Return when the token in use expires, and so whatever is made with it."""
+    used = api_token()
+    return used.expires_at if used else None
 
 
 def has_permission(permission: str) -> bool:

@@ -3,6 +3,7 @@
 from typing import Any
 
 from allauth.account.forms import LoginForm as AllauthLoginForm
+from django import forms
 from django.conf import settings
 from django.contrib.admin.forms import AdminAuthenticationForm
 from django.contrib.auth.forms import PasswordChangeForm
@@ -11,7 +12,7 @@ from django.core.exceptions import NON_FIELD_ERRORS
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from rs3gw.people import members
+from rs3gw.people import members, passwords
 
 PASSWORD_HELP = "At least 8 characters, and not a common password."  # noqa: S105
 
@@ -43,6 +44,13 @@ class LoginForm(AdminAuthenticationForm):
 
 
 class OwnPasswordForm(PasswordChangeForm):
+    revoke = forms.BooleanField(
+        label="Also end my API tokens, personal keys, links, invitations and running jobs",
+        required=False,
+        help_text="Choose this if somebody else may know the old password. Your other sessions "
+        "end in any case.",
+    )
+    user: Any
     error_messages = {
         **PasswordChangeForm.error_messages,
         "password_incorrect": "The old password is wrong.",
@@ -53,6 +61,22 @@ class OwnPasswordForm(PasswordChangeForm):
         self.fields["new_password1"].help_text = PASSWORD_HELP
         repeated = self.fields["new_password2"]
         repeated.label, repeated.help_text = "Repeat the new password", ""
+        is_known, revoke = passwords.is_known_to_others(self.user), self.fields["revoke"]
+        revoke.initial = is_known is not False
+        if is_known:
+            revoke.disabled = True
+            revoke.help_text = "Somebody else chose the old password, so these end with it."
+
+    def clean_new_password1(self) -> str:
+        password: str = self.cleaned_data["new_password1"]
+        if self.fields["revoke"].disabled and password == self.data.get("old_password"):
+            raise forms.ValidationError("Somebody else knows this password. Choose another one.")
+        return password
+
+    def save(self, commit: bool = True) -> Any:  # noqa: FBT001, FBT002
+        data = self.cleaned_data
+        passwords.change_own(self.user, data["new_password1"], revokes=data["revoke"])
+        return self.user
 
 
 class AdminLoginView(LoginView):

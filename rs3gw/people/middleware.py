@@ -1,8 +1,8 @@
-"""Middleware that makes people set up a second factor if one is required."""
+"""Middleware that asks for a required second factor, and for a new login when one has lapsed."""
 
 from collections.abc import Callable
 
-from django.contrib import messages
+from django.contrib import auth, messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
 from django.urls import reverse
 
@@ -29,5 +29,16 @@ def second_factor(
             )
         messages.info(request, "You need a second factor to use this admin. Set one up now.")
         return HttpResponseRedirect(reverse("mfa_activate_totp"))
+
+    return respond
+
+
+def end_lapsed_sessions(
+    get_response: Callable[[HttpRequest], HttpResponse],
+) -> Callable[[HttpRequest], HttpResponse]:
+    def respond(request: HttpRequest) -> HttpResponse:
+        if request.user.is_authenticated and services.has_lapsed(request.user):
+            auth.logout(request)
+        return get_response(request)
 
     return respond

@@ -17,6 +17,11 @@ class Person(models.Model):
             region keeps them to itself; None while nothing has decided that.
         member_id: Of a member, who is no staff. Memberships name it, so that a later person of the
             same name inherits none.
+        part_digests: Like `digest` for each part, so that an arriving change leaves the others.
+        sign_on_id: How all nodes know a person of single sign-on.
+        login_id: The source of what the person makes; see `sources`.
+        password_generation: Grows when a new password ends what was made with the old one.
+        is_password_given: Whether somebody else chose the password; None if that is not known.
     """
 
     user = models.OneToOneField(settings.AUTH_USER_MODEL, null=True, on_delete=models.SET_NULL)
@@ -28,9 +33,27 @@ class Person(models.Model):
     replaces = models.BooleanField(default=False)
     is_shared_with_regions = models.BooleanField(null=True, default=None, db_default=None)
     member_id = models.CharField(max_length=24, default="", db_default="")
+    part_digests = models.JSONField(null=True, default=None)
+    sign_on_id = models.CharField(max_length=24, default="", db_default="")
+    login_id = models.CharField(max_length=64, default="", db_default="")
+    password_generation = models.BigIntegerField(default=0, db_default=0)
+    is_password_given = models.BooleanField(null=True, default=None, db_default=None)
 
     def __str__(self) -> str:
         return str(self.user or self.shared_name)
+
+
+class EndedSource(models.Model):
+    """A login, token or key that has ended for good, with all that came from it."""
+
+    source = models.CharField(max_length=64, unique=True)
+    is_published = models.BooleanField(default=False, db_index=True)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.source
 
 
 class ApiToken(models.Model):
@@ -48,6 +71,7 @@ class ApiToken(models.Model):
     created_at = models.DateTimeField()
     expires_at = models.DateTimeField(null=True, blank=True)
     last_used_at = models.DateTimeField(null=True, blank=True)
+    sources = models.JSONField(null=True, default=None, editable=False)
 
     class Meta:
         verbose_name = "API token"
@@ -59,4 +83,14 @@ class ApiToken(models.Model):
     @property
     def public_id(self) -> int:
         """A number that is the same on all nodes, unlike the primary key."""
-        return int(f"1{self.digest[:12]}", 16)
+        return _public_id(self.digest)
+
+    @property
+    def source_token_id(self) -> int | None:
+        """The `public_id` of the token that made this one."""
+        _login, *tokens = [one for one in self.sources or () if len(one) == 64] or [""]
+        return _public_id(tokens[-1]) if tokens else None
+
+
+def _public_id(digest: str) -> int:
+    return int(f"1{digest[:12]}", 16)

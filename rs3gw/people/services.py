@@ -2,7 +2,7 @@
 
 import hashlib
 import secrets
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -20,7 +20,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.slots import Slot
-from rs3gw.people import members
+from rs3gw.people import members, passwords, sources
 from rs3gw.people.core.roles import Role, TeamRole, permissions_of
 from rs3gw.people.models import ApiToken, Person
 from rs3gw.people.one_time_codes import AuthenticateForm
@@ -38,6 +38,9 @@ OWN_PERSON_REFUSAL = (
 )
 # Revokes the token with a digest on all other nodes.
 publish_revocation: Slot[[str], None] = Slot()
+# These tell all nodes of a person of single sign-on: a block, and their groups or their removal.
+publish_block: Slot[[str, bool], None] = Slot()
+publish_groups: Slot[[str, Sequence[str] | None], None] = Slot()
 
 
 class LoginRefusedError(Rs3gwError):
@@ -168,6 +171,8 @@ def set_role(user: User, role: Role | None, *, member_id: str = "") -> None:
     audit_trail.record_change("person", user.get_username(), {"role": former}, {"role": role})
     if former == Role.MEMBER != role:
         members.leave_all(members.member_id_of(user))
+        if user.has_usable_password():
+            sources.end_member(user.person)
     if (former == Role.MEMBER) != (role == Role.MEMBER):
         fields = {"member_id": (member_id or secrets.token_hex(12)) if role == Role.MEMBER else ""}
         user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
@@ -186,8 +191,10 @@ def set_accounts(user: User, accounts: Mapping[str, TeamRole] | None = None) -> 
         members.write_roles(user, members.assigned_accounts(user) if accounts is None else accounts)
 
 
-def enable_memberships(user: User) -> None:
-    """Let a member's keys work again after an admin has lifted the block."""
+def spread_block(user: User) -> None:
+    """Carry a block, or its end, to single sign-on at other nodes and to the memberships."""
+    if sign_on_id := person_for_user(user).sign_on_id:
+        publish_block(sign_on_id, not user.is_active)
     if user.is_active and members.is_member(user):
         members.enable_all(members.member_id_of(user))
 
@@ -214,13 +221,22 @@ def sync_role_permissions(**_signal: object) -> None:
 
 
 def make_token(
-    user: User, *, name: str = "", role: Role = Role.ADMIN, lifetime_seconds: float | None = None
+    user: User,
+    *,
+    name: str = "",
+    role: Role = Role.ADMIN,
+    lifetime_seconds: float | None = None,
+    made_with: ApiToken | None = None,
 ) -> tuple[ApiToken, str]:
     """Create a token for a person; return its row and its text, which cannot be read again.
 
-    `role` limits what the token may do; it never has more rights than its person.
+    `role` limits what the token may do; it never has more rights than its person. It ends no
+    later than the token that it is `made_with`.
     """
-    now = clock.utcnow()
+    now, made_from = clock.utcnow(), sources.of_login(user, made_with)
+    ends = [now + timedelta(seconds=lifetime_seconds)] if lifetime_seconds else []
+    if made_with and made_with.expires_at:
+        ends.append(made_with.expires_at)
     user_tokens = ApiToken.objects.filter(user=user)
     for expired in user_tokens.filter(expires_at__lt=now):
         revoke_token(expired)
@@ -236,22 +252,30 @@ def make_token(
         role=role,
         digest=_digest(text),
         created_at=now,
-        expires_at=now + timedelta(seconds=lifetime_seconds) if lifetime_seconds else None,
+        expires_at=min(ends, default=None),
+        sources=made_from,
     )
     return row, text
 
 
 def revoke_token(token: ApiToken) -> None:
-    """Delete a token on every node, and in the regions that share its person."""
-    publish_revocation(token.digest)
-    ApiToken.objects.filter(digest=token.digest).delete()
+    """Delete a token and what was made with it, at every node and in regions with its person."""
+    siblings = ApiToken.objects.filter(user_id=token.user_id)
+    ended = [token.digest, *(one.digest for one in siblings if token.digest in (one.sources or ()))]
+    for digest in ended:
+        publish_revocation(digest)
+    sources.end(*ended)
+    ApiToken.objects.filter(digest__in=ended).delete()
+    sources.delete_ended_access()
 
 
 def find_valid_token(text: str) -> ApiToken | None:
     """Return a valid token, and record its use."""
-    row = ApiToken.objects.select_related("user").filter(digest=_digest(text)).first()
+    row = ApiToken.objects.select_related("user__person").filter(digest=_digest(text)).first()
     now = clock.utcnow()
     if row is None or not row.user.is_active or (row.expires_at and row.expires_at <= now):
+        return None
+    if sources.has_ended(row.sources or ()) or has_lapsed(row.user):
         return None
     used_at = row.last_used_at
     if used_at is None or (now - used_at).total_seconds() > LAST_USED_INTERVAL_SECONDS:
@@ -259,6 +283,12 @@ def find_valid_token(text: str) -> ApiToken | None:
     else:
         _LAST_USE.remember(row, last_used_at=now)
     return row
+
+
+def has_lapsed(user: User) -> bool:
+    """Return whether a person of single sign-on has to log in again."""
+    sign_on_id = "" if user.has_usable_password() else person_for_user(user).sign_on_id
+    return bool(sign_on_id) and sources.has_lapsed(sign_on_id)
 
 
 def token_last_used_at(token: ApiToken) -> datetime | None:
@@ -272,6 +302,7 @@ def _digest(text: str) -> str:
 def make_person(*, username: str, role: Role, password: str = "", email: str = "") -> User:
     """Create a person; without a password they can only use single sign-on."""
     user = User.objects.create_user(username, email, password or None)
+    Person.objects.create(user=user, login_id=sources.new_login_id(), is_password_given=True)
     set_role(user, role)
     return user
 
@@ -294,19 +325,18 @@ def change_person(  # noqa: PLR0913  (one for each field)
         user.email = email
     if is_active is not None:
         user.is_active = is_active
+    # Only these, because another request may have changed the rest since `user` was read.
+    given = {"email": email, "is_active": is_active}
+    user.save(update_fields=[name for name, value in given.items() if value is not None])
     if password is not None:
-        audit_trail.record_change(
-            "person", user.get_username(), {"password": "old"}, {"password": "new"}
-        )
-        user.set_password(password)
-    user.save()
+        passwords.reset(user, password)
     if needs_second_factor is not None:
         set_second_factor_required(user, is_needed=needs_second_factor)
     if role is not None:
         set_role(user, Role(role))
     set_accounts(user, accounts)
-    if is_active:
-        enable_memberships(user)
+    if is_active is not None:
+        spread_block(user)
     return user
 
 
@@ -314,6 +344,12 @@ def remove_person(user: User) -> None:
     check_not_last_admin(user)
     audit_trail.record_change("person", user.get_username(), {"role": role_of(user)}, None)
     set_accounts(user, {})
+    person = Person.objects.filter(user=user).first() or Person()
+    if person.sign_on_id:
+        publish_groups(person.sign_on_id, None)
+    # After a mirror has ended, the person lives on in the other region.
+    if not person.is_shared_with_regions:
+        sources.end_person(person)
     user.delete()
 
 

@@ -17,7 +17,7 @@ from django.urls import reverse
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.trusting_session import session_with_extra_cas
 from rs3gw.people import services, sso_roles
-from rs3gw.people.core.roles import Role
+from rs3gw.people.members import NotForMember
 
 
 class AccountAdapter(DefaultAccountAdapter):  # type: ignore[misc]
@@ -76,11 +76,10 @@ class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
 
     def pre_social_login(self, request: HttpRequest, sociallogin: Any) -> None:
         """Refuse people without a role, and update the role of known ones."""
-        subject, claims = sociallogin.account.uid, self._claims(sociallogin)
+        subject, claims = sociallogin.account.uid, sso_roles.claims_of(sociallogin.account)
         role = sso_roles.role_of(claims)
         with _refusing_login_on_error(request):
-            if role != Role.MEMBER:
-                sso_roles.end_memberships(subject)
+            sso_roles.confirm(subject, claims)
             if role and sociallogin.is_existing:
                 sso_roles.apply(sociallogin.user, subject, claims)
         if role is None:
@@ -105,12 +104,8 @@ class SignOnAdapter(DefaultSocialAccountAdapter):  # type: ignore[misc]
     def save_user(self, request: HttpRequest, sociallogin: Any, form: Any = None) -> Any:
         user = super().save_user(request, sociallogin, form)
         with _refusing_login_on_error(request):
-            sso_roles.apply(user, sociallogin.account.uid, self._claims(sociallogin))
+            sso_roles.apply(user, sociallogin.account.uid, sso_roles.claims_of(sociallogin.account))
         return user
-
-    def _claims(self, sociallogin: Any) -> dict[str, Any]:
-        data = sociallogin.account.extra_data
-        return {**(data.get("id_token") or {}), **(data.get("userinfo") or {})}
 
 
 @contextmanager
@@ -119,5 +114,6 @@ def _refusing_login_on_error(request: HttpRequest) -> Iterator[None]:
     try:
         yield
     except Rs3gwError as error:
-        messages.error(request, f"Your teams could not be updated. {error.message}")
+        prefix = "" if isinstance(error, NotForMember) else "Your teams could not be updated. "
+        messages.error(request, prefix + error.message)
         raise ImmediateHttpResponse(HttpResponseRedirect(reverse("admin:login"))) from None

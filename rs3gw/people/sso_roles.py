@@ -1,7 +1,7 @@
 """Gives a person of single sign-on the role and the teams of their groups, at each login."""
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from typing import Any
 
@@ -9,9 +9,10 @@ from django.conf import settings
 from django.contrib.auth.models import User
 
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.people import members, services
+from rs3gw.people import members, passwords, services, sources
 from rs3gw.people.core.roles import Role, TeamRole
-from rs3gw.people.core.sso_group_roles import role_from_claims, teams_from_claims
+from rs3gw.people.core.sso_group_roles import groups_in, role_from_claims, teams_from_claims
+from rs3gw.people.models import Person
 
 logger = logging.getLogger(__name__)
 
@@ -22,23 +23,59 @@ def role_of(claims: Mapping[str, Any]) -> Role | None:
     return role or (Role.MEMBER if _teams_of(claims) else None)
 
 
+def claims_of(account: Any) -> dict[str, Any]:
+    data = account.extra_data
+    return {**(data.get("id_token") or {}), **(data.get("userinfo") or {})}
+
+
+def groups_of(claims: Mapping[str, Any]) -> list[str]:
+    return sorted(
+        name for name in groups_in(claims, settings.RS3GW_OIDC_CLAIM) if name.isprintable()
+    )
+
+
+def confirm(subject: str, claims: Mapping[str, Any]) -> None:
+    """Tell all nodes a person's groups, and end the keys of a former member."""
+    if role_of(claims) != Role.MEMBER:
+        members.leave_all(id_of(subject))
+    services.publish_groups(id_of(subject), groups_of(claims))
+
+
 def apply(user: User, subject: str, claims: Mapping[str, Any]) -> None:
-    services.set_role(user, role_of(claims), member_id=_member_id(subject))
+    sign_on_id = id_of(subject)
+    user.refresh_from_db()
+    if services.person_for_user(user).sign_on_id != sign_on_id:
+        fields = {"sign_on_id": sign_on_id}
+        user.person, _ = Person.objects.update_or_create(user=user, defaults=fields)
+        # The row stays, so that an admin of this node can lift the block.
+        user.is_active &= not sources.is_blocked(sign_on_id)
+        user.save(update_fields=["is_active"])
+    services.set_role(user, role_of(claims), member_id=sign_on_id)
     teams = {name: role for name, role in _teams_of(claims).items() if _can_join(name)}
-    assigned = members.assigned_accounts(user)
-    if assigned and not members.accounts_of(user):
-        # Each node has its own row for this person, so a block shows only in the memberships.
-        raise members.NotForMember("An admin has blocked you.")
-    if teams != assigned:
+    _refuse_blocked(user)
+    if teams != members.assigned_accounts(user):
         services.set_accounts(user, teams)
+        _refuse_blocked(user)
 
 
-def end_memberships(subject: str) -> None:
-    """End the keys of a former member, even if they have never logged in at this node."""
-    members.leave_all(_member_id(subject))
+def _refuse_blocked(user: User) -> None:
+    if not user.is_active or (members.assigned_accounts(user) and not members.accounts_of(user)):
+        raise members.NotForMember("An admin has blocked you.")
 
 
-def _member_id(subject: str) -> str:
+def limit_to_groups(user: User, groups: Sequence[str] | None) -> None:
+    """Take away what a person's groups no longer give. Only a login at this node gives more."""
+    if not settings.RS3GW_OIDC_ISSUER:
+        return
+    role = None if groups is None else role_of({settings.RS3GW_OIDC_CLAIM: groups})
+    ranks = [None, *Role]
+    if role is None:
+        passwords.end_login(user)
+    if user.is_staff and ranks.index(role) < ranks.index(services.role_of(user)):
+        services.set_role(user, role, member_id=user.person.sign_on_id)
+
+
+def id_of(subject: str) -> str:
     """Each node creates such a person by itself, and all must arrive at the same ID."""
     return sha256(f"{settings.RS3GW_OIDC_ISSUER}\0{subject}".encode()).hexdigest()[:24]
 

@@ -12,7 +12,7 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.s3 import virtual_hosts
-from rs3gw.s3.accounts import cached_users, last_use, sessions
+from rs3gw.s3.accounts import cached_users, last_use, link_sources, sessions
 from rs3gw.s3.accounts.access_keys import PURPOSE
 from rs3gw.s3.core import chunked_bodies, operation_routing, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
@@ -55,7 +55,7 @@ def require_usable_key(access_key_id: str, token: str) -> cached_users.CachedKey
     elif key.ends_at is not None and key.ends_at <= clock.utcnow():
         problem = "This access key has expired."
     elif not key.is_user_enabled:
-        problem = "The user of this access key is disabled."
+        problem = "The user of this access key is disabled, or has to log in again."
     else:
         return key
     raise S3Error("InvalidAccessKeyId", problem)
@@ -271,6 +271,8 @@ def _presigned_signature(request: S3Request) -> signature_v4.SignatureParams | N
         message = f"Signature version 2 is accepted in presigned URLs only. {USE_V4}"
         raise S3Error("InvalidRequest", message)
     if not _URL_V4.isdisjoint(request.query):
+        if link_sources.PARAMETER in request.query:
+            link_sources.require_source(request.query[link_sources.PARAMETER])
         return signature_v4.parse_query_signature(request.query_pairs)
     if authorization:
         raise S3Error("InvalidArgument", "Unsupported Authorization Type")

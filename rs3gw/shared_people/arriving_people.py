@@ -19,6 +19,7 @@ from replication.regions.agreed import pairing_keys
 from replication.regions.gate.core.refusal import Refusal
 from replication.regions.gate.shared_settings import NAME_TAKEN
 from rs3gw.people import services
+from rs3gw.people.core import login_merging
 from rs3gw.shared_people import people_registers
 from rs3gw.shared_people.people_registers import PEOPLE, PERMISSION_FIELDS, ROLES, Rank, Value
 
@@ -102,12 +103,17 @@ def _validate(name: str, value: Value) -> None:
 
 
 def _is_valid_login(login: Value) -> bool:
-    rights = login["rights"]
+    rights, generation = login["rights"], login.get("password_generation", 0)
     return (
         all(_is_text(login[field], most) for field, most in _PROFILE_CHARS_MAX.items())
         and rights.keys() == {*PERMISSION_FIELDS, "needs_second_factor", "groups"}
         and all(type(rights[field]) is bool for field in rights.keys() - {"groups"})
         and bool(re.fullmatch("([0-9a-f]{24})?", login.get("member_id", "")))
+        and bool(re.fullmatch("([0-9a-f]{64})?", login.get("login_id", "")))
+        and type(generation) is int
+        and 0 <= generation < 2**53
+        and type(login.get("is_password_given", False)) is bool
+        and login_merging.has_valid_versions(login)
         and set(rights["groups"]) <= set(ROLES)
         and all(_is_valid_second_factor(kind, data) for kind, data in login["factors"].items())
     )

@@ -20,6 +20,7 @@ from django.db import transaction
 
 from cluster import selectors as cluster
 from replication.core.events import ReplicationEvent
+from replication.core.register_merging import Written, later
 from replication.core.register_sharing import Comparison, Secrets, Sharing
 from replication.log import registers
 from replication.log.writes.register_writes import write_register
@@ -29,14 +30,17 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
 from rs3gw.common.slots import Slot
-from rs3gw.people import members, services
+from rs3gw.people import members, services, sources
+from rs3gw.people.core import login_merging
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import Person
-from rs3gw.shared_people import token_registers
+from rs3gw.shared_people import sign_on_registers, token_registers
 
 PURPOSE = PERSON_SCOPE
 PERMISSION_FIELDS = ("is_active", "is_staff", "is_superuser")
 PROFILE_FIELDS = ("password", "email", "first_name", "last_name")
+# Fields of `Person` that belong to the password, with the values that are not sent.
+PASSWORD_FIELDS = {"login_id": "", "password_generation": 0, "is_password_given": None}
 RECOVERY_CODES = "recovery_codes"
 ROLES = (Role.VIEWER, Role.OPERATOR)
 admit_person: Slot[[str, Any], Any] = Slot()
@@ -44,7 +48,10 @@ Value = Mapping[str, Any]
 
 
 class PersonValue(TypedDict):
-    """`login` is sealed, and "" for a person who was removed."""
+    """`login` is sealed, and "" for a person who was removed.
+
+    A value that `is_merged` was never sent as it is. It is written again, for other nodes.
+    """
 
     rank: list[int | bool]
     origin: str
@@ -53,12 +60,14 @@ class PersonValue(TypedDict):
     removed_origins: NotRequired[list[str]]
     removed_ms: NotRequired[int]
     is_shared: NotRequired[bool]
+    is_merged: NotRequired[bool]
 
 
 class Rank(NamedTuple):
     """Of two values of a name the higher one wins, whichever was written later.
 
-    So a new node's first admin replaces nobody, and a new password cannot undo a block or removal.
+    So a new node's first admin replaces nobody, and no change undoes a removal. Changes of the same
+    person are merged instead, unless 807d75d1 has written one of them.
     """
 
     generation: int = 0
@@ -70,8 +79,12 @@ class Rank(NamedTuple):
 
 def publish_changes() -> list[ReplicationEvent]:
     """Replicate local changes of people and tokens to the other nodes; return their events."""
+    if cluster.write_refusal_reason():
+        return []
+    for step in sign_on_registers.pending_changes():
+        step()
     has_others = settings.RS3GW_CLUSTER_ENABLED or pairing_keys.partners(Share.PEOPLE)
-    if not has_others or cluster.write_refusal_reason() or not any(_pending_changes()):
+    if not has_others or not any(_pending_changes()):
         return []
     # The audit log has these changes already, so the ones gathered here are dropped.
     with audit_trail.collect_changes(), transaction.atomic():
@@ -97,9 +110,10 @@ def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
                 yield partial(_save_sharing, user, is_shared=sharing)
         is_changed = person.shared_name and person.digest != _digest(_login_data(user))
         is_unmarked = person.shared_name and sharing and not value.get("is_shared")
-        if is_changed or is_new or is_unmarked or person.replaces:
+        is_merged = person.shared_name and value.get("is_merged")
+        if is_changed or is_new or is_unmarked or is_merged or person.replaces:
             yield partial(_publish_person, user, value)
-        elif person.shared_name and _lacks_member_id(user, value):
+        elif person.shared_name and _lacks_fields(user, value):
             yield partial(_apply_register, user.username, value)
     for name, value in shared.items():
         if value["login"]:
@@ -107,10 +121,9 @@ def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     yield from token_registers.pending_changes()
 
 
-def _lacks_member_id(user: User, value: Value) -> bool:
-    """Stored before 807d75d1: a member as a person without a role."""
-    has_no_role = not user.is_staff and not members.is_member(user)
-    return has_no_role and bool(value.get("login") and decrypt_login(value).get("member_id"))
+def _lacks_fields(user: User, value: Value) -> bool:
+    """Stored before 0.3.0: a row without the fields of its register that the node did not know."""
+    return user.person.part_digests is None and bool(value.get("login"))
 
 
 def _decide_sharing(person: Person, *, is_new: bool) -> bool | None:
@@ -140,7 +153,9 @@ def _publish_person(user: User, former: Value) -> ReplicationEvent:
     person, login = services.person_for_user(user), _login_data(user)
     rank, replaces = Rank(*former.get("rank", ())), person.replaces
     if person.shared_name and former and not replaces:
-        rights_changes = rank.rights_changes + (login["rights"] != decrypt_login(former)["rights"])
+        before = decrypt_login(former)
+        login = dict(login_merging.changed(before, login, (rank.rights_changes, rank.changes)))
+        rights_changes = rank.rights_changes + (_rights_of(login) != _rights_of(before))
         rank = rank._replace(rights_changes=rights_changes, changes=rank.changes + 1)
         replaces = former["replaces"]
     else:
@@ -157,9 +172,13 @@ def _publish_person(user: User, former: Value) -> ReplicationEvent:
         "origin": person.origin,
         "replaces": replaces,
         "removed_origins": removed_origins,
-        "login": secretbox.seal_for_cluster(json.dumps(login).encode(), purpose=PURPOSE),
+        "login": _encrypt_login(login),
     }
     return write_register(PEOPLE, user.username, _marked(value, person))
+
+
+def _rights_of(login: Value) -> object:
+    return login["rights"], login.get("password_generation", 0)
 
 
 def _marked(value: PersonValue, person: Person) -> PersonValue:
@@ -176,6 +195,8 @@ def _publish_removal(person: Person) -> ReplicationEvent:
         "removed_ms": clock.now_ms(),
         "login": "",
     }
+    if person.user is None and pairing_keys.partners(Share.PEOPLE):
+        sources.end_person(person)
     # A person who was renamed is a new one to the other nodes.
     Person.objects.filter(pk=person.pk).update(shared_name="", origin="", is_copy=False)
     Person.objects.filter(user=None, shared_name="").delete()
@@ -211,13 +232,24 @@ def _revoke_replaced_user_access(user: Any, value: Value) -> None:
         before[name] != after[name] for name in (*PERMISSION_FIELDS, "groups")
     ):
         user.api_tokens.all().delete()
+        # A person who was only renamed lives on with this ID.
+        if value["replaces"]:
+            sources.end(services.person_for_user(user).login_id)
     user.socialaccount_set.all().delete()
     user.user_permissions.clear()
 
 
 def _save_user(user: Any, value: Value) -> None:
-    login, origin = decrypt_login(value), value["origin"]
-    rights, person = login["rights"], services.person_for_user(user)
+    arrived, origin = login_merging.parts_of(decrypt_login(value)), value["origin"]
+    person = services.person_for_user(user)
+    is_same = user.pk is not None and person.origin == origin
+    login = login_merging.login_of(_with_unsent_changes(arrived, user) if is_same else arrived)
+    rights = login["rights"]
+    if is_same and login.get("password_generation") and login.get("login_id") != person.login_id:
+        # Also that of a password which has lost against a concurrent one.
+        sources.end(person.login_id, *_tokens_without_source(user))
+    for field, unset in PASSWORD_FIELDS.items():
+        setattr(person, field, login.get(field, unset))
     person.is_copy |= user.pk is None
     for field in (*PERMISSION_FIELDS, *PROFILE_FIELDS):
         setattr(user, field, {**login, **rights}[field])
@@ -234,9 +266,32 @@ def _save_user(user: Any, value: Value) -> None:
     if value.get("is_shared") or person.origin != origin:
         person.is_shared_with_regions = value.get("is_shared")
     person.shared_name, person.origin = user.username, origin
-    # With the factors as they arrived, so that codes which only this node knows as used are sent.
-    person.digest = _digest({**_login_data(user), "factors": login["factors"]})
+    # As it arrived, so that what only this node knows is sent, such as a used recovery code.
+    person.digest = _digest(login_merging.login_of(arrived))
+    person.part_digests = {name: _digest(part) for name, part in arrived.items()}
     person.save()
+
+
+def _tokens_without_source(user: User) -> list[str]:
+    """Stored before 0.3.0. A node that has no ID of the login yet cannot tell how old they are."""
+    tokens = user.api_tokens.all() if user.person.login_id else ()
+    return [token.digest for token in tokens if not token.sources]
+
+
+def _with_unsent_changes(arrived: Value, user: User) -> Value:
+    """Return the parts to save: this node's own, where the register has nothing newer."""
+    own, known = login_merging.parts_of(_login_data(user)), user.person.part_digests or {}
+    parts = {
+        name: own[name] if known.get(name) == _digest(part) else part
+        for name, part in arrived.items()
+    }
+    password = parts["password"]
+    if "login_id" not in password:
+        # Stored before 0.3.0: only the hash.
+        parts["password"] = {**own["password"], **password}
+    elif password.get("password_generation", 0) < user.person.password_generation:
+        parts["password"] = own["password"]
+    return parts
 
 
 def _with_used_recovery_codes(arrived: Value, known: Value) -> Value:
@@ -251,13 +306,16 @@ def _with_used_recovery_codes(arrived: Value, known: Value) -> Value:
 def _login_data(user: Any) -> dict[str, Any]:
     rights = {field: getattr(user, field) for field in PERMISSION_FIELDS}
     rights["groups"] = sorted(group.name for group in user.groups.all() if group.name in ROLES)
-    rights["needs_second_factor"] = services.person_for_user(user).needs_second_factor
+    person = services.person_for_user(user)
+    rights["needs_second_factor"] = person.needs_second_factor
+    of_password = {field: getattr(person, field) for field in PASSWORD_FIELDS}
     factors = {
         row.type: _convert_secrets(row.data, services.decrypt_second_factor)
         for row in user.authenticator_set.all()
     }
     return {
         **{field: getattr(user, field) for field in PROFILE_FIELDS},
+        **{field: item for field, item in of_password.items() if item != PASSWORD_FIELDS[field]},
         "rights": rights,
         "factors": factors,
         # Not among the rights, where 807d75d1 refuses what it does not know.
@@ -285,6 +343,27 @@ def decrypt_login(value: Value) -> Any:
     return json.loads(secretbox.unseal_from_cluster(value["login"], purpose=PURPOSE))
 
 
+def _encrypt_login(login: Value) -> str:
+    return secretbox.seal_for_cluster(json.dumps(login, sort_keys=True).encode(), purpose=PURPOSE)
+
+
+def _merge(one: Written, other: Written) -> Written:
+    newest = later(one, other)
+    if not one.value or not other.value:
+        return newest
+    ranked: list[Any] = [one, other]
+    lower, higher = sorted(ranked, key=lambda each: (each.value["rank"], each.stamp.order_key()))
+    winner: Written = higher
+    high, low = higher.value, lower.value
+    is_same = (high["origin"], high["rank"][:2]) == (low["origin"], low["rank"][:2])
+    if not is_same or not high["login"]:
+        return winner
+    login = login_merging.merged(decrypt_login(high), decrypt_login(low))
+    if login == decrypt_login(high):
+        return winner
+    return Written({**high, "login": _encrypt_login(login), "is_merged": True}, winner.stamp)
+
+
 def _digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
 
@@ -293,9 +372,7 @@ PEOPLE = registers.Kind(
     PERSON_SCOPE,
     PersonValue,
     apply=_apply_register,
-    keeps=lambda current, other: bool(
-        current and other and list(current["rank"]) > list(other["rank"])
-    ),
+    merge=_merge,
     sharing=Sharing(
         share=Share.PEOPLE,
         compared_as=Comparison("people", "People"),

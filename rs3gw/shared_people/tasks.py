@@ -2,6 +2,7 @@
 
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import IDLE, NextRun
+from rs3gw.people import sources
 from rs3gw.shared_people import people_registers
 
 
@@ -11,4 +12,5 @@ from rs3gw.shared_people import people_registers
 def share_people(**_: object) -> NextRun:
     """Send changes of people and their logins to the other nodes."""
     people_registers.publish_changes()
+    sources.delete_ended_access()
     return IDLE

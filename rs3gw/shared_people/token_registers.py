@@ -1,13 +1,14 @@
 """Gives all nodes the same API tokens: one register for each, named by the token's hash.
 
 A register names its person by origin, so it has no effect where the name is somebody else's.
-Revoking deletes the register, and no write can bring it back.
+Revoking deletes the register, and no write can bring it back. Every other source that has ended,
+such as a login, is a deleted register here too.
 """
 
 import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from typing import Any, TypedDict
+from typing import Any, NotRequired, TypedDict
 
 from django.conf import settings
 from django.contrib.auth.models import User
@@ -23,8 +24,9 @@ from replication.regions.agreed import pairing_keys
 from replication.regions.core.shares import TOKEN_SCOPE, Share
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
+from rs3gw.people import services, sources
 from rs3gw.people.core.roles import Role
-from rs3gw.people.models import ApiToken, Person
+from rs3gw.people.models import ApiToken, EndedSource, Person
 
 Value = Mapping[str, Any]
 _TEXT_CHARS_MAX = {"person": 64, "username": 150, "name": 100}
@@ -39,6 +41,7 @@ class TokenValue(TypedDict):
     created_ms: int
     expires_ms: int
     is_shared: bool
+    sources: NotRequired[list[str]]
 
 
 def should_replicate_tokens() -> bool:
@@ -51,12 +54,25 @@ def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     """Yield the steps that publish this node's tokens, and create those that it lacks."""
     if not should_replicate_tokens():
         return
+    for ended in EndedSource.objects.filter(is_published=False):
+        yield partial(write_register, TOKENS, ended.source, None)
     shared = TOKENS.read_all()
+    for digest, known in list(shared.items()):
+        if sources.has_ended(known.get("sources", ())):
+            del shared[digest]
+            yield partial(write_register, TOKENS, digest, None)
     tokens = ApiToken.objects.filter(user__person__shared_name__gt="")
     for token in tokens.select_related("user__person"):
         stored, value = shared.pop(token.digest, None), _to_register_value(token)
         is_unmarked = stored is not None and value["is_shared"] and not stored.get("is_shared")
-        if stored is None or is_unmarked or stored["person"] != value["person"]:
+        if (
+            stored
+            and stored.get("sources")
+            and not token.sources
+            and stored["person"] == value["person"]
+        ):
+            yield partial(_apply, token.digest, stored)
+        elif stored is None or is_unmarked or stored["person"] != value["person"]:
             yield partial(_publish, token.digest, value)
     people = {person.origin: person for person in Person.objects.filter(shared_name__gt="")}
     for digest, stored in shared.items():
@@ -64,8 +80,12 @@ def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
             yield partial(_apply, digest, stored)
 
 
+def is_revoked(digest: str) -> bool:
+    return bool(TOKENS.last_write_hlc(digest)) and TOKENS.read(digest) is None
+
+
 def _publish(digest: str, value: TokenValue) -> ReplicationEvent | None:
-    if TOKENS.last_write_hlc(digest) and TOKENS.read(digest) is None:
+    if is_revoked(digest):
         ApiToken.objects.filter(digest=digest).delete()
         return None
     return write_register(TOKENS, digest, value)
@@ -89,6 +109,9 @@ def apply_tokens_of_person(origin: str) -> None:
 def _apply(digest: str, value: TokenValue | None) -> None:
     rows = ApiToken.objects.filter(digest=digest)
     if value is None:
+        sources.end(digest)
+        EndedSource.objects.filter(source=digest).update(is_published=True)
+    if value is None or sources.has_ended([digest]):
         rows.delete()
         return
     rows.exclude(user__person__origin=value["person"]).delete()
@@ -99,10 +122,13 @@ def _apply(digest: str, value: TokenValue | None) -> None:
             "user": User.objects.get(person=person),
             "name": value["name"],
             "role": value["role"],
+            "sources": value.get("sources"),
             "created_at": clock.from_ms(value["created_ms"]),
             "expires_at": clock.from_ms(expires_ms) if expires_ms else None,
         }
         ApiToken.objects.get_or_create(digest=digest, defaults=fields)
+        if "sources" in value:
+            rows.update(sources=value["sources"])
 
 
 def _may_own_token(person: Person | None, value: Value) -> bool:
@@ -114,7 +140,7 @@ def _may_own_token(person: Person | None, value: Value) -> bool:
 
 def _to_register_value(token: ApiToken) -> TokenValue:
     person = token.user.person
-    return {
+    value: TokenValue = {
         "person": person.origin,
         "username": person.shared_name,
         "name": token.name,
@@ -123,6 +149,7 @@ def _to_register_value(token: ApiToken) -> TokenValue:
         "expires_ms": clock.to_ms(token.expires_at) if token.expires_at else 0,
         "is_shared": bool(person.is_shared_with_regions),
     }
+    return {**value, "sources": token.sources} if token.sources else value
 
 
 def validate_remote_token(digest: str, value: Any) -> registers.Value:
@@ -138,14 +165,23 @@ def validate_remote_token(digest: str, value: Any) -> registers.Value:
             raise ValueError(f"{name} of the token cannot be read")
     if not all(type(time) is int and 0 <= time < _YEAR_9000_MS for time in times.values()):
         raise ValueError("the times of the token cannot be read")
+    if named := list(value.get("sources", ())):
+        if len(named) > 2 * services.TOKENS_MAX or not all(map(sources.SOURCE.fullmatch, named)):
+            raise ValueError("the sources of the token cannot be read")
+        texts["sources"] = named
     return {**texts, **times, "role": Role(value["role"]).value, "is_shared": True}
+
+
+def _keeps(current: TokenValue | None, other: TokenValue | None) -> bool:
+    """A revocation stays. So do the sources, which 807d75d1 leaves out of a token that it sends."""
+    return bool(other and (not current or ("sources" in current and "sources" not in other)))
 
 
 TOKENS = registers.Kind(
     TOKEN_SCOPE,
     TokenValue,
     apply=_apply,
-    keeps=lambda current, other: bool(other and not current),
+    keeps=_keeps,
     sharing=Sharing(
         share=Share.PEOPLE,
         compared_as=Comparison("api_tokens", "API tokens"),

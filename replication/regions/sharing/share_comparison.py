@@ -159,6 +159,9 @@ def _summarise_register(row: registers.Write[Any]) -> Summary | None:
         return Summary("", row.hlc)
     # Each region ranks the people of a name by itself.
     content = {"login": value["login"]} if row.scope == PERSON_SCOPE else value
+    if row.scope == TOKEN_SCOPE:
+        # They never change, and a region that got the token under 807d75d1 lacks them.
+        content = {name: item for name, item in content.items() if name != "sources"}
     text = json.dumps(convert_secrets(row.scope, content, _unseal), sort_keys=True)
     is_token, merge = row.scope == TOKEN_SCOPE, row.kind.merge
     return Summary(

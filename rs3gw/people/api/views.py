@@ -17,7 +17,7 @@ from rest_framework.views import APIView
 
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, operation
-from rs3gw.people import current_login, members, services
+from rs3gw.people import current_login, members, passwords, services
 from rs3gw.people.core.roles import STAFF_ROLES, Role, TeamRole
 from rs3gw.people.models import ApiToken
 
@@ -44,7 +44,7 @@ class TokenWishSerializer(serializers.Serializer[Any]):
         min_value=1,
         max_value=LIFETIME_DAYS_MAX,
         required=False,
-        help_text="If omitted, the token does not expire.",
+        help_text="If omitted, the token expires only with a token that makes it.",
     )
 
 
@@ -66,10 +66,21 @@ class TokenSerializer(serializers.ModelSerializer[ApiToken]):
     """A token without its secret."""
 
     id = serializers.IntegerField(source="public_id", read_only=True)
+    source_token_id = serializers.IntegerField(
+        read_only=True, allow_null=True, help_text="The token that made it, and that it ends with."
+    )
 
     class Meta:
         model = ApiToken
-        fields = ["id", "name", "role", "created_at", "expires_at", "last_used_at"]
+        fields = [
+            "id",
+            "name",
+            "role",
+            "created_at",
+            "expires_at",
+            "last_used_at",
+            "source_token_id",
+        ]
         read_only_fields = fields
 
     def to_representation(self, instance: ApiToken) -> dict[str, Any]:
@@ -81,7 +92,11 @@ def _new_token(user: User, data: Data) -> dict[str, str]:
     days = data.get("lifetime_days")
     lifetime_seconds = days * DAY_SECONDS if days else None
     _, text = services.make_token(
-        user, name=data["name"], role=Role(data["role"]), lifetime_seconds=lifetime_seconds
+        user,
+        name=data["name"],
+        role=Role(data["role"]),
+        lifetime_seconds=lifetime_seconds,
+        made_with=current_login.api_token(),
     )
     return {"token": text}
 
@@ -187,6 +202,16 @@ class ChangePersonSerializer(serializers.Serializer[Any]):
     needs_second_factor = serializers.BooleanField(required=False)
     is_active = serializers.BooleanField(required=False)
     password = serializers.CharField(max_length=4096, required=False, write_only=True)
+    revoke = serializers.BooleanField(
+        required=False,
+        help_text="With your own new password: also end your tokens, links and jobs. They always "
+        "end if somebody else chose the old or the new password.",
+    )
+
+    def validate(self, attrs: Data) -> Data:
+        if attrs.get("revoke") and "password" not in attrs:
+            raise serializers.ValidationError({"revoke": ["Send a new password with it."]})
+        return attrs
 
     def validate_password(self, value: str) -> str:
         try:
@@ -201,6 +226,7 @@ class NewPersonSerializer(ChangePersonSerializer):
 
     username = serializers.RegexField(services.USERNAME_PATTERN)
     role = serializers.ChoiceField(list(Role))
+    revoke = None  # type: ignore[assignment]
 
 
 class PersonViewSet(
@@ -248,7 +274,12 @@ class PersonViewSet(
     @operation(body=ChangePersonSerializer, answer=PersonSerializer)
     def partial_update(self, request: Request, data: Data, username: str) -> object:
         """Change a person's role, e-mail address or password, or block their logins."""
-        return services.change_person(self.get_object(), **data)
+        user, revokes = self.get_object(), data.pop("revoke", False)
+        own_password = data.pop("password", None) if user.pk == request.user.pk else None
+        services.change_person(user, **data)
+        if own_password is not None:
+            passwords.change_own(cast(User, request.user), own_password, revokes=revokes)
+        return user
 
     @operation(status=204)
     @action(detail=True, methods=["post"])

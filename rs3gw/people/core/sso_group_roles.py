@@ -13,7 +13,7 @@ def role_from_claims(
 
     `claim` names the claim with the groups. The group `*` in `roles` means everybody.
     """
-    granted = {roles[name] for name in _groups(claims, claim) if name in roles}
+    granted = {roles[name] for name in groups_in(claims, claim) if name in roles}
     return next((role for role in reversed(Role) if role in granted), None)
 
 
@@ -21,7 +21,7 @@ def teams_from_claims(
     claims: Mapping[str, Any], claim: str, teams: Collection[Sequence[str]]
 ) -> dict[str, TeamRole]:
     """Return a person's highest role in each account; `teams` has group, account and role."""
-    groups = _groups(claims, claim)
+    groups = groups_in(claims, claim)
     return {
         account: role
         for role in TeamRole
@@ -30,7 +30,7 @@ def teams_from_claims(
     }
 
 
-def _groups(claims: Mapping[str, Any], claim: str) -> set[str]:
+def groups_in(claims: Mapping[str, Any], claim: str) -> set[str]:
     claimed = claims.get(claim, [])
     names = claimed if isinstance(claimed, list) else [claimed]
     return {"*", *(name for name in names if isinstance(name, str))}

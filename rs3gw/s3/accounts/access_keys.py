@@ -11,7 +11,7 @@ from replication.regions.core.shares import Share
 from rs3gw.common import cache, clock, ids
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.s3.accounts import account_registers, users
+from rs3gw.s3.accounts import account_registers, key_sources, users
 from rs3gw.s3.accounts.account_registers import KeyValue, as_revoked, earlier_count
 from rs3gw.s3.accounts.core import checks, iam_records
 from rs3gw.s3.models import AccessKey
@@ -35,6 +35,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
     is_enabled: bool = True,
     ends_at: datetime | None = None,
     is_from_iam: bool = False,
+    is_secret_shown: bool = True,
     author: str = "",
 ) -> tuple[AccessKey, str]:
     """Create an access key; return it with its secret, which cannot be read again.
@@ -45,6 +46,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         policy: Limits the key to a part of what its user may do; "" for no limit.
         stored_policy: The policy of the key being rotated; it is not validated again.
         is_from_iam: Keeps the key out of the configuration file.
+        is_secret_shown: False for a key that only signs links, which name their own sources.
 
     Raises:
         AccessKeyError: The id or the secret cannot be used, or the id is in use.
@@ -75,6 +77,10 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         value["ends_at_ms"] = clock.to_ms(ends_at)
     if is_from_iam:
         value["is_from_iam"] = True
+    if author:
+        value["made_by"] = author
+    if is_secret_shown:
+        value = key_sources.with_sources(value)
     write_register(KEYS, key_id, value, author=author)
     return AccessKey.objects.get(access_key_id=key_id), secret
 

@@ -47,6 +47,8 @@ class KeyValue(Switch):
     ends_at_ms: NotRequired[int]
     created_at_ms: NotRequired[int]
     is_from_iam: NotRequired[bool]
+    made_by: NotRequired[str]
+    sources: NotRequired[list[str]]
     # The value of `revoked` after the account itself had disabled the key.
     revoked_by_account: NotRequired[int]
     # Written up to 807d75d1 in place of `owner`.

@@ -8,6 +8,7 @@ from functools import lru_cache
 
 from rs3gw.common import database
 from rs3gw.common.cache import cached
+from rs3gw.s3.accounts import key_sources
 from rs3gw.s3.accounts.account_registers import GROUPS, USERS
 from rs3gw.s3.accounts.core import iam_records, member_users
 from rs3gw.s3.accounts.core.checks import ROOT
@@ -176,8 +177,9 @@ def find_key(access_key_id: str) -> CachedKey | None:
         sealed_secret=sealed,
         user_id=user_id,
         account_id=account_id,
-        is_enabled=bool(is_enabled),
-        is_user_enabled=is_missing_root or bool(enabled[0] and (is_account or enabled[1])),
+        is_enabled=bool(is_enabled) and not key_sources.has_ended(access_key_id, user_id),
+        is_user_enabled=is_missing_root
+        or bool(enabled[0] and (is_account or enabled[1]) and key_sources.is_user_in(user_id)),
         ends_at=None if ends_at is None else database.to_datetime(ends_at),
         rights=rights,
     )
@@ -270,6 +272,7 @@ def find_user(user_id: str) -> CachedUser | None:
         account_id=found_id if is_account else account_id,
         display_name=name,
         email=email,
-        is_enabled=bool(is_enabled and (is_account or account_enabled)),
+        is_enabled=bool(is_enabled and (is_account or account_enabled))
+        and key_sources.is_user_in(found_id),
         quota=quota,
     )

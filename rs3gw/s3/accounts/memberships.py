@@ -8,12 +8,13 @@ from django.db.models import QuerySet
 from replication.log.writes.register_writes import change_register
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
-from rs3gw.people import current_login, members
+from rs3gw.people import current_login, members, sources
 from rs3gw.people.core.roles import TeamRole
 from rs3gw.s3.accounts import cached_users, users
 from rs3gw.s3.accounts.account_registers import UserValue, as_revoked
 from rs3gw.s3.accounts.core import checks, member_users
 from rs3gw.s3.models import S3User
+from rs3gw.shared_people import sign_on_registers
 
 ROLE_POLICIES = frozenset(map(member_users.policy_name, TeamRole))
 
@@ -38,6 +39,8 @@ def roles_of(member_id: str) -> dict[str, TeamRole]:
 
 
 def enabled_roles_of(member_id: str) -> dict[str, TeamRole]:
+    if not sources.is_member_in(member_id):
+        return {}
     return _roles_in(_of_member(member_id).filter(is_enabled=True))
 
 
@@ -81,10 +84,12 @@ def save(person: Any, account: str, role: TeamRole) -> None:
                 account_id=account,
                 display_name=name,
                 email="",
-                is_enabled=person.is_active,
+                is_enabled=person.is_active and not sign_on_registers.is_blocked(user_id),
                 created_at_ms=clock.now_ms(),
             )
             users.write_new_user(user_id, _with_role(new, role), current_login.name())
+            # The membership itself carries the block again.
+            sign_on_registers.set_blocked(user_id, blocks=False)
             return
         value = stored.copy() if former == role else _with_role(stored, role)
         value["display_name"] = name
@@ -103,6 +108,9 @@ def _with_role(value: UserValue, role: TeamRole) -> UserValue:
 
 
 def enable_all(member_id: str) -> None:
+    prefix = member_users.id_prefix(member_id)
+    for removed in users.USERS.current(name__startswith=prefix, is_deleted=True):
+        sign_on_registers.set_blocked(removed.name, blocks=False)
     for membership in _of_member(member_id).filter(is_enabled=False):
         users.update_user(membership, is_enabled=True, author=current_login.name())
 
@@ -118,6 +126,9 @@ def end(membership: S3User) -> None:
     """Remove a member from an account, with their keys and so with their links."""
     before = {membership.account_id: member_users.role_in(membership.policies)}
     audit_trail.record_change("member", membership.display_name, before, None)
+    if not membership.is_enabled:
+        # Otherwise, removing and adding a member would open what an admin has closed.
+        sign_on_registers.set_blocked(membership.user_id, blocks=True)
     with users.change_lock():
         users.delete_with_keys(membership.user_id, current_login.name())
 

@@ -4,9 +4,11 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from rs3gw.people import members
-from rs3gw.s3.accounts import access_keys, memberships, users
+from cluster import selectors as cluster
+from rs3gw.people import members, sources
+from rs3gw.s3.accounts import access_keys, key_sources, memberships, users
 from rs3gw.s3.accounts.access_keys import AccessKeyError
+from rs3gw.s3.accounts.core import member_users
 from rs3gw.s3.models import AccessKey
 
 KEYS_MAX = 50
@@ -43,11 +45,31 @@ def key_for_links(person: Any, account: str, access_key_id: str | None) -> Acces
             return key
         raise members.NotForMember("Name one of your own keys in this team, or none.")
     keys = keys.filter(name=LINKS, policy="", ends_at=None).order_by("created_at")
-    if key := keys.first():
+    if key := _first_lasting(keys):
         return key
     # A browser asks for the links of several uploads at once.
     with users.change_lock():
-        if key := keys.first():
+        if key := _first_lasting(keys):
             return key
         owner = owner_of_new_key(person, account)
-        return access_keys.create_access_key(name=LINKS, owner=owner, author=person.username)[0]
+        return access_keys.create_access_key(
+            name=LINKS, owner=owner, is_secret_shown=False, author=person.username
+        )[0]
+
+
+def _first_lasting(keys: QuerySet[AccessKey]) -> AccessKey | None:
+    return next(
+        (k for k in keys.all() if not key_sources.has_ended(k.access_key_id, k.owner)), None
+    )
+
+
+def delete_ended() -> None:
+    """Delete the keys and memberships whose source has ended. They are refused already."""
+    ended = sources.all_ended()
+    if not ended or cluster.write_refusal_reason():
+        return
+    for key in AccessKey.objects.filter(access_key_id__in=key_sources.keys_from(ended)):
+        access_keys.delete_access_key(key)
+    for membership in memberships.all_memberships():
+        if sources.of_member(member_users.member_id_in(membership.user_id)) in ended:
+            memberships.end(membership)

@@ -31,6 +31,7 @@ from rs3gw.s3.accounts import access_keys, cached_users, group_claim, users
 from rs3gw.s3.accounts.account_registers import KEYS, USERS
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import Rights
+from rs3gw.shared_people import sign_on_registers
 
 # As for a signature. A session from a clock that was a year ahead would work for a year.
 ISSUED_AHEAD_MS_MAX = 15 * 60_000
@@ -252,7 +253,7 @@ def revoke_sessions(*, access_key_id: str = "", user: str = "", author: str = ""
 REVOCATIONS = registers.Kind(
     END_SCOPE,
     Revocation,
-    apply=registers.invalidate_cache,
+    apply=sign_on_registers.apply,
     keeps=lambda current, other: bool(current and other and current["revoked"] > other["revoked"]),
     sharing=Sharing(
         share=Share.SESSIONS, compared_as=Comparison("revoked_sessions", "Revoked sessions")

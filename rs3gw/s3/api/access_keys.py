@@ -126,10 +126,8 @@ class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[A
                 raise members.NotForMember("Members get a random ID and secret. Leave both out.")
             team = data["owner"] if "owner" in request.data else ""
             data["owner"] = personal_keys.owner_of_new_key(request.user, team)
-        is_enabled, ends_at = data.pop("is_enabled"), data.pop("ends_at", None)
+        is_enabled = data.pop("is_enabled")
         key, secret = access_keys.create_access_key(**data, author=author)
-        if ends_at is not None:
-            access_keys.set_access_key_expiry(key, ends_at, author=author)
         if not is_enabled:
             access_keys.disable_access_key(key, author=author)
         key.refresh_from_db()

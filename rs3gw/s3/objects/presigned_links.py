@@ -9,7 +9,7 @@ from django.conf import settings
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.people import current_login
-from rs3gw.s3.accounts import personal_keys
+from rs3gw.s3.accounts import link_sources, personal_keys
 from rs3gw.s3.accounts.access_keys import decrypt_secret, usable_keys
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.presigned_urls import Signer, presigned_url
@@ -55,16 +55,18 @@ def make_link(bucket: Bucket, spec: LinkRequest, *, endpoint: str) -> Link:
         key = personal_keys.key_for_links(current_login.person(), bucket.owner, spec.access_key_id)
     else:
         key = _signing_key(bucket, spec.access_key_id)
-    now = clock.utcnow()
+    now, seconds = clock.utcnow(), spec.expires_seconds
+    if ends_at := current_login.ends_at():
+        seconds = min(seconds, max(1, int((ends_at - now).total_seconds())))
     url = presigned_url(
         signer=Signer(key.access_key_id, decrypt_secret(key), settings.RS3GW_REGION, endpoint),
         method=spec.method,
         path=f"/{bucket.name}/{spec.key}",
         amz_date=now.strftime("%Y%m%dT%H%M%SZ"),
-        expires_seconds=spec.expires_seconds,
-        query=spec.query,
+        expires_seconds=seconds,
+        query={**spec.query, **link_sources.for_new_link()},
     )
-    expires_at = now + timedelta(seconds=spec.expires_seconds)
+    expires_at = now + timedelta(seconds=seconds)
     # An upload has many links for parts; only the one that starts it is logged.
     if "uploadId" not in spec.query:
         allowed = {"method": spec.method, "expires_at": expires_at.isoformat(timespec="seconds")}

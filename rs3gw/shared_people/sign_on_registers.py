@@ -1,0 +1,143 @@
+"""What all nodes and sites know of a person of single sign-on: a block, and their last groups.
+
+Each node has its own row for such a person, or none yet. These registers are among the revocations
+of sessions, of which the higher count wins, and which 807d75d1 stores and passes on as well.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Any, NotRequired, TypedDict
+
+from allauth.socialaccount.models import SocialAccount
+from django.conf import settings
+from django.contrib.auth.models import User
+
+from cluster import selectors as cluster
+from replication.log import registers
+from replication.log.writes.register_writes import write_register
+from replication.models import AppliedActor
+from rs3gw.common import cache, clock
+from rs3gw.common.logs import audit_trail
+from rs3gw.people import current_login, services, sso_roles
+from rs3gw.people.models import Person
+
+_BLOCK, _CONFIRMATION = "block", "sign-on"
+
+
+class Block(TypedDict):
+    revoked: int
+    is_blocked: NotRequired[bool]
+
+
+class Confirmation(TypedDict):
+    """The last login. It has no `groups` after a removal, and no time unless access can lapse."""
+
+    revoked: int
+    groups: NotRequired[list[str]]
+    confirmed_ms: NotRequired[int]
+
+
+BLOCKS = registers.Kind("session_end", Block)
+CONFIRMATIONS = registers.Kind("session_end", Confirmation)
+
+
+@cache.cached_until_changed
+def is_blocked(name: str) -> bool:
+    """Return whether an admin has blocked the person, or the removed membership, with this ID."""
+    value = BLOCKS.read(f"{_BLOCK}/{name}")
+    return bool(value and value.get("is_blocked"))
+
+
+def set_blocked(name: str, blocks: bool) -> None:  # noqa: FBT001  (called through a slot)
+    """Only a block raises the count, so lifting one never undoes another that it has not seen."""
+    former = BLOCKS.read(f"{_BLOCK}/{name}") or Block(revoked=0)
+    if blocks or former.get("is_blocked"):
+        count = max(former["revoked"] + 1, clock.now_ms()) if blocks else former["revoked"]
+        _write(BLOCKS, f"{_BLOCK}/{name}", Block(revoked=count, is_blocked=blocks))
+
+
+def confirm(sign_on_id: str, groups: Sequence[str] | None) -> None:
+    """Record the groups that the provider names now; None if an admin removes the person."""
+    former = _confirmation(sign_on_id)
+    value = Confirmation(revoked=former["revoked"] if former else 0)
+    if groups is not None:
+        value["groups"] = sorted(groups)
+        if settings.RS3GW_OIDC_LAPSE_AFTER_SECONDS:
+            value["confirmed_ms"] = clock.now_ms()
+    # Staff must be able to log in at a node that takes no writes, such as a restored one.
+    if value != former and not cluster.write_refusal_reason():
+        value["revoked"] = max(value["revoked"] + 1, clock.now_ms())
+        _write(CONFIRMATIONS, f"{_CONFIRMATION}/{sign_on_id}", value)
+
+
+def lapses_at(sign_on_id: str) -> datetime | None:
+    """Return when a person's access stops unless they log in; None for never."""
+    seconds = settings.RS3GW_OIDC_LAPSE_AFTER_SECONDS
+    value = _confirmation(sign_on_id) if seconds else None
+    if value is None or "confirmed_ms" not in value:
+        return None
+    return clock.from_ms(value["confirmed_ms"] + int(1000 * seconds))
+
+
+def has_lapsed(sign_on_id: str) -> bool:
+    """Return whether a person has to log in before anything of theirs works again."""
+    value, moment = _confirmation(sign_on_id), lapses_at(sign_on_id)
+    return bool(value and "groups" not in value) or bool(moment and moment <= clock.utcnow())
+
+
+@cache.cached_until_changed
+def _confirmation(sign_on_id: str) -> Confirmation | None:
+    return CONFIRMATIONS.read(f"{_CONFIRMATION}/{sign_on_id}")
+
+
+def _write(kind: registers.Kind[Any], name: str, value: object) -> None:
+    # The audit log names the person; this ID would mean nothing there.
+    with audit_trail.collect_changes():
+        write_register(kind, name, value, author=current_login.name())
+
+
+def apply(name: str, value: Any) -> None:
+    """Bring this node's row of a person up to date. It is called for every revocation."""
+    cache.invalidate()
+    kind, _, sign_on_id = name.partition("/")
+    if kind not in (_BLOCK, _CONFIRMATION) or not sign_on_id or value is None:
+        return
+    for user in User.objects.filter(person__sign_on_id=sign_on_id):
+        if user.is_staff and services.is_local_to_region(user) and _is_from_other_region(name):
+            continue
+        if kind == _BLOCK:
+            User.objects.filter(pk=user.pk).update(is_active=not value.get("is_blocked"))
+        else:
+            sso_roles.limit_to_groups(user, value.get("groups"))
+
+
+def _is_from_other_region(name: str) -> bool:
+    last = BLOCKS.last_write(name)
+    return bool(last and AppliedActor.objects.filter(actor=last.actor, is_remote=True).exists())
+
+
+def pending_changes() -> Iterator[Callable[[], None]]:
+    """Yield the steps for people whose last login was before an upgrade, or before lapsing."""
+    if not settings.RS3GW_OIDC_ISSUER:
+        return
+    for account in SocialAccount.objects.select_related("user__person"):
+        sign_on_id = services.person_for_user(account.user).sign_on_id
+        if not sign_on_id:
+            yield partial(_adopt, account.user, sso_roles.id_of(account.uid))
+        elif settings.RS3GW_OIDC_LAPSE_AFTER_SECONDS:
+            groups = sso_roles.groups_of(sso_roles.claims_of(account))
+            value = _confirmation(sign_on_id) or Confirmation(revoked=0, groups=groups)
+            if "groups" in value and "confirmed_ms" not in value:
+                # The count hardly grows, so that a login or a removal elsewhere wins.
+                started = {**value, "revoked": value["revoked"] + 1, "confirmed_ms": clock.now_ms()}
+                yield partial(_write, CONFIRMATIONS, f"{_CONFIRMATION}/{sign_on_id}", started)
+
+
+def _adopt(user: User, sign_on_id: str) -> None:
+    """Stored before 0.3.0: a person without their ID, whose block only this node knows."""
+    Person.objects.update_or_create(user=user, defaults={"sign_on_id": sign_on_id})
+    if not user.is_active:
+        set_blocked(sign_on_id, blocks=True)
+    for name in (f"{_BLOCK}/{sign_on_id}", f"{_CONFIRMATION}/{sign_on_id}"):
+        apply(name, BLOCKS.read(name))
