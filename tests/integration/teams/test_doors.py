@@ -60,8 +60,8 @@ def block(person):
 @pytest.mark.parametrize(
     ("name", "end"),
     [
-        ("ada", lambda _: ApiToken.objects.all().delete()),
-        ("olga", lambda _: ApiToken.objects.all().delete()),
+        ("ada", lambda _: people.revoke_token(ApiToken.objects.get())),
+        ("olga", lambda _: people.revoke_token(ApiToken.objects.get())),
         ("olga", block),
         ("olga", lambda person: person.groups.clear()),
     ],
