@@ -8,12 +8,14 @@ from django.urls import include, path, re_path
 from django.views.generic import RedirectView
 
 from rs3gw.monitoring import health_urls, metrics_view, site_health
+from rs3gw.teams import invitation_pages
 
 admin.autodiscover()
 
 handler403 = "rs3gw.console.error_pages.forbidden"
 handler404 = "rs3gw.console.error_pages.not_found"
 urlpatterns = [
+    path("admin/account/invitation/", invitation_pages.accept, name="invitation"),
     path("admin/account/", include("rs3gw.people.urls")),
     path("admin/", admin.site.urls),
     path("admin", RedirectView.as_view(pattern_name="admin:index")),
@@ -30,6 +32,7 @@ urlpatterns = [
     path("api/", include("rs3gw.minio.api")),
     path("api/", include("rs3gw.people.api.urls")),
     path("api/", include("rs3gw.teams.api")),
+    path("api/", include("rs3gw.teams.invitation_api")),
     path("api/", include("rs3gw.audit.api.urls")),
     re_path(r"^api/?$", RedirectView.as_view(pattern_name="api-docs")),
     re_path(r"^metrics/?$", metrics_view.MetricsView.as_view(), name="metrics"),

@@ -128,6 +128,7 @@ from rs3gw.shared_people import (
 from rs3gw.storage import quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket
+from rs3gw.teams import invitations
 from rs3gw.usage import team_usage
 
 
@@ -337,6 +338,7 @@ def _define_registers() -> None:
         people_registers.PEOPLE,
         token_registers.TOKENS,
         used_codes.USED_CODES,
+        invitations.INVITATIONS,
         targets.TARGETS,
         classes.CLASSES,
         alert_registers.MAIL_SERVERS,

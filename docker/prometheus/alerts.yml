@@ -326,6 +326,13 @@ groups:
         annotations:
           summary: "A seed node of {{ $labels.instance }} belongs to another cluster."
           runbook: docs/alerts.md#rs3gwwrongseed
+      - alert: Rs3gwAccessLapses
+        expr: max without (instance) (rs3gw_condition_value{id="access_lapses"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "People of single sign-on whose access lapses soon: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwaccesslapses
       - alert: Rs3gwRenewalFails
         expr: rs3gw_condition_value{id="renewal_fails"} > 0
         for: 30m

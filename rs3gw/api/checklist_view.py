@@ -11,7 +11,8 @@ from rs3gw.console.checklist.checklist_items import Checklist, ChecklistItem
 
 serializer_of(
     ChecklistItem,
-    id="tls, cluster_tls, durability, second_site, backup, alerts, second_factor or drill.",
+    id="tls, cluster_tls, durability, second_site, backup, alerts, second_factor or drill; "
+    "with single sign-on also sign_on_lapse.",
     is_done="Whether it is true now. Dismissing an item does not change this.",
     advice="What is missing; empty when it is done.",
     command="The command to run next, or the settings to give each node.",

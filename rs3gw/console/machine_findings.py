@@ -19,6 +19,7 @@ from rs3gw.conditions.core.condition import Finding
 from rs3gw.console import nodes
 from rs3gw.console.backup_findings import backup_findings
 from rs3gw.console.disk_findings import disk_findings
+from rs3gw.console.sign_on_findings import lapse_findings
 from rs3gw.console.tls_findings import tls_findings
 from rs3gw.storage import write_health
 
@@ -36,6 +37,7 @@ def machine_findings() -> list[Finding]:
         *_certificate_findings(),
         *tls_findings(),
         *backup_findings(),
+        *lapse_findings(),
         *_scrub_readings(),
     ]
 

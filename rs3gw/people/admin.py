@@ -193,6 +193,8 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     @admin.display(description="Password")
     def password_state(self, user: User) -> SafeString:
         state = badge("Set", "ok") if user.has_usable_password() else badge("None", "off")
+        if user.has_usable_password() and passwords.is_known_to_others(user):
+            state = badge("Chosen by somebody else", "warn")
         url = reverse("admin:auth_user_password_change", args=[user.pk])
         return format_html('{} <a href="{}">Set a new password</a>', state, url)
 

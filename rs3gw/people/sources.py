@@ -87,8 +87,8 @@ def all_ended() -> set[str]:
     return set(EndedSource.objects.values_list("source", flat=True))
 
 
-def hold(sources: Sequence[str], staff_permission: str = "") -> bool:
-    """Return whether no source has ended, and their person is in; staff also need a permission."""
+def hold(sources: Sequence[str], permission: str = "") -> bool:
+    """Return whether no source has ended, and their person is in and has a permission."""
     if has_ended(sources):
         return False
     sign_ons = [source for source in sources if len(source) == SIGN_ON_ID_CHARS]
@@ -97,8 +97,7 @@ def hold(sources: Sequence[str], staff_permission: str = "") -> bool:
     user = _holder(sources[0]) if sources else None
     if user is None:
         return not any(map(is_blocked, sign_ons))
-    is_member = bool(user.person.member_id)
-    return user.is_active and (is_member or not staff_permission or user.has_perm(staff_permission))
+    return user.is_active and (not permission or user.has_perm(permission))
 
 
 def is_member_in(member_id: str) -> bool:

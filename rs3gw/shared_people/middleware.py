@@ -17,6 +17,7 @@ PEOPLE_PATHS = (
     "/admin/password_change/",
     "/admin/teams/",
     "/api/config/apply",
+    "/api/invitations",
     "/api/people",
     "/api/teams",
     "/api/token",

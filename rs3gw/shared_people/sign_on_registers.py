@@ -80,6 +80,22 @@ def lapses_at(sign_on_id: str) -> datetime | None:
     return clock.from_ms(value["confirmed_ms"] + int(1000 * seconds))
 
 
+def lapse_times() -> list[datetime]:
+    """Return `lapses_at` of everybody whose groups give them a role."""
+    found = CONFIRMATIONS.current(name__startswith=f"{_CONFIRMATION}/")
+    return [
+        moment
+        for one in found
+        if one.value
+        and sso_roles.role_of({settings.RS3GW_OIDC_CLAIM: one.value.get("groups")})
+        and (moment := lapses_at(one.name.partition("/")[2]))
+    ]
+
+
+def is_known(sign_on_id: str) -> bool:
+    return _confirmation(sign_on_id) is not None
+
+
 def has_lapsed(sign_on_id: str) -> bool:
     """Return whether a person has to log in before anything of theirs works again."""
     value, moment = _confirmation(sign_on_id), lapses_at(sign_on_id)

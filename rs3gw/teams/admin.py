@@ -1,27 +1,22 @@
 """The pages of teams: their members, and the form for a new one."""
 
 from django import forms
+from django.conf import settings
 from django.contrib import messages
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.views.decorators.http import require_safe
 
-from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import SizeField
-from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people import members
 from rs3gw.people.core.roles import TeamRole
 from rs3gw.people.login import PASSWORD_HELP
+from rs3gw.s3.accounts import makers
 from rs3gw.s3.admin.addresses import require_permission
 from rs3gw.storage.core.quotas import Quota
-from rs3gw.teams import key_pages, services  # noqa: F401  (importing registers the page)
+from rs3gw.teams import invitation_pages, invitations, key_pages, services, team_forms  # noqa: F401  (importing registers the page)
 from rs3gw.teams.team_permissions import may_manage_teams, may_see_teams
-
-ROLE_CHOICES = [
-    (TeamRole.READER, "Reader: finds, downloads and shares files"),
-    (TeamRole.WRITER, "Writer: also creates buckets, and uploads and deletes files"),
-    (TeamRole.OWNER, "Owner: also manages settings, rules and members"),
-]
 
 
 def _password_field() -> forms.CharField:
@@ -45,7 +40,8 @@ class TeamForm(forms.Form):
     owner = forms.CharField(
         label="Username of the first owner",
         required=False,
-        help_text="Leave it empty if groups of single sign-on fill the team.",
+        help_text="Leave it empty to get a link that invites the owner, or if groups of single "
+        "sign-on fill the team.",
     )
     password = _password_field()
 
@@ -53,18 +49,21 @@ class TeamForm(forms.Form):
 class MemberForm(forms.Form):
     username = forms.CharField()
     password = _password_field()
-    role = forms.ChoiceField(
-        choices=ROLE_CHOICES, widget=forms.RadioSelect, initial=TeamRole.WRITER
-    )
+    role = team_forms.role_field()
 
 
 @page("teams/", "teams", members=may_see_teams)
 @require_safe
 def show_teams(request: HttpRequest) -> HttpResponse:
     require_permission(request, services.SEE_TEAMS)
+    teams, invited = services.teams_seen_by(request.user), invitations.open_invitations()
+    if request.user.is_staff:
+        waiting = {one.team for one in invited} - {team.account for team in teams}
+        teams += [services.Team(account, {}) for account in sorted(waiting)]
     context = {
         "title": "Teams",
-        "teams": services.teams_seen_by(request.user),
+        "teams": [(team, [one for one in invited if one.team == team.account]) for team in teams],
+        "may_add": request.user.is_staff or services.owners_may_add_people(),
         "owned": members.owned_accounts(request.user),
     }
     return respond(request, "teams/teams.html", context)
@@ -76,11 +75,15 @@ def new_team(request: HttpRequest) -> HttpResponse:
     form = TeamForm(request.POST or None)
     if form.is_valid():
         data = form.cleaned_data | {"quota": Quota(form.cleaned_data["quota"] or 0, 0)}
-        try:
+        with team_forms.errors_in(form):
             services.create_team(**data, by=request.user)
+            if not data["owner"] and not settings.RS3GW_OIDC_ISSUER:
+                with errors_as_messages(request):
+                    made = invitations.invite(
+                        data["account"], role=TeamRole.OWNER, note="First owner", by=request.user
+                    )
+                    return invitation_pages.show_link(request, *made)
             return _done(request, f"Created the team {data['account']}.")
-        except Rs3gwError as error:
-            form.add_error(None, error.message)
     context = {"title": "New team", "form": form, "button": "Create team"}
     return respond(request, "teams/form.html", context)
 
@@ -90,8 +93,9 @@ def change_member(request: HttpRequest) -> HttpResponse:
     """Add a member; or change or remove the one whom the address names."""
     require_permission(request, services.MANAGE_TEAMS)
     teams = {team.account: team for team in services.teams_seen_by(request.user)}
-    team, username = teams.get(request.GET.get("team", "")), request.GET.get("member", "")
-    if team is None or username not in ("", *team.members):
+    account, username = team_forms.requested_team(request), request.GET.get("member", "")
+    team = teams.get(account) or services.Team(account, {})
+    if username not in ("", *team.members):
         raise Http404
     form = MemberForm(request.POST or None)
     if username:
@@ -99,13 +103,25 @@ def change_member(request: HttpRequest) -> HttpResponse:
         del form.fields["username"], form.fields["password"]
     if form.is_valid():
         data = {"username": username, "password": "", **form.cleaned_data}
-        try:
+        with team_forms.errors_in(form):
             return _done(request, _save_member(request, team.account, **data))
-        except Rs3gwError as error:
-            form.add_error(None, error.message)
     title = f"{username} in {team.account}" if username else f"Add a member to {team.account}"
     context = {"title": title, "form": form, "button": "Save", "member": username}
+    if username and (request.user.is_staff or account in members.owned_accounts(request.user)):
+        context["made"] = list(makers.made_by_member(account, username))
     return respond(request, "teams/form.html", context)
+
+
+@page("teams/leave/", "team-leave", members=members.any_member)
+def leave_team(request: HttpRequest) -> HttpResponse:
+    team = request.GET.get("team", "")
+    if team not in members.assigned_accounts(request.user):
+        raise Http404
+    if "leave" in request.POST:
+        with errors_as_messages(request):
+            services.leave(team, request.user)
+            return _done(request, f"You have left {team}.")
+    return respond(request, "teams/leave.html", {"title": f"Leave {team}?", "team": team})
 
 
 def _save_member(

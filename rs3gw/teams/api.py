@@ -11,7 +11,24 @@ from rs3gw.people.core.roles import TeamRole
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.teams import services
 from rs3gw.teams.services import MANAGE_TEAMS, SEE_TEAMS
-from rs3gw.teams.team_permissions import may_manage_teams, may_see_teams
+from rs3gw.teams.team_permissions import may_manage_or_leave, may_see_teams
+
+
+class MembershipDetailsSerializer(Serializer):
+    """How a member came into a team, and whether they can act there."""
+
+    username = serializers.CharField()
+    role = serializers.CharField()
+    state = serializers.CharField(help_text="active, blocked or lapsed.")
+    added_by = serializers.CharField(help_text="A username, or `single sign-on`.")
+    lapses_at = serializers.DateTimeField(allow_null=True, help_text="Unless they log in before.")
+
+
+class MembershipListSerializer(Serializer):
+    """The members of a team."""
+
+    count = serializers.IntegerField()
+    results = MembershipDetailsSerializer(many=True)
 
 
 class TeamSerializer(Serializer):
@@ -70,10 +87,23 @@ class TeamsView(APIView):
         return services.Team(data["account"], {data["owner"]: "owner"} if data["owner"] else {})
 
 
+class MembersView(APIView):
+    """The members of a team."""
+
+    access = Access(read=SEE_TEAMS, members=may_see_teams)
+
+    @operation("teams_member_list", answer=MembershipListSerializer)
+    def get(self, request: Request, account: str) -> Data:
+        """List a team's members, with who added them and when they lapse."""
+        services.require_visible(account, request.user)
+        found = services.memberships_in(account)
+        return {"count": len(found), "results": found}
+
+
 class MemberView(APIView):
     """One member of a team."""
 
-    access = Access(change=MANAGE_TEAMS, members=may_manage_teams)
+    access = Access(change=MANAGE_TEAMS, members=may_manage_or_leave)
 
     @operation("teams_member_update", body=MembershipSerializer, status=204)
     def put(self, request: Request, data: Data, account: str, username: str) -> None:
@@ -82,11 +112,12 @@ class MemberView(APIView):
 
     @operation("teams_member_destroy", status=204)
     def delete(self, request: Request, account: str, username: str) -> None:
-        """Remove a member from a team. Their keys and links end."""
+        """Remove a member from a team, or leave it yourself. Their keys and links end."""
         services.remove_member(account, username, by=request.user)
 
 
 urlpatterns = [
     re_path(r"^teams/?$", TeamsView.as_view()),
+    re_path(r"^teams/(?P<account>[^/]+)/members/?$", MembersView.as_view()),
     re_path(r"^teams/(?P<account>[^/]+)/members/(?P<username>[^/]+)/?$", MemberView.as_view()),
 ]

@@ -14,3 +14,8 @@ def may_see_teams(request: Any, **_: Any) -> Collection[str]:
 def may_manage_teams(request: Any, **_: Any) -> Collection[str]:
     members.any_owner(request)
     return [MANAGE_TEAMS]
+
+
+def may_manage_or_leave(request: Any, username: str, **_: Any) -> Collection[str]:
+    is_leaving = request.method == "DELETE" and username == request.user.get_username()
+    return [MANAGE_TEAMS] if is_leaving else may_manage_teams(request)

@@ -156,6 +156,15 @@ CERTIFICATE_ENDS = Condition(
     title="A certificate expires in 14 days or less",
     alerts=[Alert("Rs3gwCertificateEnds", "A certificate expires soon")],
 )
+ACCESS_LAPSES = Condition(
+    id="access_lapses",
+    tone="warn",
+    sentence="People of single sign-on whose access lapses soon: {value}",
+    advice="Ask those who still need their keys and tokens to log in. Teams shows the dates.",
+    unit=Unit.COUNT,
+    is_of_region=True,
+    alerts=[Alert("Rs3gwAccessLapses", "Access by single sign-on lapses soon")],
+)
 RENEWAL_FAILS = Condition(
     id="renewal_fails",
     tone="warn",

@@ -3,6 +3,8 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from django.conf import settings
+
 from replication.log.errors import ControlError
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.common.web.buttons import Button
@@ -17,6 +19,7 @@ class _Goal:
     title: str
     check: Callable[[RemoteCopies], readiness.Remedy | None]
     button: Button | None = None
+    applies: Callable[[], bool] = lambda: True
 
 
 _GOALS = {
@@ -46,6 +49,11 @@ _GOALS = {
         "Admins use a second factor",
         lambda _: readiness.second_factor(),
         Button("Protect your login", "mfa_index"),
+    ),
+    "sign_on_lapse": _Goal(
+        "People who leave the provider lose their access",
+        lambda _: readiness.sign_on_lapse(),
+        applies=lambda: bool(settings.RS3GW_OIDC_ISSUER),
     ),
     "drill": _Goal(
         "A fail-over drill has passed",
@@ -88,6 +96,8 @@ class Checklist:
 def current(copies: RemoteCopies) -> Checklist:
     dismissed, items = dismissed_items.DISMISSED.read_all(), []
     for item_id, goal in _GOALS.items():
+        if not goal.applies():
+            continue
         remedy, dismissal = goal.check(copies), dismissed.get(item_id)
         items.append(
             ChecklistItem(

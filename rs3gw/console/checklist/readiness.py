@@ -125,6 +125,16 @@ def second_factor() -> Remedy | None:
     return Remedy(advice, "RS3GW_SECOND_FACTOR=admins")
 
 
+def sign_on_lapse() -> Remedy | None:
+    if settings.RS3GW_OIDC_LAPSE_AFTER_SECONDS:
+        return None
+    advice = (
+        "The provider does not say when somebody leaves, so their keys and tokens keep working. "
+        "Let them lapse unless the person logs in."
+    )
+    return Remedy(advice, "RS3GW_OIDC_LAPSE_AFTER=30d")
+
+
 def drill() -> Remedy | None:
     partners = report_exchange.partners()
     if not partners:

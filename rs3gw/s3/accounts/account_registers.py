@@ -32,6 +32,7 @@ class UserValue(Switch):
     groups: NotRequired[list[str]]
     created_at_ms: NotRequired[int]
     iam: NotRequired[iam_records.Details]
+    made_by: NotRequired[str]
     iam_policies: NotRequired[dict[str, str]]
     # Written up to 807d75d1 in place of `account_id`.
     limited_account: NotRequired[str]

@@ -70,7 +70,7 @@ def set_roles(person: Any, roles: Mapping[str, TeamRole]) -> None:
         save(person, account, role)
 
 
-def save(person: Any, account: str, role: TeamRole) -> None:
+def save(person: Any, account: str, role: TeamRole, *, made_by: str = "") -> None:
     """Add a member to an account, or update the role and the name. It never lifts a block."""
     user_id, name = user_id_of(person, account), person.username[: checks.DISPLAY_NAME_CHARS_MAX]
     users.get_user(account)
@@ -86,6 +86,7 @@ def save(person: Any, account: str, role: TeamRole) -> None:
                 email="",
                 is_enabled=person.is_active and not sign_on_registers.is_blocked(user_id),
                 created_at_ms=clock.now_ms(),
+                made_by=made_by or current_login.name(),
             )
             users.write_new_user(user_id, _with_role(new, role), current_login.name())
             # The membership itself carries the block again.
@@ -113,6 +114,11 @@ def enable_all(member_id: str) -> None:
         sign_on_registers.set_blocked(removed.name, blocks=False)
     for membership in _of_member(member_id).filter(is_enabled=False):
         users.update_user(membership, is_enabled=True, author=current_login.name())
+
+
+def is_acting_owner(user_id: str) -> bool:
+    roles = enabled_roles_of(member_users.member_id_in(user_id))
+    return roles.get(cached_users.account_of(user_id)) == TeamRole.OWNER
 
 
 def require_enabled(person: Any, account: str) -> None:

@@ -65,6 +65,7 @@ def _create_user(call: Call) -> str:
         is_enabled=True,
         created_at_ms=user.details["created_at_ms"],
         iam=user.details,
+        made_by=call.author,
     )
     return xml.element("User", entity_xml(user), own_tags_xml(user))
 

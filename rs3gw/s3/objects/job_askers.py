@@ -57,5 +57,6 @@ def require_asker(options: Mapping[str, Any]) -> None:
     if asker is None:
         return
     has_expired = "ends_at_ms" in asker and asker["ends_at_ms"] <= clock.now_ms()
-    if has_expired or not sources.hold(asker["sources"], _PERMISSION):
+    permission = "" if member_jobs.ACTOR in options else _PERMISSION
+    if has_expired or not sources.hold(asker["sources"], permission):
         raise AskerIsOut

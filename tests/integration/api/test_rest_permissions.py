@@ -109,7 +109,13 @@ def test_every_operation_declares_an_existing_permission(node):
             undeclared.add((method, path))
 
     assert undeclared == set(), "give the view `access = Access(read=..., change=...)`"
-    assert own_checks == {"/api/token", "/api/schema", "/api/docs", "/metrics"}
+    assert own_checks == {
+        "/api/token",
+        "/api/invitations/sign-up",
+        "/api/schema",
+        "/api/docs",
+        "/metrics",
+    }
 
 
 def test_viewers_may_change_nothing_but_their_own_tokens(callers):
@@ -121,6 +127,8 @@ def test_viewers_may_change_nothing_but_their_own_tokens(callers):
     previews = {"/api/alerts/preview", "/api/config/plan", "/api/outage", "/api/rules/preview"}
     previews.add("/api/buckets/{}/space/next")
 
+    # These need the code of an invitation.
+    allowed -= {"/api/invitations/accept", "/api/invitations/sign-up"}
     assert allowed - previews == {"/api/token", "/api/tokens", "/api/tokens/{}"}
 
 

@@ -13,7 +13,7 @@ from cluster import selectors as cluster
 from replication.log import register_store
 from replication.models import ReplicationEventRecord
 from replication.models.register import Register, RegisterRevision
-from rs3gw.people import services
+from rs3gw.people import passwords, services
 from rs3gw.people.models import ApiToken, Person
 from rs3gw.server import first_start
 from rs3gw.shared_people import people_registers
@@ -149,3 +149,40 @@ def test_person_deactivated_before_first_sync_replicates_as_inactive(at):
     services.change_person(User.objects.get(username="vera"), is_active=True)
     at("a")
     assert services.role_of(logs_in("vera", "first")) == "viewer"
+
+
+CLOSINGS = {
+    "block": ({"is_active": False}, lambda user: not user.is_active),
+    "demotion": ({"role": "viewer"}, lambda user: services.role_of(user) == "viewer"),
+    "reset": ({"password": "reset"}, lambda user: user.check_password("reset")),
+    "factor": ({"needs_second_factor": True}, lambda user: user.person.needs_second_factor),
+}
+
+
+@pytest.mark.parametrize("closing", CLOSINGS)
+def test_closing_survives_more_and_later_changes_at_another_node(at, closing):
+    change, holds = CLOSINGS[closing]
+    make("vera", role="operator")
+    at("b")
+    services.change_person(User.objects.get(), **change)
+    for number in range(3):
+        at("a", hears=False)
+        vera = services.change_person(User.objects.get(), role="admin", email=f"{number}@x.example")
+        passwords.change_own(vera, f"own {number}", revokes=True)
+    for name, order in zip("abcdab", itertools.cycle(["pk", "-pk"])):
+        at(name, order=order)
+        assert holds(User.objects.get()) and User.objects.get().email == "2@x.example"
+    assert people_registers.publish_changes() == []
+
+
+def test_arriving_change_keeps_a_block_that_is_not_sent_yet(at):
+    make("vera", role="viewer")
+    at("b")
+    services.change_person(User.objects.get(), email="vera@x.example")
+    at("a", hears=False)
+    services.change_person(User.objects.get(), is_active=False)
+    last = events().latest("pk")
+    stamp = Stamp(last.actor, last.seq, last.hlc)
+    register_store.write("person", "vera", last.payload["value"], stamp=stamp, author="")
+    at("b")
+    assert User.objects.filter(is_active=False, email="vera@x.example").exists()

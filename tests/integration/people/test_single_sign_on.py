@@ -1,6 +1,7 @@
 """Single sign-on with an OpenID Connect provider that runs as a process of its own."""
 
 import re
+from datetime import timedelta
 from html import unescape
 from urllib.parse import parse_qsl, urlsplit
 
@@ -9,12 +10,18 @@ import requests
 from django.contrib.auth.models import User
 from django.test import Client
 
+from rs3gw.common import cache, clock
+from rs3gw.console.machine_findings import machine_findings
 from rs3gw.django_settings import oidc_provider_settings
+from rs3gw.people import sso_roles
 from rs3gw.people.core.roles import Role
-from rs3gw.people.services import role_of
-from rs3gw.s3.accounts import users
+from rs3gw.people.services import find_valid_token, role_of
+from rs3gw.s3.accounts import cached_users, users
 from rs3gw.s3.models import AccessKey
+from rs3gw.shared_people.people_registers import publish_changes
+from tests.integration.rest_requests import send
 from tests.servers import SignOnServer
+from tests.team_members import logged_in, make_member
 
 PEOPLE = (
     '{"sub": "1", "preferred_username": "ada", "groups": ["staff", "storage"]}',
@@ -145,3 +152,64 @@ def test_teams_follow_the_groups_and_keys_end_with_the_last_one(signed_on, setti
 
     assert browser.get("/api/teams/").json()["results"] == []
     assert not AccessKey.objects.exists()
+
+
+@pytest.fixture
+def ada(signed_on, settings):
+    """The owner of the team blue, in which the provider's guests are writers."""
+    settings.OIDC_TEAMS = [("guests", "blue", "writer")]
+    return logged_in(make_member("ada", blue="owner"))
+
+
+@pytest.mark.parametrize(("name", "subject"), [("eve", "2"), ("dee", "3")])
+def test_block_holds_after_a_removal_and_at_a_node_without_the_person(ada, api, name, subject):
+    log_in_via_provider(subject)
+    send(api, "patch", f"/api/people/{name}/", {"is_active": False})
+    ada.delete(f"/api/teams/blue/members/{name}")
+    User.objects.filter(username=name).delete()
+
+    for _ in range(2):
+        browser, answer = log_in_via_provider(subject)
+        assert "An admin has blocked you" in answer.text
+        assert browser.get("/api/buckets/").status_code == 401
+
+    send(api, "patch", f"/api/people/{name}/", {"is_active": True})
+    assert log_in_via_provider(subject)[0].get("/api/buckets/").status_code == 200
+
+
+def test_staff_lose_their_role_and_tokens_with_their_groups_at_any_node(signed_on):
+    browser, _ = log_in_via_provider("1")
+    token = browser.post("/api/tokens/").json()["token"]
+    sso_roles.confirm("1", {"groups": ["staff"]})
+    assert role_of(find_valid_token(token).user) == Role.VIEWER
+    sso_roles.confirm("1", {"groups": []})
+    assert not find_valid_token(token) and browser.get("/admin/").status_code == 302
+
+
+def test_access_lapses_after_a_warning_and_returns_with_a_login(ada, api, settings, monkeypatch):
+    browser, _ = log_in_via_provider("2")
+    key, token = (browser.post(f"/api/{one}/").json() for one in ("access-keys", "tokens"))
+    assert "RS3GW_OIDC_LAPSE_AFTER" in api.get("/api/checklist").text
+    settings.RS3GW_OIDC_LAPSE_AFTER_SECONDS = 30 * 86_400
+    assert "RS3GW_OIDC_LAPSE_AFTER" not in api.get("/api/checklist").text
+    publish_changes()
+    assert "lapses in" in ada.get("/admin/teams/").text
+    start = clock.utcnow()
+
+    def warning_key_and_token_on(day):
+        monkeypatch.setattr(clock, "utcnow", lambda: start + timedelta(days=day))
+        monkeypatch.setattr(clock, "now_ms", lambda: clock.to_ms(clock.utcnow()))
+        cache.forget()
+        return (
+            "access_lapses" in str(machine_findings()),
+            cached_users.find_key(key["access_key_id"]).is_user_enabled,
+            bool(find_valid_token(token["token"])),
+        )
+
+    assert warning_key_and_token_on(22) == (False, True, True)
+    assert warning_key_and_token_on(24) == (True, True, True)
+    assert warning_key_and_token_on(31) == (False, False, False)
+    assert browser.get("/api/buckets/").status_code == 401
+    assert "Lapsed" in ada.get("/admin/teams/").text
+    log_in_via_provider("2")
+    assert warning_key_and_token_on(32) == (False, True, True)
