@@ -73,7 +73,7 @@ def test_every_scope_of_registers_is_declared_once_and_wired():
     assert [kind.scope for kind in complete if registers.kind_of(kind.scope) is not kind] == []
     # Lower packages read only some fields of these.
     views = {one.scope for one in declared if one.shape is not registers.kind_of(one.scope).shape}
-    assert views == {"main-site", "notification_target", "s3_user", "shared"}
+    assert views == {"main-site", "notification_target", "s3_user", "session_end", "shared"}
 
 
 def test_every_kind_of_job_has_a_function():

@@ -269,7 +269,7 @@ class ApiTokenAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="made with")
     def source(self, token: ApiToken) -> str | None:
-        if token.source_token_id:
+        if token.sources and token.source_token_id:
             return str(ApiToken.objects.filter(digest=token.sources[-1]).first() or "another token")
         return "a login" if token.sources else None
 

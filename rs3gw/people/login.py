@@ -12,7 +12,7 @@ from django.core.exceptions import NON_FIELD_ERRORS
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 
-from rs3gw.people import members, passwords
+from rs3gw.people import members, passwords, services
 
 PASSWORD_HELP = "At least 8 characters, and not a common password."  # noqa: S105
 
@@ -26,6 +26,8 @@ class LoginForm(AdminAuthenticationForm):
     }
 
     def confirm_login_allowed(self, user: Any) -> None:
+        if services.has_ended_password(user):
+            raise forms.ValidationError(services.ENDED_PASSWORD_REFUSAL)
         if not (user.is_active and members.is_member(user)):
             super().confirm_login_allowed(user)
 

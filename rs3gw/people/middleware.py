@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from django.contrib import auth, messages
+from django.contrib.auth.models import User
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
 from django.urls import reverse
 
@@ -37,8 +38,13 @@ def end_lapsed_sessions(
     get_response: Callable[[HttpRequest], HttpResponse],
 ) -> Callable[[HttpRequest], HttpResponse]:
     def respond(request: HttpRequest) -> HttpResponse:
-        if request.user.is_authenticated and services.has_lapsed(request.user):
+        if request.user.is_authenticated and _has_ended(request.user):
             auth.logout(request)
         return get_response(request)
 
     return respond
+
+
+def _has_ended(user: User) -> bool:
+    # Staff must get in where a login cannot be recorded, such as at a restored node.
+    return services.has_ended_password(user) or (not user.is_staff and services.has_lapsed(user))

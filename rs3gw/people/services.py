@@ -36,6 +36,7 @@ OWN_PERSON_REFUSAL = (
     "This person belongs to this region alone, and your login is shared with another region. "
     "Ask one of this region's own admins."
 )
+ENDED_PASSWORD_REFUSAL = "This password is no longer valid. Ask an admin for a new one."  # noqa: S105
 # Revokes the token with a digest on all other nodes.
 publish_revocation: Slot[[str], None] = Slot()
 # These tell all nodes of a person of single sign-on: a block, and their groups or their removal.
@@ -88,6 +89,8 @@ def check_login(request: HttpRequest, username: str, password: str, code: str = 
         raise LoginRefusedError(" ".join(error.messages)) from None
     if not isinstance(user, User) or not user.is_active:
         raise LoginRefusedError
+    if has_ended_password(user):
+        raise LoginRefusedError(ENDED_PASSWORD_REFUSAL)
     if has_second_factor(user):
         if not code or not AuthenticateForm(user=user, data={"code": code}).is_valid():
             raise CodeNeededError
@@ -289,6 +292,15 @@ def has_lapsed(user: User) -> bool:
     """Return whether a person of single sign-on has to log in again."""
     sign_on_id = "" if user.has_usable_password() else person_for_user(user).sign_on_id
     return bool(sign_on_id) and sources.has_lapsed(sign_on_id)
+
+
+def has_ended_password(user: User) -> bool:
+    """Return whether a password outlived its end, as when another node renamed its person."""
+    login_id = person_for_user(user).login_id
+    if not login_id or not sources.has_ended([login_id]) or is_local_to_region(user):
+        return False
+    others = User.objects.filter(is_superuser=True, is_active=True).exclude(pk=user.pk)
+    return not user.is_superuser or others.exists()
 
 
 def token_last_used_at(token: ApiToken) -> datetime | None:

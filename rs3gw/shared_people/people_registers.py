@@ -216,6 +216,9 @@ def _apply_register(name: str, value: Any) -> None:
         if is_protected or not (is_same or is_obsolete or value["replaces"]):
             return
         if not value["login"]:
+            if _misses_change_of_rights(name, value):
+                # The person may live on under a new name, and then needs a new password.
+                sources.end(services.person_for_user(user).login_id)
             Person.objects.filter(user=user).delete()
             user.delete()
         elif not is_same:
@@ -223,6 +226,15 @@ def _apply_register(name: str, value: Any) -> None:
     if value["login"]:
         _save_user(user or User(username=name), value)
         token_registers.apply_tokens_of_person(value["origin"])
+
+
+def _misses_change_of_rights(name: str, removal: Value) -> bool:
+    seen = Rank(*removal["rank"]).rights_changes
+    writes: list[Value] = [one.json for one in PEOPLE.history(name) if one.json]
+    return any(
+        one["origin"] == removal["origin"] and Rank(*one["rank"]).rights_changes > seen
+        for one in writes
+    )
 
 
 def _revoke_replaced_user_access(user: Any, value: Value) -> None:

@@ -27,6 +27,7 @@ from rs3gw.common import clock, ids
 from rs3gw.common.cache import cached
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
+from rs3gw.people import sso_roles
 from rs3gw.s3.accounts import access_keys, cached_users, group_claim, users
 from rs3gw.s3.accounts.account_registers import KEYS, USERS
 from rs3gw.s3.core.errors import S3Error
@@ -206,6 +207,7 @@ def validate_session(session: Session) -> cached_users.CachedKey | None:
         account = cached_users.find_user(session.account_id)
         is_valid = bool(account and account.is_enabled and session.user_id.startswith(WEB_PREFIX))
         is_valid &= session.account_id == settings.RS3GW_STS_ACCOUNT
+        is_valid &= not is_web_identity_blocked(session.user_id)
     elif source := cached_users.find_key(session.source_key_id):
         is_valid = source.is_enabled and source.is_user_enabled
         is_valid &= (source.user_id, source.account_id) == (session.user_id, session.account_id)
@@ -220,6 +222,11 @@ def validate_session(session: Session) -> cached_users.CachedKey | None:
             "An administrator ended this session, or disabled its user, access key or sign-on.",
         )
     return source
+
+
+def is_web_identity_blocked(user_id: str) -> bool:
+    """Return whether an admin has blocked the person who logs in with the same subject."""
+    return sign_on_registers.is_blocked(sso_roles.id_of(user_id.removeprefix(WEB_PREFIX)))
 
 
 @cached

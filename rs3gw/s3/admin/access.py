@@ -14,7 +14,7 @@ from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.s3.accounts import access_keys, cached_users, sessions, users
+from rs3gw.s3.accounts import access_keys, cached_users, makers, sessions, users
 from rs3gw.s3.accounts.iam_entities import label_of
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url, require_permission
@@ -56,6 +56,9 @@ class KeyRow:
     is_usable: bool
     is_old: bool
     url: str
+
+    def maker(self) -> str:
+        return makers.of_key(self.key.access_key_id)
 
 
 @page("access/", "access")

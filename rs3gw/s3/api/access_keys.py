@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
 from rs3gw.people import members
-from rs3gw.s3.accounts import access_keys, new_key_details, personal_keys
+from rs3gw.s3.accounts import access_keys, makers, new_key_details, personal_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.api.users import PolicyWarningsField
@@ -27,6 +27,7 @@ class AccessKeySerializer(serializers.ModelSerializer[AccessKey]):
     owner = serializers.CharField(max_length=64, required=False)
     is_enabled = serializers.BooleanField(required=False)
     policy_warnings = PolicyWarningsField(source="policy")
+    made_by = serializers.SerializerMethodField(help_text="A person, or the caller of IAM.")
 
     class Meta:
         model = AccessKey
@@ -38,10 +39,14 @@ class AccessKeySerializer(serializers.ModelSerializer[AccessKey]):
             "policy_warnings",
             "is_enabled",
             "created_at",
+            "made_by",
             "ends_at",
             "last_used_at",
         ]
         read_only_fields = ["access_key_id", "created_at", "ends_at", "last_used_at"]
+
+    def get_made_by(self, key: AccessKey) -> str:
+        return makers.of_key(key.access_key_id)
 
 
 class NewAccessKeySerializer(Serializer):

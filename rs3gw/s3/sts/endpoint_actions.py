@@ -155,6 +155,8 @@ def _web_identity_session(parameters: Mapping[str, str]) -> tuple[Session, str]:
     user_id = sessions.WEB_PREFIX + claims["sub"]
     if not sessions.WEB_USER_ID.fullmatch(user_id):
         raise StsError("InvalidIdentityToken", "The subject must be 1 to 240 ASCII characters.")
+    if sessions.is_web_identity_blocked(user_id):
+        raise _denied("An admin has blocked this person.")
     account = cached_users.find_user(settings.RS3GW_STS_ACCOUNT)
     if account is None or not account.is_account() or not account.is_enabled:
         raise _denied("RS3GW_STS_ACCOUNT does not name an enabled account.")

@@ -17,12 +17,14 @@ from cluster import conf
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
 from rs3gw.people import services as people
+from rs3gw.people import sso_roles
 from rs3gw.people.core.roles import Role
 from rs3gw.s3.accounts import access_keys, groups_and_policies, sessions, users
 from rs3gw.s3.models import S3Session
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.sts import oidc_token_checks
 from rs3gw.s3.views import endpoint
+from rs3gw.shared_people import sign_on_registers
 from tests.integration.rest_requests import send
 from tests.integration.s3.in_process import client_with
 from tests.integration.s3.sample_policies import EVERYTHING, READ, WRITE, allowed, outcome, policy
@@ -388,6 +390,13 @@ def test_web_identity_sessions_can_be_revoked(issuer, exchange, settings):
     settings.RS3GW_STS_ACCOUNT = ""
     assert read_outcome(second) == "AccessDenied"
     assert outcome(exchange, token=issuer.token()) == "InvalidIdentityToken"
+
+
+def test_block_of_a_person_stops_their_web_identity(issuer, exchange):
+    first, second = (using(exchange(issuer.token(sub=subject))) for subject in "12")
+    sign_on_registers.set_blocked(sso_roles.id_of("1"), blocks=True)
+    assert (read_outcome(first), read_outcome(second)) == ("AccessDenied", "ok")
+    assert outcome(exchange, token=issuer.token(sub="1")) == "AccessDenied"
 
 
 def test_new_cluster_secret_ends_only_web_sessions(sts, issuer, exchange, settings, monkeypatch):

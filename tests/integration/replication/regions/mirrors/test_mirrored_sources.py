@@ -2,6 +2,7 @@
 
 import pytest
 from django.contrib.auth.models import User
+from django.test import Client
 
 from replication.regions.sharing import share_comparison
 from rs3gw.people import members, passwords, services, sso_roles
@@ -97,3 +98,27 @@ def test_block_of_single_sign_on_reaches_the_standby_but_spares_its_own_staff(si
     assert [eu.rest("GET", "tokens/", token=one).status_code for one in tokens] == [200, 401]
     with eu.entered(), pytest.raises(members.NotForMember, match="blocked"):
         sign_on("new", "ops")
+
+
+def test_renaming_at_the_other_site_undoes_no_block_reset_or_removal(sites):
+    us, eu = sites
+    names = ("blocked", "reset", "removed", "stays")
+    with us.entered():
+        for name in names:
+            services.make_person(username=name, role=Role.VIEWER, password="first")
+    exchange(sites)
+    with us.entered():
+        services.change_person(person("blocked"), is_active=False)
+        services.change_person(person("reset"), password="second")
+        services.remove_person(person("removed"))
+    with eu.entered():
+        for name in names:
+            User.objects.filter(username=name).update(username=f"new-{name}")
+    exchange(sites)
+    exchange(sites)
+
+    for site in sites:
+        with site.entered():
+            forms = [{"username": f"new-{name}", "password": "first"} for name in names]
+            answers = [Client().post("/admin/login/", form).status_code for form in forms]
+            assert answers == [200, 200, 200, 302]
