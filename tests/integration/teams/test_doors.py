@@ -62,6 +62,7 @@ def block(person):
     [
         ("ada", lambda _: people.revoke_token(ApiToken.objects.get())),
         ("olga", lambda _: people.revoke_token(ApiToken.objects.get())),
+        ("ada", lambda person: people.change_person(person, password="reset by an admin")),
         ("olga", block),
         ("olga", lambda person: person.groups.clear()),
     ],
