@@ -26,7 +26,7 @@ from rs3gw.common.releases import Level
 from rs3gw.people import current_login, members, sources
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
-from rs3gw.s3.accounts import memberships, users
+from rs3gw.s3.accounts import key_sources, memberships, users
 from rs3gw.teams import services
 from rs3gw.teams.services import TeamError
 
@@ -109,7 +109,7 @@ def invite(
         expires_ms=expires_ms,
         sources=current_login.sources_now(),
         granted_by=granted_by,
-        granted_since_ms=_created_ms(granted_by),
+        granted_since_ms=key_sources.user_created_ms(granted_by),
         is_shared=current_login.is_shared(),
     )
     _write(invitation.id, invitation)
@@ -195,14 +195,9 @@ def _is_open(one: Invitation) -> bool:
     return (
         bool(account and account.is_enabled)
         and one.expires_ms > clock.now_ms()
-        and one.granted_since_ms == _created_ms(one.granted_by)
+        and one.granted_since_ms == key_sources.user_created_ms(one.granted_by)
         and sources.hold(one.sources, "" if is_by_owner else services.MANAGE_TEAMS)
     )
-
-
-def _created_ms(user_id: str) -> int:
-    value = users.USERS.read(user_id)
-    return value.get("created_at_ms", 0) if value else 0
 
 
 def _stored(team: str | None) -> list[Invitation]:

@@ -79,8 +79,7 @@ def create_access_key(  # noqa: PLR0913  (the fields of a key)
         value["is_from_iam"] = True
     if author:
         value["made_by"] = author
-    if is_secret_shown:
-        value = key_sources.with_sources(value)
+    value = key_sources.with_sources(value, is_secret_shown=is_secret_shown)
     write_register(KEYS, key_id, value, author=author)
     return AccessKey.objects.get(access_key_id=key_id), secret
 

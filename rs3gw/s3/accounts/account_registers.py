@@ -50,6 +50,8 @@ class KeyValue(Switch):
     is_from_iam: NotRequired[bool]
     made_by: NotRequired[str]
     sources: NotRequired[list[str]]
+    # When the membership that a personal key was made in began.
+    member_since_ms: NotRequired[int]
     # The value of `revoked` after the account itself had disabled the key.
     revoked_by_account: NotRequired[int]
     # Written up to 807d75d1 in place of `owner`.

@@ -1,18 +1,21 @@
 """Ties a member's keys to the login and the token that made them. Other keys are an account's."""
 
 from hashlib import sha256
+from math import inf
 
-from rs3gw.common import cache, clock
+from rs3gw.common import cache, clock, hlc
 from rs3gw.people import current_login, members, sources
-from rs3gw.s3.accounts.account_registers import KEYS, KeyValue
+from rs3gw.s3.accounts.account_registers import KEYS, USERS, KeyValue
 from rs3gw.s3.accounts.core import member_users
 from rs3gw.s3.models import AccessKey
 
 
-def with_sources(value: KeyValue) -> KeyValue:
-    """Return a new key with its sources, if a member is making it for themselves."""
-    member_id = member_users.member_id_in(value["owner"])
-    if not member_id or member_id != members.member_id_of(current_login.person()):
+def with_sources(value: KeyValue, *, is_secret_shown: bool) -> KeyValue:
+    """Return a new key with its membership, and with its sources if the member gets its secret."""
+    if not (member_id := member_users.member_id_in(value["owner"])):
+        return value
+    value = {**value, "member_since_ms": user_created_ms(value["owner"])}
+    if not is_secret_shown or member_id != members.member_id_of(current_login.person()):
         return value
     value = {**value, "sources": current_login.sources_now()}
     if ends_at := current_login.ends_at():
@@ -22,7 +25,24 @@ def with_sources(value: KeyValue) -> KeyValue:
 
 
 def has_ended(access_key_id: str, user_id: str) -> bool:
-    return user_id.startswith(member_users.PREFIX) and sources.has_ended(of_key(access_key_id))
+    return user_id.startswith(member_users.PREFIX) and (
+        sources.has_ended(of_key(access_key_id)) or _is_of_former_membership(access_key_id)
+    )
+
+
+@cache.cached_until_changed
+def _is_of_former_membership(access_key_id: str) -> bool:
+    """Return whether a cut-off node made a key while its member was removed and added again."""
+    value = KEYS.read(access_key_id)
+    if value is None or user_created_ms(value["owner"]) <= value.get("member_since_ms", inf):
+        return False
+    # Without a removal, two nodes have added the member at the same time.
+    return hlc.physical_ms(USERS.last_delete_hlc(value["owner"])) >= value["member_since_ms"]
+
+
+def user_created_ms(user_id: str) -> int:
+    value = USERS.read(user_id)
+    return value.get("created_at_ms", 0) if value else 0
 
 
 def is_user_in(user_id: str) -> bool:

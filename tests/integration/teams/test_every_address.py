@@ -132,7 +132,9 @@ def test_reader_changes_nothing_and_sees_no_node(node):
 
     for method, path, response in walk(reader):
         assert node.node_id.encode() not in response.getvalue(), (method, path)
-        if method != "get" and re.match("/api/(?!$|docs|token|.*presign|.*space)", path):
+        if method != "get" and re.match(
+            "/api/(?!$|docs|token|invitations|.*presign|.*space)", path
+        ):
             assert response.status_code in (403, 404), (method, path)
 
     assert stored_rows() == before

@@ -73,6 +73,24 @@ def test_tokens_and_keys_made_at_the_other_site_meanwhile_end_too(sites):
         assert not any(one.different for one in share_comparison.compare(EU))
 
 
+def test_key_made_meanwhile_does_not_return_with_its_member(sites):
+    us, eu = sites
+    with us.entered():
+        token = services.make_token(make_member("bob", blue="reader"))[1]
+    exchange(sites)
+    with us.entered():
+        services.set_accounts(person("bob"), {})
+        services.set_accounts(person("bob"), {"blue": "reader"})
+    keys = [site.rest("POST", "access-keys/", {}, token=token).json() for site in sites]
+    exchange(sites)
+
+    for site in (us, eu):
+        tried = [
+            site.s3(one["access_key_id"], "GET", "/", secret=one["secret_key"]) for one in keys
+        ]
+        assert [answer.status for answer in tried] == [200, 403]
+
+
 def sign_on(name, *groups):
     user = User.objects.filter(username=name).first() or User.objects.create_user(name)
     sso_roles.confirm(name, {"groups": list(groups)})
