@@ -195,6 +195,9 @@ RS3GW_BLOB_GRACE_SECONDS = envduration("RS3GW_BLOB_GRACE", 3600, minimum=0, maxi
 RS3GW_LIFECYCLE_DAY_SECONDS = envint(
     "RS3GW_LIFECYCLE_DAY_SECONDS", 86_400, minimum=1, maximum=86_400
 )
+#: For how many days a [team's new bucket](members.md#deleted-and-overwritten-files) keeps deleted
+#: and overwritten files. With `0` it starts without versioning.
+RS3GW_TEAM_KEEP_DAYS = envint("RS3GW_TEAM_KEEP_DAYS", 30, minimum=0, maximum=3650)
 #: How long lifecycle rules [wait for a member or region](conflicts.md#lifecycle-rules) whose
 #: changes may not have arrived. With `0` they do not wait.
 RS3GW_LIFECYCLE_WAIT_MAX_SECONDS = envduration(

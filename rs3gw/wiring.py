@@ -38,6 +38,7 @@ from replication.log import (
 from replication.log.receiving import applier, copy_on_join
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
+from replication.log.writes import bucket_writes
 from replication.models import Comparison, CopyKind, JobKind
 from replication.regions import applied_registers
 from replication.regions.agreed import (
@@ -103,7 +104,7 @@ from rs3gw.notifications import (
 )
 from rs3gw.people import current_login, members, one_time_codes, passwords, sources
 from rs3gw.people import services as people
-from rs3gw.s3 import arriving_changes, quota_checks
+from rs3gw.s3 import arriving_changes, quota_checks, team_buckets
 from rs3gw.s3.accounts import (
     access_keys,
     groups_and_policies,
@@ -287,6 +288,7 @@ def _connect_s3() -> None:
     fetched_objects.apply_s3_defaults.connect(_apply_s3_defaults)
     rule_draft.s3_call.connect(_aws_command_for_rule)
     grant_rows.account_of.connect(users.account_of)
+    bucket_writes.create_for_person.connect(team_buckets.create)
     quota_usage.account_quotas.connect(quota_checks.account_quotas)
     tiered_bodies.read.connect(tier_reading.read_moved_body)
     scrub.check_moved.connect(tier_reading.scrub)

@@ -156,7 +156,9 @@ class BucketAdmin(BackpressureAdmin, ServiceModelAdmin):
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         try:
-            saved = bucket_writes.create_bucket(name=obj.name, owner=obj.owner)
+            saved = bucket_writes.create_for_person(
+                obj.name, obj.owner, request.user.get_username()
+            )
         except WriteIndeterminate as error:
             messages.warning(request, error.message)
             saved = selectors.get_bucket(obj.name)

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any
 
+from rs3gw.common.typed_values import wildcard_problem
+
 DEPTH_MAX = 8
 PARTS_MAX = 100
 _TEXTS = ("prefix",)
@@ -137,6 +139,13 @@ class ReplicationFilter:
         """Return a prefix that all selected keys have."""
         prefixes = [self.key_prefix, *(part.fixed_prefix() for part in self.parts)]
         return max(prefixes, key=len)
+
+    def warnings(self) -> list[str]:
+        """Return a sentence for each prefix that looks like a pattern."""
+        inner = (
+            one for part in (*self.parts, *self.any_of, *self.none_of) for one in part.warnings()
+        )
+        return list(filter(None, (wildcard_problem(self.key_prefix), *inner)))
 
     def key_prefixes(self) -> list[str]:
         """Return sorted prefixes; each selected key starts with exactly one of them."""

@@ -21,7 +21,7 @@ from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_values import parse_text_values
 from rs3gw.people import members
-from rs3gw.s3 import member_access
+from rs3gw.s3 import member_access, team_buckets
 from rs3gw.s3.api.finding import CriteriaSerializer
 from rs3gw.s3.finding import object_search
 from rs3gw.s3.member_access import current_actor
@@ -240,9 +240,9 @@ class BucketViewSet(
                 raise members.NotForMember(_NO_QUOTAS)
             account = fields["owner"] if "owner" in serializer.initial_data else ""
             fields["owner"] = member_access.owner_of_new_bucket(user, fields["name"], account)
-        bucket = bucket_writes.create_bucket(**fields)
+        author = user.get_username()
+        bucket = team_buckets.create(fields["name"], fields["owner"], author)
         if quota is not None:
-            author = self.request.user.get_username()
             bucket_writes.save_quota(bucket=bucket, quota=quota, author=author)
         serializer.instance = selectors.get_bucket(bucket.name)
 
@@ -276,7 +276,10 @@ class BucketViewSet(
         return Response(BucketArrivalSerializer(found, many=True).data)
 
     def perform_destroy(self, instance: Bucket) -> None:
-        current_actor().require(instance, "DeleteBucket")
+        actor = current_actor()
+        actor.require(instance, "DeleteBucket")
+        request = actor.s3_request(instance, "DeleteBucket") if actor.member_id else None
+        team_buckets.discard_deleted_files(instance, request)
         bucket_writes.delete_bucket(bucket=instance)
 
     @extend_schema(parameters=[ListingQuerySerializer], responses=ObjectPageSerializer)

@@ -88,6 +88,25 @@ def size(text: str) -> int:
     return int(number(match[1]) * 1024 ** ("kmgtp".index(match[2]) + 1))
 
 
+def size_with_unit(text: str) -> int:
+    """Read a size in a form, where people seldom mean bytes by a bare number."""
+    bare = normalize(text)
+    if re.fullmatch(_NUMBER, bare) and bare.strip("0"):
+        raise Unreadable(f"Add a unit, such as {bare} GiB or {bare} MiB; B for bytes.")
+    return size(text)
+
+
+def wildcard_problem(part: str) -> str:
+    """Return why the start or the end of keys would not select what it seems to; else ""."""
+    if "*" not in part:
+        return ""
+    is_at_end = part.endswith("*") and "*" not in part.rstrip("*")
+    advice = (
+        f"Write {part.rstrip('*')} instead." if is_at_end and part.strip("*") else "Leave it out."
+    )
+    return f"In {part} the * is no wildcard: it matches only keys with a real star. {advice}"
+
+
 def rate(text: str) -> int:
     """Read bytes per second from `10 MB/s` or `100 Mbit/s`; `no limit` is 0."""
     text = normalize(text)

@@ -15,11 +15,16 @@ def parse_count(text: str) -> int | None:
 
 
 def format_exact_size(size_bytes: int) -> str:
-    """Return a size that a form reads back without loss, such as `5 MiB` or `1500`."""
+    """Return a size without rounding, such as `5 MiB` or `1500`."""
     for step, unit in reversed(list(enumerate(_SIZE_STEPS[1:5], start=1))):
         if size_bytes and size_bytes % 1024**step == 0:
             return f"{size_bytes // 1024**step} {unit}"
     return str(size_bytes)
+
+
+def format_size_with_unit(size_bytes: int) -> str:
+    """Return `format_exact_size`, but `1500 B` for a bare number."""
+    return format_exact_size(size_bytes) + (" B" if size_bytes % 1024 else "")
 
 
 def format_exact_number(number: float) -> str:

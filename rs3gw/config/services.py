@@ -11,6 +11,7 @@ from typing import Any
 from django.conf import settings
 from django.core.exceptions import ObjectDoesNotExist
 
+from replication.core.filters import ReplicationFilter
 from replication.log.errors import ControlError
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import policy_review
@@ -27,6 +28,7 @@ from rs3gw.config.core.plan import Action, Change, Plan, make_plan, with_changes
 from rs3gw.config.sections import SECTIONS
 from rs3gw.config.sections.section import KEY, SECRET, TOKEN
 from rs3gw.config.yaml_text import add_line_numbers, read_yaml
+from rs3gw.s3.core import starred_prefixes
 
 KINDS = tuple(section.kind for section in SECTIONS)
 REGION = "region"
@@ -86,7 +88,16 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
         )
     of_policies = policy_review.check_changes(result.changes)
     without_effect = _no_effect_warnings(current, wanted, result)
-    return replace(result, warnings=(*without_effect, *of_policies, *of_mirrors))
+    of_prefixes = (f"{one}: {text}" for one in result.changes for text in _prefix_warnings(one))
+    return replace(result, warnings=(*without_effect, *of_policies, *of_prefixes, *of_mirrors))
+
+
+def _prefix_warnings(change: Change) -> Iterator[str]:
+    for name, value in change.new_values().items():
+        if change.kind.section == "buckets" and name in starred_prefixes.SETTINGS:
+            yield from starred_prefixes.warnings(value)
+        elif (change.kind.section, name) == ("rules", "filter"):
+            yield from ReplicationFilter.from_json(value).warnings()
 
 
 def _no_effect_warnings(current: Document, wanted: Document, planned: Plan) -> Iterator[str]:

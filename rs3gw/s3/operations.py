@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 
 from django.http.response import HttpResponseBase
 
+from rs3gw.s3 import team_buckets
 from rs3gw.s3.buckets import operations as buckets
 from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.objects import (
@@ -25,9 +26,9 @@ OPERATIONS: Mapping[str, Operation] = {
     "AbortMultipartUpload": multipart.abort_upload,
     "CompleteMultipartUpload": multipart.complete_upload,
     "CopyObject": copy.copy_object,
-    "CreateBucket": buckets.create_bucket,
+    "CreateBucket": team_buckets.create_bucket,
     "CreateMultipartUpload": multipart.create_upload,
-    "DeleteBucket": buckets.delete_bucket,
+    "DeleteBucket": team_buckets.delete_bucket,
     "DeleteObject": delete.delete_object,
     "DeleteObjects": delete.delete_objects,
     "DeleteObjectTagging": tags_locks_and_acls.delete_tagging,

@@ -167,6 +167,8 @@ def _check_quotas(
             received = multipart_parts.bytes_of_parts(upload=upload) if upload else None
             if problem := quota.problem(held.amount, added, received_bytes=received):
                 advice = _quota_advice(scope.bytes_of_parts() - (received or 0))
+                if bucket.versioning and quota.size_bytes:
+                    advice += " Older versions count too, until they expire or are deleted."
                 raise S3Error("QuotaExceeded", f"{scope.label} {problem}. {advice}")
         accepted.append((held, added))
     return accepted
@@ -195,6 +197,12 @@ def usage_of_accounts(accounts: Collection[str]) -> list[QuotaUsage]:
         for one in owners
         if one.quota
     ]
+
+
+def usage_of_account(account: str) -> QuotaUsage:
+    """Return what an account holds, also if it has no quota."""
+    owner = cached_users.find_user(account)
+    return _Scope("account", account, parse_quota(owner.quota if owner else "")).usage()
 
 
 def _applicable_quotas(bucket: Bucket) -> Iterator[_Scope]:

@@ -7,11 +7,14 @@ from rs3gw.s3.core.policies.decision import Rights
 from rs3gw.s3.core.signature_v4 import SignatureParams
 from rs3gw.s3.request import ANONYMOUS, Identity
 
+# No access key has an ID with a space.
+NO_KEY = "no key"
+
 
 def identity_of(user: cached_users.CachedUser) -> Identity:
     """Return a user as the caller of a request that is signed now, by a key without a policy."""
     rights = None if user.is_account() else _rights_of(user.user_id)
-    return Identity("any", user.user_id, user.account_id, b"", fresh_claim(), rights)
+    return Identity(NO_KEY, user.user_id, user.account_id, b"", fresh_claim(), rights)
 
 
 @cached

@@ -117,9 +117,9 @@ def _fallback(visit: S3Request, site: Website, error: Rs3gwError) -> HttpRespons
             return S3Response(status=302, headers={"Location": redirects.folder_location(key)})
     if rule := redirects.find_rule(site, key, status):
         return _redirect_by_rule(visit, rule)
-    if status in _UNREADABLE and site.error_key:
+    for error_key in site.error_keys() if status in _UNREADABLE else ():
         with suppress(Rs3gwError):
-            response = site_objects.read(site_objects.find(visit, site.error_key, headers))
+            response = site_objects.read(site_objects.find(visit, error_key, headers))
             response.status_code = status
             response["x-amz-error-code"] = visit.error_code = error.code
             return response

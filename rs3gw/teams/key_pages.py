@@ -9,7 +9,9 @@ from rs3gw.common import clock
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people import members
+from rs3gw.s3 import standby_refusals
 from rs3gw.s3.accounts import access_keys, new_key_details, personal_keys
+from rs3gw.teams import application_pages  # noqa: F401  (importing registers the page)
 
 
 class KeyForm(forms.Form):
@@ -35,12 +37,19 @@ def own_keys(request: HttpRequest) -> HttpResponse:
         (key, teams.get(key.owner), key.is_enabled and not key.has_ended(clock.utcnow()))
         for key in personal_keys.keys_of(request.user).order_by("created_at")
     ]
-    context = {"title": "Your keys", "keys": keys, "form": form, "teams": teams}
+    context = {
+        "title": "Your keys",
+        "keys": keys,
+        "form": form,
+        "teams": teams,
+        "owned": members.owned_accounts(request.user),
+    }
     return respond(request, "teams/keys.html", context)
 
 
 def _create(request: HttpRequest, name: str, team: str) -> HttpResponse:
     owner = personal_keys.owner_of_new_key(request.user, team)
+    standby_refusals.refuse_account_change(team)
     author = request.user.get_username()
     key, secret = access_keys.create_access_key(name=name, owner=owner, author=author)
     context = {

@@ -32,6 +32,7 @@ from replication.log.writes.register_writes import local_event, write_local_regi
 from replication.models import AppliedActor
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.slots import Slot
 from rs3gw.storage import (
     bucket_rows,
     clock_shards,
@@ -61,6 +62,8 @@ SETTING_KINDS = {
 OTHER_KINDS = (EventKind.PUT_BUCKET_SETTING, EventKind.DELETE_BUCKET_SETTING)
 TEXT_FIELDS = {"policy": "policy", "tagging": "tags"}
 BACKPRESSURE = "backpressure"
+# Takes a name, an owner and an author, and creates a bucket with the first settings of a team.
+create_for_person: Slot[[str, str, str], Bucket] = Slot()
 _ACCESS = [name for name, setting in SETTINGS.items() if setting.grants_access]
 
 

@@ -18,7 +18,7 @@ from rs3gw.common.units import (
     format_exact_duration,
     format_exact_number,
     format_exact_rate,
-    format_exact_size,
+    format_size_with_unit,
 )
 
 
@@ -72,8 +72,8 @@ class NumberField(TypedField):
 class SizeField(TypedField):
     """Bytes."""
 
-    read = staticmethod(typed_values.size)
-    write = staticmethod(format_exact_size)
+    read = staticmethod(typed_values.size_with_unit)
+    write = staticmethod(format_size_with_unit)
 
 
 class RateField(TypedField):
@@ -134,6 +134,21 @@ class MomentField(TypedField):
 
     def write(self, value: datetime) -> str:
         return f"{value.astimezone(UTC):%Y-%m-%d %H:%M:%S}".removesuffix(":00")
+
+
+class PrefixField(forms.CharField):
+    """The start or the end of keys. A star is refused, unless the stored value has it."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(required=False, strip=False, **options)
+
+    def get_bound_field(self, form: forms.BaseForm, field_name: str) -> forms.BoundField:
+        self.initial = form.initial.get(field_name)
+        return super().get_bound_field(form, field_name)
+
+    def validate(self, value: str) -> None:
+        if value != self.initial and (problem := typed_values.wildcard_problem(value)):
+            raise forms.ValidationError(problem)
 
 
 class JsonField(forms.JSONField):

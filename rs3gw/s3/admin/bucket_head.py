@@ -5,6 +5,7 @@ from typing import Any
 from django.http import HttpRequest
 
 from rs3gw.common.web.own_urls import public_url
+from rs3gw.s3.lifecycle.version_groups import days_versions_are_kept
 from rs3gw.s3.setting_handlers.public_access_block_setting import is_bucket_public
 from rs3gw.storage import usage
 from rs3gw.storage.core.quotas import Amount
@@ -22,6 +23,7 @@ def head_of(request: HttpRequest, bucket: Bucket) -> dict[str, Any]:
     return {
         "held": held,
         "counted_at": counted_at,
+        "kept_days": days_versions_are_kept(bucket),
         "endpoint": public_url(request),
         "is_public": is_bucket_public(bucket),
     }

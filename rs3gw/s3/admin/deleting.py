@@ -14,6 +14,7 @@ from rs3gw.s3.admin import bucket_jobs
 from rs3gw.s3.admin.addresses import admin_url, require_permission
 from rs3gw.s3.admin.copy_pages import refuse_read_only
 from rs3gw.s3.admin.rows import encode_key
+from rs3gw.s3.lifecycle.version_groups import days_versions_are_kept
 from rs3gw.s3.objects import admin_actions, moving
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
@@ -56,6 +57,7 @@ def delete_objects(request: HttpRequest) -> HttpResponse:
         "unnamed_count": max(0, count - KEYS_SHOWN_MAX),
         "codes": [encode_key(chosen.prefix + name) for name in chosen.names],
         "keeps_versions": bucket.versioning == "Enabled" and not version_id,
+        "kept_days": days_versions_are_kept(bucket),
         "is_marker": version and version.is_delete_marker,
         "regions": bucket_jobs.regions_replicating_deletes(bucket, of_versions=bool(version_id)),
     }

@@ -3,19 +3,20 @@
 from typing import Any
 
 from django import forms
+from django.conf import settings
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 
 from replication.core.filters import ReplicationFilter
 from replication.log.errors import WriteIndeterminate
-from replication.log.writes import bucket_writes
 from replication.models import BucketReplicationConfig
 from replication.regions.grants.services import usable_regions
 from replication.regions.rules import rules_of_teams
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web.form_fields import PrefixField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
-from rs3gw.s3 import member_access
+from rs3gw.s3 import member_access, team_buckets
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
 from rs3gw.s3.admin.rows import breadcrumbs
 from rs3gw.s3.replication_rules import owner_changes
@@ -50,7 +51,7 @@ def new_bucket(request: HttpRequest) -> HttpResponse:
         name, team = form.cleaned_data["name"], form.cleaned_data["team"]
         try:
             owner = member_access.owner_of_new_bucket(request.user, name, team)
-            bucket_writes.create_bucket(name=name, owner=owner)
+            team_buckets.create(name, owner, request.user.get_username())
         except WriteIndeterminate as error:
             messages.warning(request, error.message)
         except Rs3gwError as error:
@@ -60,6 +61,7 @@ def new_bucket(request: HttpRequest) -> HttpResponse:
     context = {
         "title": "New bucket",
         "form": form,
+        "kept_days": settings.RS3GW_TEAM_KEEP_DAYS,
         "button": "Create bucket",
         "back_url": admin_url("buckets"),
     }
@@ -74,9 +76,7 @@ class TeamRuleForm(forms.Form):
     destination_bucket = forms.CharField(
         label="Into the bucket", max_length=63, required=False, help_text="Empty for the same name."
     )
-    start = forms.CharField(
-        label="Only keys that start with", max_length=1024, required=False, strip=False
-    )
+    start = PrefixField(label="Only keys that start with", max_length=1024)
     delete_markers = forms.BooleanField(label="Copy deletes too", required=False, initial=True)
     is_enabled = forms.BooleanField(label="The rule is on", required=False, initial=True)
 

@@ -1,5 +1,6 @@
 """The page of one object: its details, location, tags and versions, and links to share it."""
 
+from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
@@ -11,7 +12,7 @@ from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.own_urls import public_url
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people.members import NotForMember
-from rs3gw.s3 import member_access
+from rs3gw.s3 import bucket_settings, member_access
 from rs3gw.s3.admin.addresses import (
     admin_url,
     requested_bucket,
@@ -30,9 +31,11 @@ from rs3gw.s3.admin.rows import (
 )
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.member_access import current_actor
-from rs3gw.s3.objects import admin_actions
+from rs3gw.s3.objects import admin_actions, public_addresses
+from rs3gw.s3.objects.core import typed_headers
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.previews import preview_of
+from rs3gw.s3.websites import publishing
 from rs3gw.storage import listing, selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.errors import NoSuchKey
@@ -41,6 +44,25 @@ from rs3gw.storage.models import Bucket
 VERSIONS_SHOWN = 100
 HOLDERS_OF_PARTS_MAX = 100
 LIFETIMES = ((3600, "1 hour"), (86_400, "1 day"), (604_800, "7 days"))
+
+
+class HeadersForm(forms.Form):
+    content_type = forms.RegexField(
+        typed_headers.CONTENT_TYPE,
+        strip=True,
+        max_length=typed_headers.CHARS_MAX,
+        help_text="Tells browsers how to show it, such as text/html or image/png.",
+        error_messages={"invalid": typed_headers.CONTENT_TYPE_HINT},
+    )
+    cache_control = forms.RegexField(
+        typed_headers.CACHE_CONTROL,
+        label="Caching",
+        strip=True,
+        required=False,
+        max_length=typed_headers.CHARS_MAX,
+        help_text="The header Cache-Control, such as no-cache, or max-age=3600 for an hour.",
+        error_messages={"invalid": typed_headers.CACHE_CONTROL_HINT},
+    )
 
 
 @page("buckets/object/", "object", members=member_access.READER_PAGE)
@@ -61,6 +83,12 @@ def show_object(request: HttpRequest) -> HttpResponse:
         if action == "tags":
             _set_tags(request, bucket, key, version_id)
             messages.success(request, "Saved the tags.")
+        elif action == "headers" and not version_id:
+            form = HeadersForm(request.POST)
+            if not form.is_valid():
+                return _render_object(request, bucket, key, None)
+            admin_actions.set_headers(bucket=bucket, key=key, changes=form.cleaned_data)
+            messages.success(request, "Saved the content type and the caching.")
         elif action == "restore":
             older = request.POST.get("version", "")
             admin_actions.restore_version(bucket=bucket, key=key, version_id=older)
@@ -136,6 +164,10 @@ def _render_object(
     preview = preview_of(entry) if entry is not None and context["may_download"] else {}
     context["preview"] = preview
     if entry is not None and not entry.is_delete_marker:
+        sent = request.POST if request.POST.get("action") == "headers" else None
+        stored = {name: getattr(entry.headers, name) for name in HeadersForm.base_fields}
+        context["form"] = HeadersForm(sent, initial=stored)
+        context["addresses"] = _public_addresses(request, bucket, entry)
         # The browser fetches other previews by a request of their own.
         shows_content = "text" in preview
         current_actor().log(
@@ -145,6 +177,16 @@ def _render_object(
     if link is not None:
         response["Cache-Control"] = "no-store"
     return response
+
+
+def _public_addresses(request: HttpRequest, bucket: Bucket, entry: Entry) -> list[tuple[str, str]]:
+    address = public_addresses.address_of(bucket, entry, public_url(request))
+    if not address:
+        return []
+    is_site = "website" in bucket_settings.for_bucket(bucket).texts
+    sites = publishing.site_urls(bucket)[:1] if is_site else []
+    path = public_addresses.path_of(entry.key)
+    return [*(("On the website", site + path) for site in sites), ("At the S3 endpoint", address)]
 
 
 def _version_rows(bucket: Bucket, key: str) -> list[ObjectRow]:

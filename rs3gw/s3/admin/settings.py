@@ -30,6 +30,7 @@ from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.setting_handlers.consistency_setting import is_degraded
 from rs3gw.s3.setting_handlers.form_base import DocumentForm, RuleForm, SettingForm
 from rs3gw.s3.setting_handlers.handler_base import SettingHandler, Tab
+from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 
@@ -158,6 +159,8 @@ def _save_form(
         return False
     else:
         messages.success(request, f"Saved: {handler.title}.")
+        for level, text in handler.try_out(selectors.get_bucket(form.bucket.name)):
+            messages.add_message(request, level, text)
     return True
 
 
@@ -198,6 +201,7 @@ def _preview_context(handler: SettingHandler, form: SettingForm) -> dict[str, An
     if not form.is_valid():
         return {"problems": [text for texts in form.errors.values() for text in texts]}
     try:
-        return handler.preview(form.bucket, form.document) if form.document else {}
+        document = handler.as_s3_document(form.document)
+        return handler.preview(form.bucket, document) if document else {}
     except Rs3gwError as error:
         return {"problems": [error.message]}

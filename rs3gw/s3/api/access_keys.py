@@ -12,6 +12,7 @@ from rest_framework.response import Response
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
 from rs3gw.people import members
+from rs3gw.s3 import standby_refusals
 from rs3gw.s3.accounts import access_keys, makers, new_key_details, personal_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
 from rs3gw.s3.api.serializers import author_of
@@ -130,7 +131,7 @@ class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[A
             if data.keys() & {"access_key_id", "secret_key"}:
                 raise members.NotForMember("Members get a random ID and secret. Leave both out.")
             team = data["owner"] if "owner" in request.data else ""
-            data["owner"] = personal_keys.owner_of_new_key(request.user, team)
+            data["owner"] = _owner_of_members_key(request, team)
         is_enabled = data.pop("is_enabled")
         key, secret = access_keys.create_access_key(**data, author=author)
         if not is_enabled:
@@ -159,13 +160,19 @@ class AccessKeyViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[A
         """Create a new key for the same user; the old one ends after the overlap."""
         old, author = self.get_object(), author_of(request)
         if not request.user.is_staff:
-            personal_keys.owner_of_new_key(request.user, old.owner)
+            _owner_of_members_key(request, old.owner)
         return _response_with_secret(
             request, *access_keys.rotate_access_key(old, **data, author=author)
         )
 
     def perform_destroy(self, instance: AccessKey) -> None:
         access_keys.delete_access_key(instance, author=author_of(self.request))
+
+
+def _owner_of_members_key(request: Request, team: str) -> str:
+    owner = personal_keys.owner_of_new_key(request.user, team)
+    standby_refusals.refuse_account_change(personal_keys.accounts_by_owner(request.user)[owner])
+    return owner
 
 
 def _response_with_secret(request: Request, key: AccessKey, secret: str) -> Response:

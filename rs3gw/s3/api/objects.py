@@ -33,7 +33,7 @@ from rs3gw.s3.core.ranges import parse_range
 from rs3gw.s3.core.storage_classes import class_for_listing
 from rs3gw.s3.encryption import CUSTOMER_KIND
 from rs3gw.s3.member_access import current_actor
-from rs3gw.s3.objects import admin_actions, emptying, moving, previews, restoring
+from rs3gw.s3.objects import admin_actions, emptying, moving, previews, public_addresses, restoring
 from rs3gw.s3.objects.presigned_links import Link, LinkRequest, make_link
 from rs3gw.s3.objects.selection import Selection, zip_response
 from rs3gw.storage import listing, selectors
@@ -84,7 +84,7 @@ def _version_fields(entry: Entry, bucket: Bucket) -> dict[str, object]:
 
 
 def _detail_fields(
-    entry: Entry, bucket: Bucket, version_id: str | None = None
+    request: Request, entry: Entry, bucket: Bucket, version_id: str | None = None
 ) -> dict[str, object]:
     headers = admin_actions.readable_details(bucket, entry, version_id)
     texts = {k: v for k, v in headers.to_json().items() if isinstance(v, str)}
@@ -102,6 +102,7 @@ def _detail_fields(
             {"number": part.number, "size_bytes": part.size_bytes, "etag": part.etag}
             for part in entry.parts
         ],
+        "public_url": public_addresses.address_of(bucket, entry, public_url(request)),
         "holders": sorted({node for sha256, _ in bodies for node in holder_ids(sha256)}),
     }
 
@@ -150,7 +151,21 @@ class ObjectView(APIView):
         bucket, key, version_id = _requested_version(request, name)
         entry = admin_actions.get_version(bucket, key, version_id)
         current_actor().log(bucket, "HeadObject", entry, version_id)
-        return Response(_detail_fields(entry, bucket, version_id))
+        return Response(_detail_fields(request, entry, bucket, version_id))
+
+    @extend_schema(parameters=[KEY])
+    @operation(
+        "buckets_object_partial_update",
+        body=serializers.ObjectHeadersSerializer,
+        answer=serializers.ObjectDetailSerializer,
+    )
+    def patch(self, request: Request, data: Data, name: str) -> Data:
+        """Correct the content type or the caching of an object, by writing it anew."""
+        bucket, key, version_id = _requested_version(request, name)
+        if version_id:
+            raise S3Error("InvalidArgument", "Leave version_id out: older versions cannot change.")
+        entry = admin_actions.set_headers(bucket=bucket, key=key, changes=data)
+        return _detail_fields(request, entry, bucket)
 
     @extend_schema(
         operation_id="buckets_object_destroy", parameters=[KEY, VERSION], responses={204: None}
@@ -240,7 +255,7 @@ class ContentView(APIView):
             content_type=request.headers.get("Content-Type", ""),
             is_new=request.headers.get("If-None-Match") == "*",
         )
-        return Response(_detail_fields(entry, bucket), status=status.HTTP_201_CREATED)
+        return Response(_detail_fields(request, entry, bucket), status=status.HTTP_201_CREATED)
 
 
 def _read_chunks(request: Request, length: int) -> Iterator[bytes]:
@@ -368,7 +383,7 @@ class RestoreView(APIView):
     def post(self, request: Request, data: Data, name: str) -> Data:
         """Make an older version the current one, by writing a new version with its bytes."""
         bucket = selectors.get_bucket(name)
-        return _detail_fields(admin_actions.restore_version(bucket=bucket, **data), bucket)
+        return _detail_fields(request, admin_actions.restore_version(bucket=bucket, **data), bucket)
 
 
 class TagsView(APIView):

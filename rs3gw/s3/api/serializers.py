@@ -8,6 +8,7 @@ from rest_framework.request import Request
 from rs3gw.common.rest.api_operations import Serializer
 from rs3gw.s3.core.name_checks import KEY_BYTES_MAX
 from rs3gw.s3.core.signature_v4 import EXPIRES_SECONDS_MAX
+from rs3gw.s3.objects.core import typed_headers
 
 PAGE_MAX = 1000
 
@@ -166,6 +167,25 @@ class ObjectDetailSerializer(VersionSerializer):
     parts = PartSerializer(many=True)
     holders = serializers.ListField(
         child=serializers.CharField(), help_text="Nodes that are assigned to store the object."
+    )
+    public_url = serializers.CharField(help_text="Empty unless anybody may read the object.")
+
+
+class ObjectHeadersSerializer(Serializer):
+    """The headers to correct; the others stay."""
+
+    content_type = serializers.RegexField(
+        typed_headers.CONTENT_TYPE,
+        required=False,
+        max_length=typed_headers.CHARS_MAX,
+        error_messages={"invalid": typed_headers.CONTENT_TYPE_HINT},
+    )
+    cache_control = serializers.RegexField(
+        typed_headers.CACHE_CONTROL,
+        required=False,
+        allow_blank=True,
+        max_length=typed_headers.CHARS_MAX,
+        error_messages={"invalid": typed_headers.CACHE_CONTROL_HINT},
     )
 
 

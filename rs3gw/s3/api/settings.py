@@ -35,7 +35,7 @@ class StoredSettingSerializer(SettingDocumentSerializer):
     warnings = serializers.ListField(
         child=serializers.CharField(),
         required=False,
-        help_text="The parts of a policy that have no effect here; left out if there are none.",
+        help_text="The parts that have no effect here; left out if there are none.",
     )
 
 
@@ -143,7 +143,8 @@ class LifecyclePreviewView(APIView):
     )
     def post(self, request: Request, data: Data, name: str) -> Preview:
         """Return what a LifecycleConfiguration would do now. Nothing is changed."""
-        bucket, body = selectors.get_bucket(name), data["document"].encode()
+        bucket = selectors.get_bucket(name)
+        body = _handler_of("lifecycle").as_s3_document(data["document"]).encode()
         rules = parse_lifecycle(body, new_id=secrets.token_hex, classes=known_classes(bucket))
         return preview(bucket, rules)
 

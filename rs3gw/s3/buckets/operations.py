@@ -27,7 +27,8 @@ from rs3gw.storage.models import Bucket
 CLASSIC_REGION = "us-east-1"
 
 
-def create_bucket(request: S3Request) -> HttpResponse:
+def create_bucket(request: S3Request, defaults: Mapping[str, str]) -> HttpResponse:
+    """Create a bucket. It gets `defaults` unless the request itself asks for versioning."""
     name = request.target.bucket
     name_checks.check_bucket_name(name)
     location, tags = xml.parse_bucket(read_document(request), tags_max=xml.BUCKET_TAGS_MAX)
@@ -39,29 +40,29 @@ def create_bucket(request: S3Request) -> HttpResponse:
     wanted = _requested_settings(request)
     if tags:
         wanted["tagging"] = json.dumps(tags)
+    texts = wanted if "versioning" in wanted else {**defaults, **wanted}
     try:
-        _create_with_settings(request, wanted)
+        create_with_settings(name, request.caller.owner, texts, request.caller.access_key_id)
     except BucketAlreadyOwnedByYou:
         _check_repeated_create(selectors.get_bucket(name), wanted)
     return S3Response(headers={"Location": f"/{name}"})
 
 
-def _create_with_settings(request: S3Request, wanted: Mapping[str, str]) -> None:
+def create_with_settings(name: str, owner: str, wanted: Mapping[str, str], author: str) -> Bucket:
     """Create a bucket with all its settings, even when other nodes confirm late."""
-    name, unconfirmed = request.target.bucket, None
+    unconfirmed = None
     try:
-        bucket = bucket_writes.create_bucket(name=name, owner=request.caller.owner)
+        bucket = bucket_writes.create_bucket(name=name, owner=owner)
     except WriteIndeterminate as error:
         unconfirmed, bucket = error, selectors.get_bucket(name)
     for setting, text in wanted.items():
         try:
-            bucket_writes.put_bucket_setting(
-                bucket=bucket, name=setting, value=text, author=request.caller.access_key_id
-            )
+            bucket_writes.put_bucket_setting(bucket=bucket, name=setting, value=text, author=author)
         except WriteIndeterminate as error:
             unconfirmed = error
     if unconfirmed is not None:
         raise unconfirmed
+    return bucket
 
 
 def _check_repeated_create(bucket: Bucket, wanted: Mapping[str, str]) -> None:

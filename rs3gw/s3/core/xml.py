@@ -34,6 +34,8 @@ def parse(body: bytes) -> Element:
         raise S3Error("MalformedXML", "The XML must be UTF-8.")
     if b"<!" in body.replace(b"<!--", b""):
         raise S3Error("MalformedXML", "DOCTYPE declarations and CDATA sections are not allowed.")
+    if body.lstrip().startswith((b"{", b"[")):
+        raise S3Error("MalformedXML", "This is JSON. Write the document as S3's XML.")
     parser = XMLParser()  # noqa: S314  (document types are refused above)
     try:
         parser.feed(body)

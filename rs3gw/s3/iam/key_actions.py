@@ -6,6 +6,7 @@ from rs3gw.s3.core import xml
 from rs3gw.s3.iam.core.query_protocol import IamError, check_limit, list_xml
 from rs3gw.s3.iam.iam_calls import PAGED, Action, Call, date_text, no_such
 from rs3gw.s3.models import AccessKey
+from rs3gw.s3.simulated_callers import NO_KEY
 
 USER_KEYS_MAX = 10
 ACCOUNT_KEYS_MAX = 100
@@ -30,6 +31,9 @@ def _requested_key(call: Call) -> AccessKey:
 
 
 def _require_lasting_caller(call: Call) -> None:
+    if call.caller.access_key_id == NO_KEY:
+        # An owner in the admin.
+        return
     key = cached_users.find_key(call.caller.access_key_id)
     if key is None or key.ends_at:
         message = "A key that expires cannot create or activate others. Use a key without an end."

@@ -254,3 +254,16 @@ def history_expiry_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
         noncurrent_expiration=NoncurrentExpiration(days=history.days),
     )
     return (rule,) if history.delete_older else ()
+
+
+def days_versions_are_kept(bucket: Bucket) -> int | None:
+    """Return how long every older version stays at least; None if none is kept or none expires."""
+    rules = (*lifecycle_rules(bucket), *history_expiry_rules(bucket))
+    periods = [
+        rule.noncurrent_expiration.days
+        for rule in rules
+        if rule.is_enabled and rule.noncurrent_expiration
+    ]
+    if bucket.versioning != "Enabled" or not periods:
+        return None
+    return max(min(periods), History.from_text(bucket.history).days)

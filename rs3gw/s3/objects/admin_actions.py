@@ -7,12 +7,14 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from itertools import takewhile
 from typing import Any
 from urllib.parse import quote
 
 from replication.log.errors import WriteIndeterminate
 from replication.log.visibility import latest_changes
 from replication.log.writes import bucket_consistency, object_writes
+from replication.models import BucketReplicationConfig
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import bucket_settings, quota_checks
@@ -20,7 +22,7 @@ from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.encryption import HEADER, for_new_object
 from rs3gw.s3.member_access import current_actor, get_bucket
-from rs3gw.storage import blobs, selectors
+from rs3gw.storage import blobs, listing, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
 from rs3gw.storage.core.objects import DEFAULT_CONTENT_TYPE, Entry, ObjectHeaders
 from rs3gw.storage.errors import NoSuchKey
@@ -186,9 +188,62 @@ def restore_version(*, bucket: Bucket, key: str, version_id: str) -> Entry:
         raise S3Error("MethodNotAllowed", "A delete marker cannot be restored.")
     bucket_consistency.preflight(bucket)
     headers = headers_of_copy(bucket, entry, version_id, bucket, key)
-    check_member_quota(bucket, key, entry.size_bytes)
+    try:
+        check_member_quota(bucket, key, entry.size_bytes)
+    except S3Error:
+        # As it is, the version must be no more public than its copy would be.
+        if headers.acl != entry.headers.acl or not _undelete(bucket, entry):
+            raise
+        return get_version(bucket, key, version_id)
     with _recorded(bucket, "CopyObject", key, None, {"brought_back": version_id}):
         return object_writes.copy_object(bucket=bucket, key=key, source=entry, headers=headers)
+
+
+def _undelete(bucket: Bucket, entry: Entry) -> bool:
+    """Remove the delete markers that hide a version, which needs no space; False if that fails."""
+    rules = BucketReplicationConfig.in_effect.filter(bucket=bucket.name)
+    # A rule that sends no deletes of versions would leave its copy deleted.
+    if bucket.history or not all(rule.to_rule().version_deletes for rule in rules):
+        return False
+    versions = listing.list_versions(bucket=bucket, prefix=entry.key).entries
+    newer = list(takewhile(lambda one: one.version_id != entry.version_id, versions))
+    if not newer or not all(one.is_delete_marker and one.key == entry.key for one in newer):
+        return False
+    check_member_quota(bucket, entry.key, 0)
+    with _recorded(bucket, "CopyObject", entry.key, None, {"brought_back": entry.version_id}):
+        for marker in newer:
+            object_writes.delete_object(bucket=bucket, key=entry.key, version_id=marker.version_id)
+    return True
+
+
+def set_headers(*, bucket: Bucket, key: str, changes: Mapping[str, str]) -> Entry:
+    """Change headers of the current version by copying it onto itself, as an S3 client would."""
+    entry = get_version(bucket, key)
+    if entry.is_delete_marker:
+        raise NoSuchKey
+    bucket_consistency.preflight(bucket)
+    headers = headers_of_copy(bucket, entry, None, bucket, key)
+    if headers.acl != entry.headers.acl:
+        # The object would become private.
+        current_actor().require(bucket, "PutObjectAcl", key)
+    after: dict[str, Any] = {n: text for n, text in changes.items() if text != getattr(headers, n)}
+    if not after:
+        return entry
+    check_member_quota(bucket, key, entry.size_bytes)
+
+    def check_unchanged(current: Entry | None) -> None:
+        if current is None or (current.actor, current.seq) != (entry.actor, entry.seq):
+            raise S3Error("PreconditionFailed", "The object was replaced meanwhile. Try again.")
+
+    before = {name: getattr(headers, name) for name in after}
+    with _recorded(bucket, "CopyObject", key, before, after):
+        return object_writes.copy_object(
+            bucket=bucket,
+            key=key,
+            source=entry,
+            headers=replace(headers, **after),
+            condition=check_unchanged,
+        )
 
 
 def set_tags(

@@ -7,6 +7,7 @@ no such setting. The empty document means that it is not set.
 import io
 import json
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from enum import StrEnum
 from typing import Any
 
@@ -22,7 +23,7 @@ from rs3gw.common.json_text import read_json
 from rs3gw.people.members import NotForMember
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
-from rs3gw.s3.core import known_elements
+from rs3gw.s3.core import json_documents, known_elements, starred_prefixes
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.member_access import current_actor
 from rs3gw.s3.request import ANONYMOUS, S3Request
@@ -123,6 +124,14 @@ class SettingHandler:
     def save_form(self, form: SettingForm, author: str) -> None:
         self.write(form.bucket, form.document, author=author)
 
+    def try_out(self, bucket: Bucket) -> list[tuple[int, str]]:
+        """Return the level and text of messages about whether a saved setting works."""
+        return []
+
+    def as_s3_document(self, document: str, current: str = "") -> str:
+        """Return S3's XML for the JSON of Amazon's tools, and any other document as it is."""
+        return json_documents.to_xml(self.name, document)
+
     def s3_operations(self) -> dict[str, Callable[[S3Request], HttpResponseBase]]:
         """Return the function of each S3 operation by its name."""
         return {}
@@ -171,11 +180,20 @@ class S3SettingHandler(SettingHandler):
         """Return the same text for all documents with the same meaning, or raise `S3Error`."""
         if not document.strip():
             return ""
+        document = self.as_s3_document(document)
         known_elements.check_document(self._api.put, document.encode())
         return self.parse(document.encode()).decode()
 
     def read(self, bucket: Bucket) -> str:
         return self.fetch(bucket) if self.name in bucket_settings.for_bucket(bucket).texts else ""
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        found = super().warnings(bucket)
+        if self.name in starred_prefixes.SETTINGS:
+            # A later release may have stored it.
+            with suppress(S3Error):
+                found += starred_prefixes.warnings(self.read(bucket))
+        return found
 
     def fetch(self, bucket: Bucket) -> str:
         """Return the body of the GET operation."""
@@ -183,6 +201,7 @@ class S3SettingHandler(SettingHandler):
 
     def write(self, bucket: Bucket, document: str, *, author: str) -> None:
         if document:
+            document = self.as_s3_document(document, self.stored_text(bucket))
             self.put(self._request("PUT", bucket, document.encode(), author))
         elif self.why_permanent:
             raise S3Error("InvalidRequest", self.why_permanent)

@@ -10,7 +10,7 @@ from django import forms
 
 from replication.regions.agreed import mirror_terms
 from rs3gw.common.units import format_bytes
-from rs3gw.common.web.form_fields import CountField
+from rs3gw.common.web.form_fields import CountField, PrefixField
 from rs3gw.s3.lifecycle.core import expiry_decisions
 from rs3gw.s3.lifecycle.core.expiry_decisions import LifecycleRule
 from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, parse_lifecycle, referenced_classes
@@ -27,7 +27,6 @@ from rs3gw.s3.setting_handlers.form_base import (
     days_field,
     flag_field,
     format_count,
-    text_field,
 )
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage.models import Bucket
@@ -36,8 +35,8 @@ from rs3gw.storage.models import Bucket
 class LifecycleForm(RuleForm):
     to_xml = staticmethod(lifecycle_xml)
     rule_id = forms.CharField(label="Name", max_length=255)
-    start = text_field(
-        "For keys that start with", "Such as logs/. Empty for all objects.", strip=False
+    start = PrefixField(
+        label="For keys that start with", help_text="Such as logs/. Empty for all objects."
     )
     move_to = forms.ChoiceField(label="Move to the storage class", required=False)
     move_days = CountField(label="Move objects after … days", required=False)

@@ -2,8 +2,9 @@
 
 from django import forms
 
+from rs3gw.common.web.form_fields import PrefixField
 from rs3gw.s3 import traffic
-from rs3gw.s3.setting_handlers.form_base import SettingForm, Values, text_field
+from rs3gw.s3.setting_handlers.form_base import SettingForm, Values
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
@@ -16,7 +17,7 @@ class LoggingForm(SettingForm):
             "bucket": forms.ChoiceField(
                 label="Write logs into", required=False, choices=[("", "No logs"), *names]
             ),
-            "prefix": text_field("Their keys start with"),
+            "prefix": PrefixField(label="Their keys start with"),
         }
         return traffic.logging_target(self.bucket) or {"prefix": f"logs/{self.bucket.name}/"}
 

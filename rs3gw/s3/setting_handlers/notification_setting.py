@@ -7,12 +7,13 @@ from typing import Any
 from django import forms
 from django.conf import settings
 
+from rs3gw.common.web.form_fields import PrefixField
 from rs3gw.notifications import targets
 from rs3gw.notifications.core import event_filters
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.s3.notifications.core.notification_xml import notification_xml, parse_notification
 from rs3gw.s3.notifications.operations import get_notification, put_notification
-from rs3gw.s3.setting_handlers.form_base import RuleForm, Values, text_field
+from rs3gw.s3.setting_handlers.form_base import RuleForm, Values
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage.models import Bucket
 
@@ -25,8 +26,10 @@ class NotificationForm(RuleForm):
         "target.",
     )
     events = forms.MultipleChoiceField(label="When an object", widget=forms.CheckboxSelectMultiple)
-    start = text_field("For keys that start with", "Such as uploads/. Empty for all.", strip=False)
-    end = text_field("And end with", "Such as .jpg.", strip=False)
+    start = PrefixField(
+        label="For keys that start with", help_text="Such as uploads/. Empty for all."
+    )
+    end = PrefixField(label="And end with", help_text="Such as .jpg.")
     EVENTS = {
         "s3:ObjectCreated:*": "is written",
         "s3:ObjectRemoved:*": "is deleted",

@@ -1,8 +1,10 @@
 """Whether a bucket keeps older versions of its objects."""
 
+from rs3gw.s3 import team_buckets
 from rs3gw.s3.buckets import operations as buckets
 from rs3gw.s3.core import xml
-from rs3gw.s3.setting_handlers.form_base import SettingForm, Values, flag_field
+from rs3gw.s3.lifecycle.version_groups import days_versions_are_kept
+from rs3gw.s3.setting_handlers.form_base import SettingForm, Values, flag_field, format_count
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage.models import Bucket
 
@@ -35,12 +37,15 @@ class Handler(S3SettingHandler):
     is_for_team_owners = True
     why_permanent = "Versioning can be suspended, but not removed."
     get = staticmethod(buckets.get_versioning)
-    put = staticmethod(buckets.put_versioning)
+    put = staticmethod(team_buckets.put_versioning)
 
     def parse(self, body: bytes) -> bytes:
         return versioning_xml(xml.parse_versioning(body))
 
     def summary(self, bucket: Bucket) -> list[str]:
+        if days := days_versions_are_kept(bucket):
+            period = format_count(days, "day")
+            return [f"On: overwritten and deleted objects can be restored for {period}."]
         return [VERSIONING[bucket.versioning]]
 
     def save_form(self, form: SettingForm, author: str) -> None:

@@ -3,10 +3,12 @@
 from contextlib import suppress
 
 from django import forms
+from django.contrib import messages
 
 from replication.core.setting_table import SETTINGS
 from replication.log.errors import WriteIndeterminate
 from rs3gw.s3 import bucket_settings, member_access
+from rs3gw.s3.core import json_documents
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.setting_handlers import policy_setting
 from rs3gw.s3.setting_handlers.form_base import (
@@ -18,7 +20,7 @@ from rs3gw.s3.setting_handlers.form_base import (
 )
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.s3.setting_handlers.public_access_block_setting import is_bucket_public
-from rs3gw.s3.websites import publishing
+from rs3gw.s3.websites import address_trial, missing_pages, publishing
 from rs3gw.s3.websites.core import public_statement
 from rs3gw.s3.websites.core.website_xml import Website, parse_website, website_xml
 from rs3gw.storage.models import Bucket
@@ -56,6 +58,15 @@ class WebsiteForm(SettingForm):
             "is_public": is_public or not self.current,
         }
 
+    def clean_index_name(self) -> str:
+        name = str(self.cleaned_data["index_name"]).removeprefix("./").lstrip("/")
+        if "/" in name:
+            raise forms.ValidationError(
+                "Enter a name without a slash, like index.html. A site begins at the top of its "
+                "bucket, so move the folder's files there."
+            )
+        return name
+
     def to_document(self, values: Values) -> bytes:
         if "remove" in self.data:
             return b""
@@ -87,6 +98,16 @@ class Handler(S3SettingHandler):
     def parse(self, body: bytes) -> bytes:
         return website_xml(parse_website(body))
 
+    def as_s3_document(self, document: str, current: str = "") -> str:
+        """Amazon's console has only the routing rules as JSON, so the documents stay."""
+        if not document.lstrip().startswith("["):
+            return super().as_s3_document(document)
+        site = _stored_site(current) or Website()
+        rest: Values = {"IndexDocument": {"Suffix": site.index or "index.html"}}
+        if site.error_key:
+            rest["ErrorDocument"] = {"Key": site.error_key}
+        return json_documents.to_xml(self.name, document, rest)
+
     def save_form(self, form: SettingForm, author: str) -> None:
         if not isinstance(form, WebsiteForm) or (policy := form.new_policy()) == form.policy:
             super().save_form(form, author)
@@ -109,7 +130,8 @@ class Handler(S3SettingHandler):
             return [f"Redirects all requests to {site.redirect_all.host}."]
         errors = f" Error document: {site.error_key}." if site.error_key else ""
         rules = f" {format_count(len(site.rules), 'routing rule')}." if site.rules else ""
-        return [f"Published. Index document: {site.index}.{errors}{rules}"]
+        state = "Not ready" if missing_pages.start_page_problem(bucket, site) else "Published"
+        return [f"{state}. Index document: {site.index}.{errors}{rules}"]
 
     def links(self, bucket: Bucket) -> list[str]:
         return publishing.site_urls(bucket) if self.stored_text(bucket) else []
@@ -120,7 +142,18 @@ class Handler(S3SettingHandler):
             found.append(NO_ADDRESS)
         if site and site.index and not is_bucket_public(bucket):
             found.append("The bucket is private, so visitors get only objects that are public.")
+        if site:
+            checks = missing_pages.start_page_problem, missing_pages.error_page_problem
+            found += filter(None, (check(bucket, site) for check in checks))
         return found
+
+    def try_out(self, bucket: Bucket) -> list[tuple[int, str]]:
+        site = _stored_site(self.stored_text(bucket))
+        problem = site and missing_pages.start_page_problem(bucket, site)
+        return ([(messages.WARNING, problem)] if problem else []) + [
+            (messages.WARNING if trial.has_failed else messages.INFO, trial.text)
+            for trial in map(address_trial.try_address, self.links(bucket))
+        ]
 
 
 def _stored_site(text: str) -> Website | None:

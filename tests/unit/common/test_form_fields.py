@@ -15,7 +15,7 @@ EVENING = datetime(2027, 3, 31, 18, 30, tzinfo=UTC)
 READ = [
     (fields.CountField, 200_000, "200000|200,000|200.000|200\u202f000|200’000|2,00,000|٢٠٠٠٠٠"),
     (fields.NumberField, 1234.5, "1234.5|1234,5|1,234.5|1.234,50|1 234,500|１２３４.５"),
-    (fields.SizeField, 3 * 2**29, "1.5 GiB|1,5 GB|1,5\xa0Go|1536m|1 536 MB|1.610.612.736"),
+    (fields.SizeField, 3 * 2**29, "1.5 GiB|1,5 GB|1,5\xa0Go|1536m|1 536 MB|1.610.612.736 B"),
     (fields.RateField, 10 * 2**20, "10 MB/s|10MiB/s|10 mb/s|10 Mo/s|10 MBps|10485760"),
     (fields.RateField, 12_500_000, "100 Mbit/s|100 Mbps|0,1 Gbit/s"),
     (fields.DurationField, 5400, "5400|90m|1,5 h|1 h 30 min|1h30m|90 Minutes"),
@@ -29,6 +29,7 @@ REFUSED = [
     (fields.CountField, "such as 20000", "1,5|-1|1e3|1,000.000|0,500"),
     (fields.NumberField, "such as 1500", "1.2.3|nan|1,23,4"),
     (fields.SizeField, "Write 1500 or 1.5.", "1.500 GB|1,500 GB"),
+    (fields.SizeField, "Add a unit", "500|1,5|20 000"),
     (fields.SizeField, "The maximum is", "99999 PB"),
     (fields.RateField, "100 Mbit/s", "100 Mb/s|fast|10 MB/h"),
     (fields.DurationField, "5 min", "1 month|1 h 30|-5 s"),

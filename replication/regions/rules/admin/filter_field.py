@@ -100,6 +100,13 @@ def _conditions_to_json(lines: Conditions) -> str:
         return "{}"
 
 
+def _filter_without_stars(lines: Conditions) -> ReplicationFilter:
+    chosen = filter_from_conditions(lines)
+    if warnings := chosen.warnings():
+        raise BadCondition(f"{warnings[0]} For a real star, write the filter as JSON.")
+    return chosen
+
+
 class FilterField(forms.Field):
     """A filter; its value is the JSON object that a rule keeps."""
 
@@ -109,7 +116,7 @@ class FilterField(forms.Field):
         """Return the filter as JSON, an empty object for all objects."""
         try:
             if isinstance(value, Conditions):
-                return filter_from_conditions(value).to_json()
+                return _filter_without_stars(value).to_json()
             if isinstance(value, str) and len(value) > TEXT_CHARS_MAX:
                 raise ValueError("it is too long")
             if isinstance(value, str) and "\\u0000" in value:

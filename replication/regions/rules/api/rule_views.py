@@ -55,6 +55,7 @@ class RuleSerializer(ModelSerializer):
     )
     waiting = serializers.SerializerMethodField()
     refusal = serializers.SerializerMethodField()
+    warnings = serializers.SerializerMethodField()
     bucket_status = serializers.SerializerMethodField()
 
     region = serializers.SlugRelatedField(
@@ -76,6 +77,7 @@ class RuleSerializer(ModelSerializer):
             "left",
             "waiting",
             "refusal",
+            "warnings",
             "owner",
             "bucket_status",
             "is_mirror",
@@ -91,6 +93,10 @@ class RuleSerializer(ModelSerializer):
     def get_refusal(self, rule: BucketReplicationConfig) -> str:
         """Return why the destination refuses its changes, and what to do; empty if it does not."""
         return self._states[rule.pk].refusal
+
+    def get_warnings(self, rule: BucketReplicationConfig) -> list[str]:
+        """Return the parts of its filter that do not select what they seem to."""
+        return rule.to_rule().filter.warnings()
 
     def get_bucket_status(self, rule: BucketReplicationConfig) -> str:
         """Return present, not_created, deleted, or other_owner: then the rule copies nothing."""

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 from replication.core.filters import PARTS_MAX, ReplicationFilter
 from rs3gw.common import typed_values
-from rs3gw.common.units import format_exact_size
+from rs3gw.common.units import format_size_with_unit
 
 _ALL = ReplicationFilter()
 
@@ -108,7 +108,7 @@ def _parse(item: Condition) -> ReplicationFilter:
             )
         return ReplicationFilter.content_type(*patterns)
     try:
-        size_bytes = typed_values.size(text)
+        size_bytes = typed_values.size_with_unit(text)
     except typed_values.Unreadable as error:
         raise BadCondition(f"{text!r} is not a size. {error}") from None
     if item.subject == Subject.SIZE_MIN:
@@ -212,9 +212,9 @@ def leaf_conditions(objects: ReplicationFilter) -> Iterator[Condition]:
     if objects.content_types:
         yield Condition(Subject.TYPE, ", ".join(objects.content_types))
     if objects.size_min_bytes:
-        yield Condition(Subject.SIZE_MIN, format_exact_size(objects.size_min_bytes))
+        yield Condition(Subject.SIZE_MIN, format_size_with_unit(objects.size_min_bytes))
     if objects.size_max_bytes is not None:
-        yield Condition(Subject.SIZE_MAX, format_exact_size(objects.size_max_bytes))
+        yield Condition(Subject.SIZE_MAX, format_size_with_unit(objects.size_max_bytes))
 
 
 def normalize_filter(objects: ReplicationFilter) -> ReplicationFilter:

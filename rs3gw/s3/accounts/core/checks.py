@@ -1,6 +1,7 @@
 """Validates the ids, names, e-mail addresses, secrets and inline policies of users."""
 
 import re
+import unicodedata
 
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import review
@@ -26,7 +27,10 @@ _DOTS = frozenset({".", ".."})
 def user_id_problem(user_id: str) -> str:
     if _USER_ID.fullmatch(user_id) and user_id not in _DOTS:
         return ""
-    return "A user id has 1 to 64 letters, digits or any of _.@=+-"
+    problem = "The name must have 1 to 64 letters (a to z), digits or any of _.@=+- and no spaces."
+    plain = unicodedata.normalize("NFKD", user_id.casefold()).encode("ascii", "ignore").decode()
+    similar = "-".join(re.findall("[a-z0-9]+", plain))[:USER_ID_CHARS_MAX]
+    return f"{problem} Try {similar}." if similar else problem
 
 
 def display_name_problem(name: str) -> str:

@@ -1,7 +1,8 @@
 """Ready-made policies for common uses, such as read-only access to one bucket."""
 
 import json
-from collections.abc import Mapping
+import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 _ARN = "arn:aws:s3:::"
@@ -77,7 +78,16 @@ def policy_text(kind: str, bucket: str, *, sees_names: bool = False) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": statements}, indent=2)
 
 
-def _allow_statement(actions: tuple[str, ...], resource: str) -> dict[str, object]:
+def policy_for_buckets(kind: str, buckets: Sequence[str]) -> str:
+    template, arns = TEMPLATES[kind], [_ARN + name for name in sorted(buckets)]
+    statements = [
+        _allow_statement(template.on_bucket, arns),
+        _allow_statement(template.on_objects, [f"{arn}/*" for arn in arns]),
+    ]
+    return json.dumps({"Version": "2012-10-17", "Statement": statements})
+
+
+def _allow_statement(actions: tuple[str, ...], resource: str | list[str]) -> dict[str, object]:
     named = [f"s3:{action}" for action in sorted(actions)]
     return {"Effect": "Allow", "Action": named, "Resource": resource}
 
@@ -85,7 +95,10 @@ def _allow_statement(actions: tuple[str, ...], resource: str) -> dict[str, objec
 def describe_template_policy(text: str) -> str:
     """Return in words what a policy allows; "" when it comes from no template."""
     bucket = text.partition(_ARN)[2].partition('"')[0]
+    buckets = re.findall(f'"{_ARN}([^"/]+)"', text)
     for kind, template in TEMPLATES.items():
+        if text == policy_for_buckets(kind, buckets):
+            return f"{template.label}: {', '.join(buckets)}"
         if text == policy_text(kind, ""):
             return f"{template.label}: all buckets"
         if bucket and text == policy_text(kind, bucket):

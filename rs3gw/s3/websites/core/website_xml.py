@@ -41,6 +41,11 @@ class Website:
     rules: tuple[RoutingRule, ...] = ()
     redirect_all: Redirect | None = None
 
+    def error_keys(self) -> list[str]:
+        """Return the keys to try for the error document, which people also write as a path."""
+        as_path = self.error_key.removeprefix("./").lstrip("/")
+        return list(filter(None, dict.fromkeys((self.error_key, as_path))))
+
 
 def parse_website(document: bytes | str) -> Website:
     root = xml.parse(document.encode() if isinstance(document, str) else document)

@@ -72,7 +72,7 @@ def test_user_id_is_generated_when_omitted(console):
 @pytest.mark.parametrize(
     ("fields", "reason"),
     [
-        ({"user_id": "a/b"}, "A user id has"),
+        ({"user_id": "a/b"}, "Try a-b."),
         ({"user_id": "alice"}, "already exists"),
         ({"user_id": "carol", "email": "alice@example.com"}, "belongs to alice"),
         ({"user_id": "carol", "email": "nobody"}, "looks like"),

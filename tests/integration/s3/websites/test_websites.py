@@ -1,6 +1,9 @@
 """A website shows what anybody may read, as at Amazon, and nothing of the node."""
 
 import json
+import socket
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 from botocore.exceptions import ClientError
@@ -59,6 +62,45 @@ def s3(node, settings):
     set_policy(s3, statement("Allow", "/*"), statement("Deny", "/secret/*"))
     configure(s3, **INDEX)
     return s3
+
+
+@pytest.fixture(autouse=True)
+def dns(monkeypatch):
+    """The addresses of the names that exist."""
+    known, resolve = {"127.0.0.1": "127.0.0.1"}, socket.getaddrinfo
+
+    def look_up(host, *more, **options):
+        if host not in known:
+            raise socket.gaierror
+        return resolve(known[host], *more, **options)
+
+    monkeypatch.setattr(socket, "getaddrinfo", look_up)
+    return known
+
+
+@pytest.fixture
+def proxy(dns, settings):
+    """The server at the site's name. It gives its `answer`, and lists the `hosts` asked for."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_HEAD(self):
+            server.hosts.append(self.headers["Host"])
+            self.send_response_only(server.answer.status)
+            for header in server.answer.headers.items():
+                self.send_header(*header)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.hosts, dns[SITE] = [], "127.0.0.1"
+        settings.RS3GW_PUBLIC_URL = f"http://testserver:{server.server_port}"
+        settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        yield server
+        server.shutdown()
+
+
+def publish(client, headers=None, **fields):
+    return client.post(f"{FORM}docs", PUBLISH | fields, follow=True, headers=headers).text
 
 
 def test_folders_show_their_index_document(s3):
@@ -232,3 +274,56 @@ def test_only_the_owners_of_a_team_publish_its_bucket():
     assert stored("blog").keys() == {"policy", "website"}
     owner.post(FORM + "blog", {"remove": ""})
     assert stored("blog") == {}
+
+
+def test_publish_fetches_the_address_and_says_what_answers(s3, admin_client, proxy, dns):
+    proxy.answer = visit(SITE)
+    assert "the site answers" in publish(admin_client)
+    assert proxy.hosts == [f"{SITE}:{proxy.server_port}"]
+
+    proxy.answer = visit(SITE, "/missing")
+    assert "visitors get status 404" in publish(admin_client)
+    proxy.answer = visit("127.0.0.1")
+    assert "passes on the Host header" in publish(admin_client)
+    del dns[SITE]
+    assert f"{SITE} is not in DNS" in publish(admin_client)
+
+
+def test_publish_fetches_no_forbidden_address_and_no_chosen_port(admin_client, proxy, settings):
+    settings.RS3GW_LOCAL_TARGETS = []
+    assert "may not fetch" in publish(admin_client)
+
+    settings.RS3GW_LOCAL_TARGETS, settings.RS3GW_PUBLIC_URL = ["loopback"], ""
+    assert "may not fetch" in publish(admin_client, {"Host": f"testserver:{proxy.server_port}"})
+    assert proxy.hosts == []
+
+
+def test_publish_says_which_document_is_missing(s3, admin_client):
+    s3.delete_object(Bucket="docs", Key="index.html")
+    page = publish(admin_client, error_key="oops.html")
+    assert "There is api/index.html: move the files of api/ to the top" in page
+    assert "The error document oops.html is missing" in page
+    assert "Published" not in page.replace("PublishedWebsite", "")
+
+    s3.put_object(Bucket="docs", Key="index.html")
+    page = publish(admin_client, error_key="secret/index.html")
+    assert "set its content type to text/html" in page
+    assert "secret/index.html is not public" in page
+
+
+def test_documents_may_be_written_as_paths(admin_client):
+    page = publish(admin_client, index_name="/index.html", error_key="/404.html")
+
+    assert "is missing" not in page
+    assert visit(SITE, "/nothing")[:2] == (404, "404.html")
+
+
+def test_routing_rules_of_amazons_console_keep_the_documents(s3, admin_client):
+    documents = {"IndexDocument": {"Suffix": "home.html"}, "ErrorDocument": {"Key": "404.html"}}
+    configure(s3, **documents)
+    rules = [{"Condition": {"KeyPrefixEquals": "a&/"}, "Redirect": {"ReplaceKeyPrefixWith": ""}}]
+
+    admin_client.post(f"{FORM}docs&text=1", {"text": json.dumps(rules)})
+
+    saved = s3.get_bucket_website(Bucket="docs")
+    assert saved == saved | documents | {"RoutingRules": rules}
