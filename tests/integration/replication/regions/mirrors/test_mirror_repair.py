@@ -233,3 +233,22 @@ def test_outdated_inventory_of_many_buckets_is_not_reused_on_a_quiet_node(mirror
         assert "fresh" not in bucket_inventory.get_inventory(EU).mirrored
         monkeypatch.setattr(commit_detection, "quiet_marker", object)
         assert "fresh" in bucket_inventory.get_inventory(EU).mirrored
+
+
+def test_repair_keeps_the_lost_changes_of_both_sites(mirrored):
+    us, eu = mirrored
+    key, user = f"access-keys/{key_of('bob')}/", "s3-users/bob/"
+    us.api("DELETE", key)
+    us.api("PATCH", user, {"is_enabled": False})
+    eu.api("PATCH", key, {"ends_at": "2100-01-01T00:00Z"})
+    eu.api("PATCH", user, {"display_name": "Robert"})
+    lose_log(us)
+    lose_log(eu)
+
+    repair(us, eu, rounds=3)
+
+    for site in mirrored:
+        bob = site.api("GET", user)
+        assert (bob["is_enabled"], bob["display_name"]) == (False, "Robert")
+        keys = site.api("GET", "access-keys/")["results"]
+        assert key_of("bob") not in [one["access_key_id"] for one in keys]
