@@ -44,7 +44,7 @@ CONFIRMATIONS = registers.Kind("session_end", Confirmation)
 
 @cache.cached_until_changed
 def is_blocked(name: str) -> bool:
-    """Return whether an admin has blocked the person, or the removed membership, with this ID."""
+    """Return whether an admin has blocked the person, or the membership, with this ID."""
     value = BLOCKS.read(f"{_BLOCK}/{name}")
     return bool(value and value.get("is_blocked"))
 

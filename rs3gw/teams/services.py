@@ -15,7 +15,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import members, sources
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
-from rs3gw.s3.accounts import makers, memberships, users
+from rs3gw.s3.accounts import key_sources, makers, memberships, users
 from rs3gw.s3.accounts.core import member_users
 from rs3gw.s3.accounts.core.checks import DISPLAY_NAME_CHARS_MAX
 from rs3gw.s3.models import S3User
@@ -73,7 +73,7 @@ def memberships_in(account: str) -> list[Membership]:
 
 def _describe(row: S3User) -> Membership:
     member_id = member_users.member_id_in(row.user_id)
-    state = "active" if row.is_enabled and sources.is_member_in(member_id) else "blocked"
+    state = "active" if row.is_enabled and key_sources.is_user_in(row.user_id) else "blocked"
     is_of_sign_on = sign_on_registers.is_known(member_id)
     return Membership(
         username=row.display_name,

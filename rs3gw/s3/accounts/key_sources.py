@@ -46,9 +46,9 @@ def user_created_ms(user_id: str) -> int:
 
 
 def is_user_in(user_id: str) -> bool:
-    """Return False for a membership whose person is out."""
+    """Return False for a membership that is blocked, or whose person is out."""
     member_id = member_users.member_id_in(user_id)
-    return not member_id or sources.is_member_in(member_id)
+    return not member_id or (sources.is_member_in(member_id) and not sources.is_blocked(user_id))
 
 
 @cache.cached_until_changed

@@ -8,9 +8,9 @@ from django.db.models import QuerySet
 from replication.log.writes.register_writes import change_register
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
-from rs3gw.people import current_login, members, sources
+from rs3gw.people import current_login, members
 from rs3gw.people.core.roles import TeamRole
-from rs3gw.s3.accounts import cached_users, users
+from rs3gw.s3.accounts import cached_users, key_sources, users
 from rs3gw.s3.accounts.account_registers import UserValue, as_revoked
 from rs3gw.s3.accounts.core import checks, member_users
 from rs3gw.s3.models import S3User
@@ -39,9 +39,12 @@ def roles_of(member_id: str) -> dict[str, TeamRole]:
 
 
 def enabled_roles_of(member_id: str) -> dict[str, TeamRole]:
-    if not sources.is_member_in(member_id):
-        return {}
-    return _roles_in(_of_member(member_id).filter(is_enabled=True))
+    roles = _roles_in(_of_member(member_id).filter(is_enabled=True))
+    return {
+        account: role
+        for account, role in roles.items()
+        if key_sources.is_user_in(member_users.user_id(member_id, account))
+    }
 
 
 def _roles_in(found: QuerySet[S3User]) -> dict[str, TeamRole]:
@@ -88,9 +91,8 @@ def save(person: Any, account: str, role: TeamRole, *, made_by: str = "") -> Non
                 created_at_ms=clock.now_ms(),
                 made_by=made_by or current_login.name(),
             )
+            new = _with_former_denials(new, user_id)
             users.write_new_user(user_id, _with_role(new, role), current_login.name())
-            # The membership itself carries the block again.
-            sign_on_registers.set_blocked(user_id, blocks=False)
             return
         value = stored.copy() if former == role else _with_role(stored, role)
         value["display_name"] = name
@@ -102,6 +104,29 @@ def save(person: Any, account: str, role: TeamRole, *, made_by: str = "") -> Non
         change_register(users.USERS, user_id, stored, value, author=current_login.name())
 
 
+def _with_former_denials(new: UserValue, user_id: str) -> UserValue:
+    """Keep the policies and groups by which an admin has denied a returning member something."""
+    former = users.USERS.read_before(user_id, users.USERS.last_write_hlc(user_id))
+    if former is None:
+        return new
+    inline, attached = former.get("policies", {}).items(), former.get("attached_policies", [])
+    groups = filter(cached_users.group_policy_names, former.get("groups", []))
+    return {
+        **new,
+        "policies": {
+            name: text for name, text in inline if cached_users.parse_cached_policy(text).has_deny
+        },
+        "attached_policies": [
+            name for name in attached if (one := cached_users.find_policy(name)) and one.has_deny
+        ],
+        "groups": [
+            name
+            for name in groups
+            if any(one.has_deny for one in cached_users.policies_of((), [name]))
+        ],
+    }
+
+
 def _with_role(value: UserValue, role: TeamRole) -> UserValue:
     kept = {n: text for n, text in value.get("policies", {}).items() if n not in ROLE_POLICIES}
     own = {member_users.policy_name(role): member_users.policy_text(role)}
@@ -110,8 +135,8 @@ def _with_role(value: UserValue, role: TeamRole) -> UserValue:
 
 def enable_all(member_id: str) -> None:
     prefix = member_users.id_prefix(member_id)
-    for removed in users.USERS.current(name__startswith=prefix, is_deleted=True):
-        sign_on_registers.set_blocked(removed.name, blocks=False)
+    for also_removed in users.USERS.current(name__startswith=prefix):
+        sign_on_registers.set_blocked(also_removed.name, blocks=False)
     for membership in _of_member(member_id).filter(is_enabled=False):
         users.update_user(membership, is_enabled=True, author=current_login.name())
 

@@ -19,9 +19,10 @@ from replication.regions.core.shares import Share
 from rs3gw.common import cache, clock, ids, shared_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.notifications import targets
+from rs3gw.people.services import publish_block
 from rs3gw.s3.accounts import account_registers, cached_users, former_access, iam_entities
 from rs3gw.s3.accounts.account_registers import KEYS, UserValue, as_revoked
-from rs3gw.s3.accounts.core import checks, iam_records
+from rs3gw.s3.accounts.core import checks, iam_records, member_users
 from rs3gw.s3.core.policies.account_numbers import NUMBER, derive_number
 from rs3gw.s3.models import AccessKey, S3Group, S3Policy, S3User
 from rs3gw.storage.core.quotas import Quota
@@ -202,10 +203,8 @@ def update_user(  # noqa: PLR0913  (one for each field)
             value["display_name"] = _checked_display_name(display_name or user.user_id)
         if email is not None:
             value["email"] = _checked_email(email, user.user_id)
-        if is_enabled:
-            value["is_enabled"] = True
-        elif is_enabled is not None:
-            value = as_revoked(value)
+        if is_enabled is not None:
+            value = {**value, "is_enabled": True} if is_enabled else as_revoked(value)
         if quota is not None:
             if not user.is_account():
                 raise UserError(
@@ -221,6 +220,9 @@ def update_user(  # noqa: PLR0913  (one for each field)
         if groups is not None:
             value["groups"] = require_existing_names(S3Group, groups, user.account_id)
         change_register(USERS, user.user_id, before, value, author=author)
+        if is_enabled is not None and member_users.member_id_in(user.user_id):
+            # An owner may be removing and adding this member at another node.
+            publish_block(user.user_id, not is_enabled)
     return S3User.objects.get(user_id=user.user_id)
 
 

@@ -39,7 +39,7 @@ def _is_denial_of_admin(user: Entity, name: str) -> bool:
     text = value.get("policies", {}).get(name)
     if text is None or name in iam_records.inline_names(value):
         return False
-    return not all(one.allows for one in cached_users.parse_cached_policy(text).statements)
+    return cached_users.parse_cached_policy(text).has_deny
 
 
 def _put_inline(kind: Kind, call: Call) -> None:

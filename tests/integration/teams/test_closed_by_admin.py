@@ -5,7 +5,7 @@ import pytest
 from replication.log.writes import bucket_writes
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role
-from rs3gw.s3.accounts import memberships, users
+from rs3gw.s3.accounts import groups_and_policies, memberships, users
 from rs3gw.storage.selectors import get_bucket
 from tests.integration.rest_requests import send
 from tests.integration.s3.iam.iam_clients import iam_of, new_user
@@ -131,3 +131,23 @@ def test_iam_keeps_what_an_admin_has_denied_or_disabled():
     users.update_user(user, is_enabled=False)
     assert outcome(iam.delete_user, UserName="ci") == "AccessDenied"
     assert outcome(iam.update_user, UserName="ci", NewUserName="old") == "AccessDenied"
+
+
+@pytest.mark.parametrize("how", ["inline", "attached_policies", "groups"])
+def test_member_who_returns_keeps_an_admins_deny(ada, s3, how):
+    user = users.get_user(memberships.user_id_of(make_member("bob", blue="reader"), "blue"))
+    denial = policy("s3:ListBucket", effect="Deny")
+    groups_and_policies.put_policy("stop", denial)
+    groups_and_policies.put_group("stop", attached_policies=["stop"])
+    if how == "inline":
+        users.put_user_policy(user, "stop", denial)
+    else:
+        users.update_user(user, **{how: ["stop"]})
+
+    for method in ("delete", "put"):
+        answer = send(logged_in(ada), method, "/api/teams/blue/members/bob", {"role": "writer"})
+        assert answer.status_code < 300
+
+    bob = client_of(user.user_id)
+    assert outcome(bob.list_objects, Bucket="site") == "AccessDenied"
+    assert outcome(bob.put_object, Bucket="site", Key="new") == "ok"

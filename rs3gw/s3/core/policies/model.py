@@ -315,6 +315,10 @@ class Policy:
     title: str = field(default="", compare=False)
     is_from_iam: bool = False
 
+    @property
+    def has_deny(self) -> bool:
+        return not all(statement.allows for statement in self.statements)
+
     def decide(self, query: PolicyQuery) -> Decision:
         """Return the decision of the policy: "deny" when any statement denies."""
         decision: Decision = "none"
