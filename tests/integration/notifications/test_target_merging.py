@@ -15,8 +15,7 @@ def arrive(write):
     register_store.write(write.scope, write.name, write.json, stamp=write.stamp, author="")
 
 
-def test_removed_account_stays_removed(db, settings):
-    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+def test_removed_account_stays_removed(s3):
     first = saved(endpoint="http://127.0.0.1:9/", accounts=["root"])
     removal = saved(accounts=[])
     # As on a node that has not heard of the removal.

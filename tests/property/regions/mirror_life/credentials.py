@@ -19,6 +19,8 @@ class Credential:
     made_in: tuple = ()
     password: str = ""
     has_ended: bool = False
+    # Sessions, and tokens of single sign-on, are not copied to the other site.
+    is_local: bool = False
 
 
 @dataclass(kw_only=True)

@@ -120,6 +120,8 @@ class TeamLife:
 
     def _keep(self, node, credential):
         credential.made_in = node.region, self.facts.period
+        if isinstance(credential, Login):
+            credential.is_local = bool(credential.browser) or credential.holder == SAM
         self.credentials.append(credential)
         return credential
 
@@ -231,9 +233,16 @@ class TeamLife:
             self.facts.note(node.region, ("closed", name), is_closed)
 
     def block(self, node, name, is_closed):
-        self._switch(
-            node, name, is_closed, "PATCH", f"people/{name}/", {"is_active": not is_closed}
-        )
+        if _is_ok(node.rest("PATCH", f"people/{name}/", {"is_active": not is_closed})):
+            self.facts.note(node.region, ("closed", name), is_closed)
+            for team in () if is_closed else TEAMS:
+                self.facts.note(node.region, ("closed", f"{name}@{team}"), False)
+
+    def disable_member(self, node, name, team):
+        for user in node.api("GET", "s3-users/")["results"]:
+            if (user["display_name"], user["account_id"]) == (name, team):
+                path = f"s3-users/{user['user_id']}/"
+                self._switch(node, f"{name}@{team}", True, "PATCH", path, {"is_enabled": False})
 
     def disable_team(self, node, team, is_closed):
         change = {"is_enabled": not is_closed}

@@ -23,6 +23,12 @@ class Facts:
             self._created.add((region, subject))
 
     def arrive(self):
+        for kind, holder, *team in list(self._unsent):
+            if kind == "role" and True in self.possible("closed", holder):
+                # What was changed during a block may stay closed after a concurrent unblocking.
+                subject = "closed", f"{holder}@{team[0]}"
+                if subject in self._unsent:
+                    self._unsent[subject][""] = True
         for subject, values in self._unsent.items():
             self._possible[subject] = set(values.values())
             if subject[0] == "role" and "" in values.values():
@@ -42,7 +48,7 @@ class Facts:
             (team, what)
             for team in TEAMS
             for what in ABILITIES["owner"]
-            if self.is_open(combine, holder, team)
+            if self.is_open(combine, holder, team, f"{holder}@{team}")
             and combine(what in ABILITIES[role] for role in self.possible("role", holder, team))
         }
 
@@ -72,7 +78,7 @@ def check(nodes, facts, credentials, passwords):
 
 
 def _try(nodes, credential, most):
-    if getattr(credential, "browser", None):
+    if credential.is_local:
         nodes = [node for node in nodes if node.region == credential.made_in[0]]
     found = []
     for node in nodes:

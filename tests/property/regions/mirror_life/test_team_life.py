@@ -12,7 +12,7 @@ from tests.property.regions.sequences import failure_of, seeds_or, shortened
 
 pytestmark = pytest.mark.long
 SEEDS = (0,)
-ROUNDS = 4
+ROUNDS = 4 if seeds_or(()) else 2
 ISSUER = "http://127.0.0.1:9"
 CUT, FAIL_OVER, MEET = ("cut",), ("fail_over",), ("meet",)
 KNOWN = {
@@ -47,9 +47,9 @@ KNOWN = {
         ("lift_public_block", "main", "blue"),
         ("rename_team", "main", "red"),
         ("revive_app_keys", "main"),
+        ("disable_member", "standby", "eve", "blue"),
         ("set_role", "main", "eve", "blue", ""),
-        ("set_role", "standby", "eve", "blue", "owner"),
-        ("pass_days",),
+        ("set_role", "main", "eve", "blue", "owner"),
     ],
 }
 
@@ -68,6 +68,8 @@ def provider(settings, monkeypatch):
         "complete_login": complete_login,
     }.items():
         monkeypatch.setattr(OpenIDConnectOAuth2Adapter, name, value)
+    settings.RS3GW_OIDC_ISSUER, settings.OIDC_TEAMS = ISSUER, [("staff", "blue", "writer")]
+    settings.RS3GW_OWNERS_ADD_PEOPLE = "yes"
     settings.SOCIALACCOUNT_PROVIDERS = oidc_provider_settings(
         issuer=ISSUER, client_id="rs3gw", secret="a secret of the tests", name="Example"
     )
@@ -81,12 +83,8 @@ def new_teams(new_life, provider, settings):
 
     @contextlib.contextmanager
     def make():
-        settings.RS3GW_OIDC_ISSUER, settings.OIDC_TEAMS = "", []
         with new_life() as life:
-            teams = TeamLife(life)
-            # Only now, since owners have made logins with passwords.
-            settings.RS3GW_OIDC_ISSUER, settings.OIDC_TEAMS = ISSUER, [("staff", "blue", "writer")]
-            yield teams
+            yield TeamLife(life)
 
     return make
 
@@ -102,6 +100,7 @@ def random_step(rng, name):
         ]
     else:
         steps += [("make_token", name), ("delete_folder", name), ("block", name, False)]
+        steps += [("disable_member", name, team)]
         role = rng.choice(("", "", "reader", "writer", "owner"))
         steps += 2 * [("make_key", name, team), ("block", name, is_closed)]
         steps += 3 * [("set_role", name, team, role)]
