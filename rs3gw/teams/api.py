@@ -36,6 +36,10 @@ class TeamSerializer(Serializer):
 
     account = serializers.CharField()
     members = serializers.DictField(child=serializers.CharField())
+    quota_bytes = serializers.IntegerField(source="usage.quota.size_bytes", help_text="0 for none.")
+    used_bytes = serializers.IntegerField(
+        source="usage.held.size_bytes", help_text="With older versions and unfinished uploads."
+    )
 
 
 class TeamListSerializer(Serializer):

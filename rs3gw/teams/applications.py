@@ -6,7 +6,7 @@ Each step is an IAM call of that owner, with IAM's policies and limits and the s
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from rs3gw.s3.accounts import iam_entities
+from rs3gw.s3.accounts import iam_entities, makers
 from rs3gw.s3.core import xml
 from rs3gw.s3.core.policies import templates
 from rs3gw.s3.iam import call_checks, iam_endpoint
@@ -25,6 +25,10 @@ class Application:
     name: str
     user: S3User
     keys: list[AccessKey]
+
+    @property
+    def made_by(self) -> str:
+        return makers.of_user(self.user.user_id)
 
     @property
     def access(self) -> str:

@@ -26,6 +26,7 @@ from rs3gw.common.releases import Level
 from rs3gw.people import current_login, members, sources
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
+from rs3gw.s3 import standby_refusals
 from rs3gw.s3.accounts import key_sources, memberships, users
 from rs3gw.teams import services
 from rs3gw.teams.services import TeamError
@@ -88,6 +89,8 @@ def invite(
     services.managed_team(team, by)
     memberships.check_accounts([team])
     services.require_may_add_people(by)
+    # Also for staff: nobody could accept it here.
+    standby_refusals.refuse_account_change(team)
     require_upgraded_nodes()
     if not users.get_user(team).is_enabled:
         raise TeamError(f"The team {team} is disabled. Enable its account first.")
@@ -177,6 +180,7 @@ def _claimed(code: str) -> Iterator[Invitation]:
         shared_state.locked(settings.RS3GW_DATA_DIR / "invitations.lock"),
     ):
         invitation = find(code)
+        standby_refusals.refuse_account_change(invitation.team)
         services.require_room(invitation.team)
         yield invitation
 

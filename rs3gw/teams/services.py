@@ -3,6 +3,7 @@
 import re
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 from typing import Any
 
 from django.conf import settings
@@ -15,12 +16,14 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import members, sources
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
+from rs3gw.s3 import quota_checks, standby_refusals
 from rs3gw.s3.accounts import key_sources, makers, memberships, users
 from rs3gw.s3.accounts.core import member_users
-from rs3gw.s3.accounts.core.checks import DISPLAY_NAME_CHARS_MAX
+from rs3gw.s3.accounts.core.checks import DISPLAY_NAME_CHARS_MAX, user_id_problem
 from rs3gw.s3.models import S3User
 from rs3gw.shared_people import sign_on_registers
 from rs3gw.storage.core.quotas import Quota
+from rs3gw.storage.quota_usage import QuotaUsage
 
 MEMBERS_MAX = 500
 SEE_TEAMS, MANAGE_TEAMS = "auth.view_user", "auth.change_user"
@@ -28,6 +31,10 @@ SEE_TEAMS, MANAGE_TEAMS = "auth.view_user", "auth.change_user"
 
 class TeamError(Rs3gwError):
     code = "InvalidRequest"
+
+
+class BadTeamName(TeamError):
+    field = "account"
 
 
 class BadUsername(TeamError):
@@ -48,13 +55,17 @@ class NoSuchMember(TeamError):
     default_message = "The team has no such member."
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Team:
     account: str
     members: dict[str, str]
 
     def rows(self) -> list["Membership"]:
         return memberships_in(self.account)
+
+    @cached_property
+    def usage(self) -> QuotaUsage:
+        return quota_checks.usage_of_account(self.account)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,7 +114,8 @@ def teams_seen_by(viewer: Any) -> list[Team]:
 
 def create_team(account: str, *, quota: Quota, owner: str, password: str, by: Any) -> None:
     """Create an account with its quota and first owner, who is new if there is a password."""
-    memberships.check_accounts(())
+    if problem := user_id_problem(account):
+        raise BadTeamName(problem)
     person = _existing_member(owner, password) if owner or password else None
     row = users.create_user(user_id=account, author=by.get_username())
     if quota.to_text():
@@ -116,6 +128,8 @@ def put_member(account: str, username: str, *, role: TeamRole, password: str, by
     """Give a member a role in a team. With a password, the person is created."""
     team = managed_team(account, by)
     memberships.check_accounts([account])
+    if not by.is_staff:
+        standby_refusals.refuse_account_change(account)
     if password or all(row.display_name != username for row in team):
         require_may_add_people(by)
     person = _existing_member(username, password)

@@ -20,7 +20,9 @@ SECONDS = 120
 
 @pytest.fixture
 def sites():
-    with new_regions(flags=f"--set RS3GW_WEBSITE_DOMAIN={SITES}") as machines:
+    with new_regions(
+        flags=f"--set RS3GW_WEBSITE_DOMAIN={SITES} --set RS3GW_LOCAL_TARGETS=loopback"
+    ) as machines:
         east, west = machines.values()
         west.shell(f"rs3gw mirror join {token_in(east.shell('rs3gw mirror invite'))}")
         yield east, west
@@ -106,8 +108,35 @@ def serve_yourself(page, machine, bucket):
     go(page, "Publish Website")
     submit(page, "Publish")
     check(page, f"{bucket}.{SITES}", "published")
+    expect(page.locator("body")).to_contain_text("the site answers")
     assert site_text(machine, bucket) == bucket
     return key
+
+
+def do_daily_work(page, machine, bucket):
+    """Give an application a key, bring back what it deletes, and correct that file."""
+    page.goto("/admin/teams/")
+    check(page, "of 1.5 GiB", "quota")
+    go(page, f"Keys for applications of {bucket.partition('-')[0]}")
+    submit(page, "Create key", {"Name": "Web Shop"})
+    check(page, "Try web-shop", "application-errors")
+    page.get_by_label(bucket).check()
+    page.get_by_label("Also upload").check()
+    submit(page, "Create key", {"Name": "shop"})
+    shop = machine.s3(page.locator(".secrets code").all_inner_texts()[:2])
+    go(page, "I have copied it")
+    check(page, f"Read and write: {bucket}", "applications")
+    assert axe.violations(page) == []
+
+    shop.delete_object(Bucket=bucket, Key="index.html")
+    page.goto(f"/admin/buckets/object/?bucket={bucket}&key=index.html")
+    submit(page, "Restore")
+    submit(page, "Save type and caching", {"Caching": "1 hour"})
+    check(page, "Nothing was saved", "object")
+    assert axe.violations(page) == []
+    submit(page, "Save type and caching", {"Caching": "no-cache"})
+    public = requests.get(page.locator("#public code").last.inner_text(), timeout=SECONDS)
+    assert (public.text, public.headers["Cache-Control"]) == (bucket, "no-cache")
 
 
 def test_two_teams_need_no_admin_before_and_after_a_fail_over(sites, log_in):
@@ -142,5 +171,6 @@ def test_two_teams_need_no_admin_before_and_after_a_fail_over(sites, log_in):
         assert page.locator("main a.entry").all_inner_texts() == own
         page.goto("/admin/teams/")
         check(page, owner, "members")
+        do_daily_work(page, west, own[1])
     page.goto("/admin/my-keys/")
     assert axe.violations_in_both_schemes(page) == []

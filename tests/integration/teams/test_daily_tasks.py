@@ -217,3 +217,12 @@ def test_file_shows_its_address_while_it_is_public(s3, writer):
     block = {"IgnorePublicAcls": True}
     s3.put_public_access_block(Bucket="files", PublicAccessBlockConfiguration=block)
     assert writer.get(f"{OBJECT}+b%3F").json()["public_url"] == ""
+
+
+def test_teams_shows_quota_and_use(writer):
+    assert "No quota" in writer.get("/admin/teams/").text
+    users.update_user(users.get_user("blue"), quota=Quota(500, 0))
+
+    assert "Uses 5 B of 500 B" in " ".join(writer.get("/admin/teams/").text.split())
+    (team,) = writer.get("/api/teams/").json()["results"]
+    assert (team["used_bytes"], team["quota_bytes"]) == (5, 500)

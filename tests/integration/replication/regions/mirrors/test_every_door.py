@@ -1,6 +1,6 @@
-"""Every changing route of S3, the admin and REST at a standby, as a member and as staff.
+"""Every changing route of S3, IAM, the admin and REST at a standby, as a member and as staff.
 
-A new route that changes a bucket or its objects needs a line in `OF_OBJECTS` or `OF_BUCKETS`.
+A new route needs a line in `standby_requests`.
 """
 
 import json
@@ -14,11 +14,18 @@ from django.urls import get_resolver, resolve
 
 from replication.jobs import member_jobs, turns
 from replication.log import registers
-from replication.models import BucketReplicationConfig, CopyJob
+from replication.models import BucketReplicationConfig, CopyJob, RegionKind, ReplicationRegion
 from replication.regions.grants import services as grants
+from replication.regions.importing import import_jobs
+from replication.regions.rules import rule_writes
 from rs3gw.common import clock
+from rs3gw.common.web.pages import member_rules
+from rs3gw.s3.accounts import access_keys, memberships
 from rs3gw.s3.core import operation_routing
+from rs3gw.s3.iam import iam_endpoint
+from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage.models import Bucket, ObjectVersion
+from rs3gw.teams import invitations
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
@@ -26,55 +33,24 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
+from tests.integration.replication.regions.mirrors.standby_requests import (
+    OF_BUCKETS,
+    OF_EARLIER,
+    OF_INVITING,
+    OF_LIFECYCLE,
+    OF_OBJECTS,
+    OF_RULES,
+    OF_STAFF,
+    OF_TEAMS,
+    OPERATED_BY_STAFF,
+    WITHOUT_REFUSAL,
+)
 from tests.mirrors import fail_over
-from tests.property.regions.sites import key_of
+from tests.property.regions.sites import SECRET, key_of
 from tests.team_members import make_member
 
 pytestmark = pytest.mark.long
-API, PAGE = "/api/buckets/files", "/admin/buckets"
-TAGGING = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
-RULE = {"name": "copy", "region": US, "destination_bucket": "more"}
-MOVE = {"name": "moved", "to_folder": "", "to_bucket": "files"}
-# Valid requests, in an order in which the main region takes them all. Staff are refused these too.
-OF_OBJECTS = [
-    ("PUT", f"{API}/object/content/?key=new", "text"),
-    ("PUT", f"{API}/object/tags/?key=a", {"tags": {"a": "b"}}),
-    ("POST", f"{API}/object/restore/", {"key": "a", "version_id": "OLDER"}),
-    ("DELETE", f"{API}/object/?key=new", {}),
-    ("POST", f"{API}/move/", {"prefix": "x/", "to_prefix": "y/"}),
-    ("POST", f"{API}/delete-objects/", {"prefix": "x/"}),
-    ("POST", f"{API}/restore/", {"since": "EARLIER"}),
-    ("POST", f"{API}/empty/", {"prefix": "x/"}),
-    ("POST", f"{PAGE}/new-folder/?bucket=files", {"name": "folder"}),
-    ("POST", f"{PAGE}/object/?bucket=files&key=a", {"action": "restore", "version": "OLDER"}),
-    ("POST", f"{PAGE}/move/?bucket=files&key=b", MOVE),
-    ("POST", f"{PAGE}/restore/?bucket=files", {"what": "since", "moment": "EARLIER"}),
-    ("POST", f"{PAGE}/history/?bucket=files&at=NOW", {"object": "a", "confirmed": "yes"}),
-    ("POST", f"{PAGE}/empty/?bucket=files&prefix=x/", {}),
-    ("POST", f"{PAGE}/delete-objects/?bucket=files&key=a", {"confirmed": "yes"}),
-    ("POST", "/api/buckets/", {"name": "by-rest"}),
-]
-# Staff may change these at a standby; see docs/reference/mirrors.md.
-OF_BUCKETS = [
-    ("POST", f"{PAGE}/new/", {"name": "by-page", "team": "alice"}),
-    ("PUT", f"{API}/settings/tagging/", {"document": TAGGING}),
-    ("POST", f"{PAGE}/setting/?bucket=files&name=tagging", {"tags": "c=d"}),
-    ("PUT", f"{API}/history/", {"days": 3}),
-    ("DELETE", "/api/buckets/empty/", {}),
-]
-# They would need a third region to succeed.
-OF_RULES = [
-    ("POST", "/api/rules/", {**RULE, "bucket": "files"}),
-    ("POST", f"{PAGE}/rule/?bucket=files", RULE),
-]
-# They need lifecycle rules with work to do.
-OF_LIFECYCLE = [
-    ("POST", f"{API}/lifecycle/run/", {}),
-    ("POST", f"{PAGE}/lifecycle/run/?bucket=files", {}),
-]
-# They change neither a bucket nor its objects.
-QUERIES = re.compile(r"/(preview|presign|space|space/next|download|job|choose|find|folder-sizes)/$")
-REFUSAL = re.compile(f"(main region is|standby of) {US}|cannot remove the copy")
+REFUSAL = re.compile(f"(main region is|standby of) ({US}|{EU})|cannot remove the copy")
 PARAMETER = re.compile(r"\(\?P<\w+>[^)]*\)|<(?:\w+:)?\w+>")
 FIELDS = {"bucket": "files", "key": "a", "prefix": "x/", "confirmed": "yes"}
 
@@ -83,7 +59,9 @@ FIELDS = {"bucket": "files", "key": "a", "prefix": "x/", "confirmed": "yes"}
 def standby(regions):
     us, eu = regions
     with us.entered():
-        make_member("ada", alice="owner")
+        ada = memberships.user_id_of(make_member("ada", alice="owner"), "alice")
+        access_keys.create_access_key(owner=ada, access_key_id="ADASKEY")
+        make_member("wes", alice="writer")
     us.put("files")
     us.put("empty")
     us.put("files", VERSIONING, {"versioning": ""})
@@ -95,17 +73,23 @@ def standby(regions):
     return eu
 
 
+def add_endpoint():
+    ReplicationRegion.objects.create(name="cloud", kind=RegionKind.S3)
+
+
 def client_of(name):
     client = Client(raise_request_exception=False)
     client.force_login(get_user_model().objects.get(username=name))
     return client
 
 
-def send(client, method, url, body):
+def send(client, method, url, body, code=""):
     now = clock.utcnow()
     older = ObjectVersion.objects.filter(key="a").earliest("hlc").version_id
     text = json.dumps([url, body]).replace("OLDER", older).replace("NOW", f"{now:%FT%T}")
-    url, body = json.loads(text.replace("EARLIER", f"{now - timedelta(hours=1):%FT%T}"))
+    url, body = json.loads(
+        text.replace("CODE", code).replace("EARLIER", f"{now - timedelta(hours=1):%FT%T}")
+    )
     if url.startswith("/api/"):
         return client.generic(method, url, json.dumps(body), "application/json")
     return client.post(url, body, follow=True)
@@ -114,7 +98,9 @@ def send(client, method, url, body):
 def objects():
     jobs = CopyJob.objects.filter(kind__in=member_jobs.OBJECT_KINDS)
     versions = ObjectVersion.objects.order_by("pk")
-    return list(versions.values_list("pk", "state", "tags")), list(jobs.values_list("name", "run"))
+    return list(versions.values_list("pk", "state", "tags")), list(
+        jobs.values_list("name", "run", "state")
+    )
 
 
 def everything():
@@ -123,6 +109,10 @@ def everything():
         list(Bucket.objects.order_by("pk").values_list("name", "state")),
         [(one.scope, one.name, one.hlc) for one in registers.BUCKET_SETTINGS.current()],
         list(BucketReplicationConfig.objects.order_by("name").values_list("name", "is_enabled")),
+        list(S3User.objects.values_list("user_id", "policies")),
+        list(AccessKey.objects.values_list("access_key_id", "ends_at")),
+        get_user_model().objects.count(),
+        invitations.open_invitations(),
     )
 
 
@@ -137,22 +127,47 @@ def changing_routes(patterns=None, prefix="/"):
             path = PARAMETER.sub("files", route).rstrip("?$")
             for method in ("post", "put", "patch", "delete"):
                 if method in served:
-                    yield method.upper(), path, pattern.callback
+                    yield method.upper(), path, pattern
+
+
+def admits_members(pattern):
+    view = pattern.callback
+    own = getattr(view, "initkwargs", {}).get("access")
+    access = own or getattr(getattr(view, "cls", None), "access", None)
+    return access.members is not None if access else pattern.name in member_rules
+
+
+def needs_no_example(method, path, pattern):
+    path = f"{path.rstrip('/')}/"
+    if any(re.fullmatch(one, f"{method} {path}") for one in WITHOUT_REFUSAL.values()):
+        return True
+    return not admits_members(pattern) and OPERATED_BY_STAFF.match(path)
+
+
+def not_refused(client, requests, code=""):
+    before, found = everything(), []
+    for request in requests:
+        answer = send(client, *request, code)
+        is_error = "/api/" not in request[1] or answer.status_code >= 400
+        if not (is_error and REFUSAL.search(answer.text)) or everything() != before:
+            found.append((request, answer.status_code, answer.text[:200]))
+    return found
 
 
 def test_standby_refuses_what_the_main_region_takes(standby):
     with standby.entered():
-        member, staff, before = client_of("ada"), client_of(f"admin-{EU}"), everything()
-        of_staff = [*OF_OBJECTS, *OF_LIFECYCLE]
-        for client, requests in ((member, [*of_staff, *OF_BUCKETS, *OF_RULES]), (staff, of_staff)):
-            for request in requests:
-                answer = send(client, *request)
-                assert REFUSAL.search(answer.text), request
-                assert answer.status_code in ((403, 503) if "/api/" in request[1] else (200,))
-                assert everything() == before, request
+        add_endpoint()
+        region = ReplicationRegion.objects.get(name=US)
+        rule_writes.save_rule(
+            name="own", bucket="files", region=region, destination_bucket="more", is_enabled=False
+        )
+        member, staff = client_of("ada"), client_of(f"admin-{EU}")
+        of_both = [*OF_OBJECTS, *OF_LIFECYCLE, *OF_INVITING]
+        assert not_refused(member, [*of_both, *OF_BUCKETS, *OF_RULES, *OF_TEAMS]) == []
+        assert not_refused(staff, [*of_both, *OF_STAFF]) == []
 
         fail_over(US, main=EU)
-        for request in (*OF_OBJECTS, *OF_BUCKETS):
+        for request in (*OF_OBJECTS, *OF_BUCKETS, *OF_TEAMS, *OF_INVITING):
             before = everything()
             # For 72 hours, a shared login removes no copy.
             answer = send(staff if "empty" in request[1] else member, *request)
@@ -160,30 +175,34 @@ def test_standby_refuses_what_the_main_region_takes(standby):
             CopyJob.objects.filter(kind__in=member_jobs.OBJECT_KINDS).update(state="cancelled")
 
 
-def test_no_route_changes_a_copy_and_each_for_buckets_has_an_example(standby):
+def test_no_route_changes_a_copy_and_each_has_an_example_or_a_reason(standby):
     examples = (*OF_OBJECTS, *OF_BUCKETS, *OF_RULES, *OF_LIFECYCLE)
+    examples += (*OF_TEAMS, *OF_INVITING, *OF_EARLIER, *OF_STAFF)
     tried = {(method, resolve(url.partition("?")[0]).func) for method, url, _ in examples}
     # Many views have a second path, without the slash or with a format.
-    routes = {(method, view): path for method, path, view in reversed(list(changing_routes()))}
+    routes = {
+        (method, one.callback): (path, one)
+        for method, path, one in reversed(list(changing_routes()))
+    }
     without_example = []
     with standby.entered():
         for name, state in (("ada", everything), (f"admin-{EU}", objects)):
             client, before = client_of(name), state()
-            for (method, view), path in routes.items():
+            for (method, view), (path, pattern) in routes.items():
                 url = f"{path}?bucket=files&key=a"
                 if path.startswith("/api/"):
                     answer = client.generic(method, url, "{}", "application/json")
                 else:
                     answer = client.post(url, FIELDS)
-                assert state() == before, (name, method, path)
-                is_admitted = name == "ada" and answer.status_code not in (403, 405)
-                is_of_bucket = path.startswith(("/api/buckets/", PAGE)) and not QUERIES.search(path)
-                if is_admitted and is_of_bucket and (method, view) not in tried:
+                assert answer.status_code in (403, 404) or state() == before, (name, method, path)
+                is_known = (method, view) in tried or needs_no_example(method, path, pattern)
+                if name != "ada" and answer.status_code != 405 and not is_known:
                     without_example.append((method, path))
+            assert state() == before
             assert client.get("/api/buckets/").status_code == 200, "the walk has logged out"
 
     assert len(routes) > 200
-    assert without_example == []
+    assert not without_example, f"Add these to standby_requests.py: {without_example}"
 
 
 def test_standby_refuses_every_change_of_a_bucket_by_s3(standby):
@@ -192,6 +211,31 @@ def test_standby_refuses_every_change_of_a_bucket_by_s3(standby):
             path = "/other" if operation == "CreateBucket" else "/files"
             answer = standby.s3(key_of("alice"), method, path, {parameter: ""} if parameter else {})
             assert answer.status == 503, operation
+
+
+def test_standby_refuses_every_change_by_iam_but_a_revocation(standby):
+    for name in iam_endpoint.ACTIONS:
+        if not name.startswith(("Get", "List", "DeleteAccessKey")):
+            assert standby.iam((key_of("alice"), SECRET), name).status == 503, name
+
+
+def test_former_main_region_goes_on_with_no_invitation_job_or_import(regions, standby):
+    us = regions[0]
+    with us.entered():
+        add_endpoint()
+        make_member("nina")
+        owner, staff = client_of("ada"), client_of(f"admin-{US}")
+        code = send(owner, *OF_INVITING[0]).json()["code"]
+        send(owner, "POST", "/api/buckets/files/delete-objects/", {"prefix": "x/"})
+        send(owner, "POST", "/api/jobs/delete:files/pause/", {})
+        send(staff, *OF_STAFF[-1])
+
+        fail_over(EU, main=EU)
+
+        assert not_refused(client_of("nina"), OF_EARLIER[:3], code) == []
+        assert not_refused(owner, OF_EARLIER[3:]) == not_refused(staff, OF_EARLIER[3:4]) == []
+        turns.run_time_slice(import_jobs.find("files"))
+        assert import_jobs.find("files").state == "paused"
 
 
 def test_job_ends_when_its_region_becomes_the_standby(regions, standby):
