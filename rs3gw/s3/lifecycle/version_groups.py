@@ -257,13 +257,13 @@ def history_expiry_rules(bucket: Bucket) -> tuple[LifecycleRule, ...]:
 
 
 def days_versions_are_kept(bucket: Bucket) -> int | None:
-    """Return how long every older version stays at least; None if none is kept or none expires."""
+    """Return how long every older version stays at least; None if no rule states such a time."""
     rules = (*lifecycle_rules(bucket), *history_expiry_rules(bucket))
     periods = [
-        rule.noncurrent_expiration.days
+        rule.noncurrent_expiration.days or 0
         for rule in rules
         if rule.is_enabled and rule.noncurrent_expiration
     ]
     if bucket.versioning != "Enabled" or not periods:
         return None
-    return max(min(periods), History.from_text(bucket.history).days)
+    return max(min(periods), History.from_text(bucket.history).days) or None

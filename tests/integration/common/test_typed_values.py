@@ -242,6 +242,7 @@ def test_every_setting_with_a_unit_uses_its_parser():
         typed_fields.BYTES: {"size"},
         typed_fields.RATE: {"size"},
         typed_fields.SECONDS: {"duration", "int"},
+        typed_fields.DAYS: {"int"},
         typed_fields.PERCENT: {"int"},
     }
     found = [

@@ -12,10 +12,13 @@ from rs3gw.shared_people.people_registers import publish_changes
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, mirror, work
 from tests.team_members import make_member
 
+# A standby gives a member no new key.
+both_take_writes = pytest.mark.parametrize("sites", ["both"], indirect=True)
+
 
 @pytest.fixture
-def sites(regions):
-    mirror(*regions)
+def sites(regions, request):
+    mirror(*regions, writes=getattr(request, "param", "main"))
     return regions
 
 
@@ -30,6 +33,7 @@ def person(name):
     return User.objects.get(username=name)
 
 
+@both_take_writes
 def test_tokens_and_keys_made_at_the_other_site_meanwhile_end_too(sites):
     us, eu = sites
     ends = {
@@ -73,6 +77,7 @@ def test_tokens_and_keys_made_at_the_other_site_meanwhile_end_too(sites):
         assert not any(one.different for one in share_comparison.compare(EU))
 
 
+@both_take_writes
 def test_key_made_meanwhile_does_not_return_with_its_member(sites):
     us, eu = sites
     with us.entered():
