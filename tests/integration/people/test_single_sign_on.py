@@ -144,7 +144,7 @@ def test_teams_follow_the_groups_and_keys_end_with_the_last_one(signed_on, setti
     settings.OIDC_TEAMS = [("guests", *team) for team in given]
     browser, _ = log_in_via_provider("2")
     teams = browser.get("/api/teams/").json()["results"]
-    assert teams == [{"account": "blue", "members": {"eve": "owner"}}]
+    assert [(one["account"], one["members"]) for one in teams] == [("blue", {"eve": "owner"})]
     assert browser.post("/api/access-keys/").status_code == 201
 
     settings.OIDC_TEAMS = []
