@@ -152,6 +152,9 @@ class PostgresServer(_Server):
         }
         words = [word for name, value in options.items() for word in ("-c", f"{name}={value}")]
         self._launch([*_as_postgres(), _postgres_program("postgres"), "-D", str(data), *words])
+        # It listens before it takes connections.
+        ask = [_postgres_program("pg_isready"), "-q", "-h", "127.0.0.1", "-p", str(self.port)]
+        wait_until(lambda: not subprocess.call(ask), seconds=START_SECONDS, what="PostgreSQL")
 
     @property
     def url(self):

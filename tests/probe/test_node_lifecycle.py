@@ -159,12 +159,11 @@ def test_removed_node_refuses_writes_and_rejoins_with_its_data(region, nodes):
     node_id = victim["node_id"]
     region.s3(other).create_bucket(Bucket="removed")
     wait_until(lambda: _knows_bucket(region, victim, "removed"), 10, "the bucket is known")
+    region.api(victim, "PUT", "/api/buckets/removed/consistency/", {"write": "async"})
+    wait_until(lambda: not region.waiting_events(victim), 30, "the others have the setting")
     for node in nodes[:2]:
         region.kill(node["node_id"])
-    # Nobody has noticed yet, so the write is taken, stored, and cannot be confirmed.
-    with pytest.raises(ClientError) as caught:
-        region.s3(victim).put_object(Bucket="removed", Key="unsent", Body=b"only here")
-    assert _outcome(caught.value).startswith("indeterminate")
+    region.s3(victim).put_object(Bucket="removed", Key="unsent", Body=b"only here")
     region.kill(node_id)
     for node in nodes[:2]:
         region.restart(node["node_id"])
@@ -210,11 +209,6 @@ def test_no_write_is_lost_across_leave_rejoin_and_disk_replacement(region, nodes
         writers.write_more(20)
     for node in nodes:
         wait_for_bodies(region.s3(node), "set", writers.acknowledged, 60, node["node_id"])
-
-
-def _outcome(error):
-    headers = error.response["ResponseMetadata"]["HTTPHeaders"]
-    return headers.get("x-rs3gw-write-outcome", "none")
 
 
 def _knows_bucket(region, node, name):

@@ -61,7 +61,10 @@ def test_three_nodes_and_a_standby_upgrade_without_a_failed_request(start, tmp_p
     region.manage_file = MANAGE
 
     with Balancer(east) as balancer, ExitStack() as stack:
-        shops = [Application(client(region, balancer.url), f"shop-{n}") for n in range(2)]
+        shops = [
+            Application(client(region, balancer.url), f"shop-{n}", pause_seconds=1)
+            for n in range(2)
+        ]
         for shop in shops:
             stack.enter_context(shop)
         # In this order, each release sends to the other one's standby.

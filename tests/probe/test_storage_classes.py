@@ -192,8 +192,9 @@ def test_transitioned_objects_survive_node_kill_and_replacement(clusters, minio,
     assert {key: get(other, key) for key in objects} == objects
 
 
-@pytest.mark.parametrize(("total", "copies"), [(60, 1), (1030, 2)], ids=["one_copy", "two_pages"])
-def test_objects_survive_node_freeze_during_transition(clusters, minio, total, copies):
+@pytest.mark.parametrize("copies", [1, 2])
+def test_objects_survive_node_freeze_during_transition(clusters, minio, copies):
+    total = 60
     cluster = clusters.get(
         topology="us-east-1:2",
         mode="async",
@@ -216,7 +217,7 @@ def test_objects_survive_node_freeze_during_transition(clusters, minio, total, c
     finally:
         control.send_signal(mover, signal.SIGCONT)
     wait_until(lambda: not site.files(), 180, "the disks are freed")
-    wait_until(lambda: site.cost()["stored_bytes"] == total * 17_032, 90, "all pages are counted")
+    wait_until(lambda: site.cost()["stored_bytes"] == total * 17_032, 90, "all is counted")
     assert {key: get(other, key) for key in objects} == objects
 
     other.delete_objects(

@@ -3,7 +3,6 @@
 import re
 
 import pytest
-import requests
 
 from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import read
@@ -36,11 +35,7 @@ def buckets(s3):
 
 
 def gauge(cluster, node, name):
-    answer = requests.get(
-        node["s3_url"] + "/metrics",
-        auth=(cluster.report["admin_user"], cluster.report["admin_password"]),
-        timeout=15,
-    )
+    answer = cluster.request(node, "GET", "/metrics")
     return float(re.search(rf"^{name} (\S+)$", answer.text, re.MULTILINE)[1])
 
 

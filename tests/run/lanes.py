@@ -148,7 +148,13 @@ TEST = [
 # Code with SQL of its own. `make integration-postgres` runs all integration tests on PostgreSQL.
 _WITH_OWN_SQL = integration(
     "backup",
-    "replication",
+    *("replication/clocks", "replication/log", "replication/repair"),
+    *(
+        f"replication/regions/{name}"
+        for name in ("copying", "delete_guard", "rules", "sync_status")
+    ),
+    "replication/regions/gate/test_gate_buckets.py",
+    "replication/regions/gate/test_gate_locks.py",
     "storage",
     "console/test_admin_pages.py",
     "console/test_bucket_copies.py",

@@ -599,3 +599,20 @@ def test_bucket_with_default_retention_is_refused_before_any_write(far_client):
     with pytest.raises(ControlError, match="locks every new object"):
         classes.create({"name": "VAULT", "endpoint": "far", "bucket": "vault"}, author="")
     assert "Versions" not in far.list_object_versions(Bucket="vault")
+
+
+def test_copies_on_all_pages_of_the_listing_are_counted_and_deleted(tier, far_client, monkeypatch):
+    list_objects = far_client.list_objects_v2
+    keys = [f"old/{number}" for number in range(5)]
+    for key in keys:
+        put(key, secrets.token_bytes(17_000))
+    with monkeypatch.context() as patch:
+        patch.setattr(far_client, "list_objects_v2", lambda **w: list_objects(**w | {"MaxKeys": 2}))
+        run(2)
+        assert len(remote_keys(tier)) == 2
+        tier.refresh_from_db()
+        assert tier.stored_bytes == 5 * 17_032
+        for key in keys:
+            delete(key)
+        run(3)
+    assert remote_keys(tier) == []
