@@ -14,7 +14,8 @@ ORDER = [
     *("test_idle", "test_mc", "test_admin", "test_remote_cli", "test_terraform"),
     *("test_replication", "test_replication_status", "test_forwarded_bodies", "test_logs"),
     *("test_versions_and_settings", "test_conflicts", "test_consistency", "test_multipart"),
-    *("test_faults", "test_notifications", "test_iam_on_several_nodes", "test_lagging_node"),
+    *("test_faults", "test_notifications", "test_iam_on_several_nodes"),
+    *("test_invitation_on_several_nodes", "test_lagging_node"),
     *("test_concurrent_settings", "test_catch_up", "test_celery"),
     *("test_history", "test_read_through_and_site_routing"),
 ]

@@ -2,21 +2,15 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
 import requests
 
-# On a loaded machine a node may count as down, and is then not waited for.
-pytestmark = pytest.mark.slow
 PASSWORD = "chosen by the new member"
 
 
-def test_one_person_gets_in_and_a_reset_ends_their_token_at_once(clusters):
-    region = clusters.get(
-        topology="us-east-1:2", mode="async", settings={"RS3GW_WEB_PROCESSES": "1"}
-    )
-    first, urls = region.nodes[0], [f"{node['s3_url']}/api" for node in region.nodes]
-    region.api(first, "POST", "/api/teams/", {"account": "blue"})
-    code = region.api(first, "POST", "/api/teams/blue/invitations", {"role": "owner"})["code"]
+def test_one_person_gets_in_and_a_reset_ends_their_token_at_once(pair):
+    first, urls = pair.nodes[0], [f"{node['s3_url']}/api" for node in pair.nodes]
+    pair.api(first, "POST", "/api/teams/", {"account": "blue"})
+    code = pair.api(first, "POST", "/api/teams/blue/invitations", {"role": "owner"})["code"]
 
     def sign_up(number):
         body = {"code": code, "username": f"p{number}", "password": PASSWORD}
@@ -34,5 +28,5 @@ def test_one_person_gets_in_and_a_reset_ends_their_token_at_once(clusters):
         return {requests.get(f"{u}/teams/", headers=headers, timeout=90).status_code for u in urls}
 
     assert statuses() == {200}
-    region.api(first, "PATCH", f"/api/people/{name}/", {"password": "reset by an admin"})
+    pair.api(first, "PATCH", f"/api/people/{name}/", {"password": "reset by an admin"})
     assert statuses() == {401}

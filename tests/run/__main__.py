@@ -60,7 +60,7 @@ def main():
         # A handler also keeps lanes from inheriting an ignored SIGINT, which tests send to nodes.
         signal.signal(number, signal.default_int_handler)
     try:
-        results = run(chosen, at_once=len(os.sched_getaffinity(0)) + 2, logs=LOGS)
+        results = run(chosen, at_once=len(os.sched_getaffinity(0)) + 1, logs=LOGS)
     except KeyboardInterrupt:
         say("Stopped.")
         return 130

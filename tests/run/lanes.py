@@ -132,29 +132,23 @@ def fast(package_names=()):
     ]
 
 
-# The last two take equally long, so that no core is idle at the end.
+# The longest starts early and the shortest last, so that no core is idle at the end.
 TEST = [
     _node_lane("README on real nodes", README, QUICK),
     _after_make(".venv-clients/.installed", _node_lane("Clients from PyPI", CLIENTS, QUICK)),
+    pytest_lane("Replication", REPLICATION, QUICK),
     _make_lane("Static checks", "lint"),
     pytest_lane("Unit tests", UNIT + S3_UNIT, QUICK),
     pytest_lane("Cluster and server", NODE, QUICK),
-    pytest_lane("Replication", REPLICATION, QUICK),
-    pytest_lane("Properties", PROPERTIES, QUICK),
     pytest_lane("Admin and REST", ADMIN, QUICK),
     pytest_lane("S3 and storage", S3, QUICK),
+    pytest_lane("Properties", PROPERTIES, QUICK),
 ]
 
 # Code with SQL of its own. `make integration-postgres` runs all integration tests on PostgreSQL.
 _WITH_OWN_SQL = integration(
     "backup",
-    *("replication/clocks", "replication/log", "replication/repair"),
-    *(
-        f"replication/regions/{name}"
-        for name in ("copying", "delete_guard", "rules", "sync_status")
-    ),
-    "replication/regions/gate/test_gate_buckets.py",
-    "replication/regions/gate/test_gate_locks.py",
+    "replication",
     "storage",
     "console/test_admin_pages.py",
     "console/test_bucket_copies.py",
@@ -166,6 +160,13 @@ _WITH_OWN_SQL = integration(
     "s3/test_ranges_and_conditional_reads.py",
     "s3/test_versions.py",
 )
+# Long stories among those, whose SQL the others run too.
+_SQLITE_ONLY = integration(
+    "replication/regions/failover/test_mirror_failover.py",
+    "replication/regions/gate/test_mirror_settings.py",
+    "replication/regions/gate/test_setting_table.py",
+)
+_ON_POSTGRESQL = ("--database", "postgres", *(f"--ignore={path}" for path in _SQLITE_ONLY))
 # Code that depends most on other packages.
 _BUILT_ON_PACKAGES = (
     *integration(
@@ -197,7 +198,7 @@ TEST_ALL = [
     _node_lane("Shared cluster", PROBES, "shared_cluster"),
     _node_lane("Restart of the demo", README, LEFT),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
-    pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, "--database", "postgres"),
+    pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, *_ON_POSTGRESQL),
     pytest_lane("Other S3 servers", OTHER_STORES, ALL),
     pytest_lane("Lowest versions", _BUILT_ON_PACKAGES, ALL, python=LOWEST_PACKAGES),
     pytest_lane("Simulations", SIMULATIONS, ALL),

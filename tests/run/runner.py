@@ -13,7 +13,7 @@ from tests.run.lanes import ROOT, Lane
 
 PROGRESS_SECONDS = 30
 STOP_SECONDS = 60
-FILLER_NICENESS = 5
+FILLER_NICENESS = 2
 PERCENT = re.compile(r"(\d+%)\]$", re.MULTILINE)
 SUMMARY = re.compile(r"^=* ?(\d+ \w+.*) in [\d.]+s.*$", re.MULTILINE)
 COUNT = re.compile(r"(\d+) (passed|failed|error|deselected)")
@@ -85,12 +85,12 @@ def _next_lane(waiting, running, at_once):
     """Return the lane that may start now, if there is one.
 
     Real nodes use the processor also while they wait for it, so too many of them only slow each
-    other down. One place is kept for a lane without nodes, which fills their pauses.
+    other down. While lanes without nodes are left, one of them runs and fills their pauses.
     """
-    if len(running) >= at_once:
+    if len(running) >= at_once or not waiting:
         return None
-    has_room_for_nodes = sum(lane.has_nodes for lane in running) < max(1, at_once - 1)
-    return next((lane for lane in waiting if has_room_for_nodes or not lane.has_nodes), None)
+    has_room_for_nodes = sum(lane.has_nodes for lane in running) < at_once - 1
+    return next((lane for lane in waiting if has_room_for_nodes or not lane.has_nodes), waiting[0])
 
 
 def run(lanes, *, at_once, logs):

@@ -80,7 +80,7 @@ def test_arbitrary_config_document_parses_or_is_refused_with_reason(document):
 
 
 def test_too_deeply_nested_config_value_is_refused():
-    deep = reduce(lambda inner, _: {"a": inner}, range(3000), {})
+    deep = reduce(lambda inner, _: {"a": inner}, range(300_000), {})
 
     with pytest.raises(BadConfiguration, match="nested too deeply"):
         read_document({"users": {"alice": {"policies": {"deep": deep}}}}, KINDS)
