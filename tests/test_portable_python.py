@@ -1,4 +1,4 @@
-"""The Pythons of conda-forge and uv are built for old systems, and lack newer names of Linux."""
+"""The Python of conda-forge is built for old systems, and lacks newer names of Linux."""
 
 import ast
 from importlib import import_module
