@@ -71,6 +71,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "used_code:",
     "checklist:",
     "drill-schedule:",
+    "invitation:",
     "mail_server:",
     "mirror:",
     "mirror-notice:",
