@@ -24,7 +24,7 @@ Left to `make test-all`, which needs root and micromamba:
   - real nodes with failures, proxies, upgrades, the image and the chart (tests/probe)
   - the admin in a browser (tests/browser)
   - simulations, and properties of the protocols (tests/property/cluster and replication)
-  - copies to and from other S3 servers (`OTHER_STORES` in tests/run/lanes.py)
+  - mirrors, and copies to and from other S3 servers (`MIRRORS`, `OTHER_STORES` in lanes.py)
   - PostgreSQL, Python 3.14, the lowest versions of packages, known vulnerabilities""",
     "test-all": "Not in CI: make chaos, make crash, make foreign.",
 }

@@ -66,6 +66,7 @@ COPIES = probes(
 BROWSER = ("tests/browser",)
 SIMULATIONS = ("tests/simulation",)
 PROTOCOL_PROPERTIES = ("tests/property/cluster", "tests/property/replication")
+MIRRORS = integration("replication/regions/mirrors")
 OTHER_STORES = integration(
     "minio",
     "replication/regions/importing",
@@ -77,7 +78,7 @@ CHAOS = ("tests/chaos",)
 
 _WITHOUT_CLUSTER = UNIT + S3_UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
 _NAMED = (*_WITHOUT_CLUSTER, *README, *CLIENTS, *PROBES, *BROWSER, *SIMULATIONS)
-_NAMED += (*PROTOCOL_PROPERTIES, *OTHER_STORES, *CHAOS)
+_NAMED += (*PROTOCOL_PROPERTIES, *MIRRORS, *OTHER_STORES, *CHAOS)
 _NAMED += LOST_SITES + LOST_NODES + UPGRADES + TLS_AND_PROXIES + INSTALLATIONS + COPIES
 
 
@@ -199,6 +200,7 @@ TEST_ALL = [
     _node_lane("Restart of the demo", README, LEFT),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
     pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, *_ON_POSTGRESQL),
+    pytest_lane("Mirrors", MIRRORS, ALL),
     pytest_lane("Other S3 servers", OTHER_STORES, ALL),
     pytest_lane("Lowest versions", _BUILT_ON_PACKAGES, ALL, python=LOWEST_PACKAGES),
     pytest_lane("Simulations", SIMULATIONS, ALL),
