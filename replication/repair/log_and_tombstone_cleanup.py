@@ -323,10 +323,11 @@ def _remove_bucket(bucket: Bucket) -> int:
 def trim_log(*, before: datetime) -> int:
     """Delete delivered events created before `before`; return how many.
 
-    A node that was removed deletes nothing: it has no lanes to ask, and what it still holds may be
-    sent when it has joined again.
+    A node that was removed or has not joined yet deletes nothing: it does not know who will need
+    its events.
     """
-    if cluster_selectors.own_removal_record() is not None:
+    snapshot = cluster_selectors.read_fresh_snapshot()
+    if snapshot.own_removal is not None or not snapshot.own.is_member:
         return 0
     active = Lane.objects.exclude(state=LaneState.RESYNC)
     cursors = dict(

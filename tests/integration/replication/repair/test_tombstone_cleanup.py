@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from cluster.models import Node
 from replication.log.sending import operator_actions
 from replication.log.status import member_progress
 from replication.log.writes import bucket_writes
@@ -70,6 +71,12 @@ def test_single_node_purges_its_tombstones(region, bucket):
     assert tombstones() == 0
     assert not ReplicationEventRecord.objects.exists()
     assert UpkeepCount.objects.get(name="tombstones").removed == 1
+
+
+def test_node_that_has_not_joined_keeps_its_events(region, bucket):
+    region.put(bucket, "k")
+    Node.objects.filter(is_self=True).update(state="starting", is_member=False)
+    assert trim() == 0
 
 
 def test_tombstone_below_minimum_age_is_kept(region, bucket, settings):
