@@ -131,7 +131,7 @@ def test_create_user_adds_user_to_account(quiet_node):
         ({"id": "bob", "email": ""}, "belongs to another user"),
         ({"id": "bob", "access_key": None, "secret_key": None}, "belongs to alice"),
         ({"access_key": None}, "--access-key"),
-        ({"id": "b/b"}, "A user id"),
+        ({"id": "b/b"}, "Try b-b"),
         ({"access_key": "x y z"}, "An access key id"),
     ],
 )

@@ -61,7 +61,7 @@ lines = st.one_of(
     st.builds(
         Condition,
         st.sampled_from([Subject.SIZE_MIN, Subject.SIZE_MAX]),
-        st.sampled_from(["1", "2", "3 B"]),
+        st.sampled_from(["1B", "2 bytes", "3 B"]),
         st.booleans(),
     ),
     st.builds(Condition, st.just(Subject.TYPE), st.just("image/*"), st.booleans()),
