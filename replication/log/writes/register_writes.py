@@ -43,13 +43,17 @@ def write_registers(
 
 
 def change_register(
-    kind: registers.Kind[T], name: str, before: T, after: T, *, author: str = ""
+    kind: registers.Kind[T], name: str, before: T | None, after: T, *, author: str = ""
 ) -> ReplicationEvent | None:
     """Write only the fields that differ, if any, so that concurrent changes of others stay.
+
+    Without `before`, the value is written whole.
 
     Raises:
         DeletedMeanwhile: The register no longer exists.
     """
+    if before is None:
+        return write_register(kind, name, after, author=author)
     by_field, old, new = kind.merge, kind.encode(before), kind.encode(after)
     assert isinstance(by_field, ByField)
 

@@ -3,6 +3,8 @@
 `applied_registers` completes them. Those that a paired region shares are stored under its name.
 """
 
+from replication.core.register_merging import ByField
+from replication.core.rules import OPTION_NAMES
 from replication.log.registers import Kind
 from replication.regions.core.definition_values import (
     PairingValue,
@@ -19,13 +21,22 @@ from replication.regions.core.shares import (
     register_name,
 )
 
-REGIONS = Kind(REGION_SCOPE, RegionValue)
-RULES = Kind(RULE_SCOPE, RuleValue)
-SHARED = Kind(SHARED_SCOPE, SharedValue, has_parts=True)
+_S3_ACCESS = ("credentials", "signing_region", "addressing", "creates_buckets")
+_MERGE = ByField(
+    together={
+        "state": ("is_enabled", "pause"),
+        "access": ("kind", "pairing_key", *_S3_ACCESS),
+        # A mix of two edits would be a rule that nobody has checked.
+        "rule": {*OPTION_NAMES, *RuleValue.__annotations__} - {"is_enabled", "selects_since_ms"},
+    }
+)
+REGIONS = Kind(REGION_SCOPE, RegionValue, merge=_MERGE)
+RULES = Kind(RULE_SCOPE, RuleValue, merge=_MERGE)
+SHARED = Kind(SHARED_SCOPE, SharedValue, has_parts=True, merge=_MERGE)
 PAIRINGS = Kind("pairing", PairingValue)
 PARTNERS = Kind("partner", PartnerValue)
-_SHARED_REGIONS = Kind(SHARED_SCOPE, RegionValue, has_parts=True)
-_SHARED_RULES = Kind(SHARED_SCOPE, RuleValue, has_parts=True)
+_SHARED_REGIONS = Kind(SHARED_SCOPE, RegionValue, has_parts=True, merge=_MERGE)
+_SHARED_RULES = Kind(SHARED_SCOPE, RuleValue, has_parts=True, merge=_MERGE)
 
 
 def region_register(name: str, home: str) -> tuple[Kind[RegionValue], str]:

@@ -12,6 +12,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from cluster import selectors as cluster
+from replication.core.register_merging import ByField, Written
 from replication.log import registers
 from replication.log.writes.register_writes import write_register
 from replication.models import ClaimedBucket, ReplicationGrant, Unsent
@@ -94,12 +95,15 @@ def _publish_row(row: ReplicationGrant | ClaimedBucket, author: str) -> None:
         write_register(CLAIMS, str(row), None if is_deleted else ClaimValue(), author=author)
 
 
-def _keeps_explicit_decision(current: GrantValue | None, incoming: GrantValue | None) -> bool:
-    """Return whether `current` was granted or revoked on purpose, and `incoming` by the upgrade."""
-    return is_created_by_upgrade(incoming) and not is_created_by_upgrade(current)
+class _GrantMerge(ByField):
+    """What was granted or revoked on purpose wins over what the upgrade has granted."""
+
+    def __call__(self, one: Written, other: Written) -> Written:
+        decided = [write for write in (one, other) if not is_created_by_upgrade(write.value)]
+        return decided[0] if len(decided) == 1 else super().__call__(one, other)
 
 
-def is_created_by_upgrade(value: GrantValue | None) -> bool:
+def is_created_by_upgrade(value: registers.Value) -> bool:
     return bool(value and value.get("is_from_upgrade"))
 
 
@@ -140,5 +144,7 @@ def _apply_claim(name: str, value: ClaimValue | None) -> None:
         ClaimedBucket.objects.update_or_create(**key, defaults={"unsent": Unsent.NOTHING})
 
 
-GRANTS = registers.Kind(GRANT_SCOPE, GrantValue, apply=_apply_grant, keeps=_keeps_explicit_decision)
+GRANTS = registers.Kind(
+    GRANT_SCOPE, GrantValue, apply=_apply_grant, merge=_GrantMerge(collections=("buckets",))
+)
 CLAIMS = registers.Kind(CLAIM_SCOPE, ClaimValue, apply=_apply_claim)

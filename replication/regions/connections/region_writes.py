@@ -4,6 +4,7 @@ import json
 import re
 import secrets
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -12,7 +13,7 @@ from django.conf import settings
 from replication.log.errors import ControlError
 from replication.log.status import selectors
 from replication.log.writes import write_modes
-from replication.log.writes.register_writes import write_register
+from replication.log.writes.register_writes import change_register, write_register
 from replication.models import (
     Addressing,
     BucketReplicationConfig,
@@ -97,15 +98,16 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         # It is no part of what the person has changed.
         with audit_trail.collect_changes():
             region_identity.create(author)
+    previous = definitions.REGIONS.read(name)
     value: RegionValue = {
         "label": label,
         "has_same_accounts": had_same_accounts if has_same_accounts is None else has_same_accounts,
         "endpoints": list(endpoints),
         "priority": priority,
-        "pairing_key": secretbox.seal_for_cluster(key, purpose="pairing"),
+        "pairing_key": _sealed(key, previous.get("pairing_key") if previous else None, "pairing"),
     }
     value = region_pauses.with_state(value, current, is_enabled=is_enabled, author=author)
-    write_register(definitions.REGIONS, name, value, author=author)
+    change_register(definitions.REGIONS, name, previous, value, author=author)
     return ReplicationRegion.objects.get(name=name)
 
 
@@ -208,19 +210,20 @@ def save_s3_region(  # noqa: PLR0913  (the fields of a region's form)
     check_s3_region(endpoints, options)
     kind, register = definitions.region_register(name, current.home if current else "")
     previous, now_ms = kind.read(register), clock.now_ms()
+    stored_credentials = previous.get("credentials") if previous else None
     value: RegionValue = {
         "kind": RegionKind.S3.value,
         "label": label,
         "endpoints": [endpoint.rstrip("/") for endpoint in endpoints],
         "priority": priority,
-        "credentials": _sealed_credentials(options, current),
+        "credentials": _sealed(_credentials(options, current), stored_credentials, CREDENTIALS),
         "signing_region": options.signing_region,
         "addressing": options.addressing,
         "creates_buckets": options.creates_buckets,
         "created_ms": previous.get("created_ms", now_ms) if previous else now_ms,
     }
     value = region_pauses.with_state(value, current, is_enabled=is_enabled, author=author)
-    write_register(kind, register, value, author=author)
+    change_register(kind, register, previous, value, author=author)
     return ReplicationRegion.objects.get(name=name)
 
 
@@ -249,7 +252,7 @@ def check_new_s3_region(name: str, endpoints: Sequence[str], options: S3Options)
     if not _REGION_NAME.fullmatch(name):
         raise ControlError("A name has 1 to 63 lower-case letters, digits, dots and hyphens.")
     check_s3_region(endpoints, options)
-    _sealed_credentials(options, None)
+    _credentials(options, None)
 
 
 def _find_s3_region(name: str) -> ReplicationRegion | None:
@@ -278,8 +281,7 @@ def check_s3_region(endpoints: Sequence[str], options: S3Options) -> None:
         raise ControlError(f"Addressing is one of {', '.join(Addressing.values)}.")
 
 
-def _sealed_credentials(options: S3Options, current: ReplicationRegion | None) -> str:
-    """Return the credentials, sealed for the other nodes."""
+def _credentials(options: S3Options, current: ReplicationRegion | None) -> bytes:
     if bool(options.access_key) != bool(options.secret_key):
         raise ControlError("An access key and its secret key belong together: give both or none.")
     keys = (options.access_key, options.secret_key)
@@ -287,4 +289,12 @@ def _sealed_credentials(options: S3Options, current: ReplicationRegion | None) -
         keys = credentials_of(current)
     if not all(keys):
         raise ControlError("A new S3 region needs an access key and its secret key.")
-    return secretbox.seal_for_cluster(json.dumps(keys).encode(), purpose=CREDENTIALS)
+    return json.dumps(keys).encode()
+
+
+def _sealed(secret: bytes, stored: str | None, purpose: str) -> str:
+    """Seal a secret for the other nodes. An unchanged one keeps its text, and so is no change."""
+    with suppress(secretbox.SealError):
+        if stored and secretbox.unseal_from_cluster(stored, purpose=purpose) == secret:
+            return stored
+    return secretbox.seal_for_cluster(secret, purpose=purpose)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from replication.log.errors import ControlError
-from replication.log.writes.register_writes import write_register
+from replication.log.writes.register_writes import change_register, write_register
 from replication.models import (
     BucketReplicationConfig,
     RegionKind,
@@ -97,7 +97,8 @@ def grant(
             f"Leave the buckets empty: {region} is an rs3gw region, and decides itself which of "
             "its buckets an account may use."
         )
-    if buckets is None and (former := find(account=account, region=region)):
+    former = find(account=account, region=region)
+    if buckets is None and former:
         patterns = former.buckets
     wanted = ReplicationGrant(
         region=region,
@@ -107,7 +108,8 @@ def grant(
         granted_at=clock.utcnow(),
     )
     value = grant_rows.register_value_of(wanted)
-    write_register(grant_rows.GRANTS, str(wanted), value, author=author)
+    previous = grant_rows.GRANTS.read(str(wanted)) if former else None
+    change_register(grant_rows.GRANTS, str(wanted), previous, value, author=author)
     return get(account=account, region=region)
 
 

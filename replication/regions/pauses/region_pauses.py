@@ -11,7 +11,7 @@ from typing import Any
 from replication.core.pause import Pause
 from replication.log.errors import ControlError
 from replication.log.sending import link_breakers
-from replication.log.writes.register_writes import write_register
+from replication.log.writes.register_writes import change_register
 from replication.models import ReplicationRegion
 from replication.regions.agreed import definitions, own_people
 from replication.regions.core.definition_values import RegionValue
@@ -51,9 +51,10 @@ def _update_registers(regions: Regions, wanted: Pause | None, author: str) -> No
         kind, name = definitions.region_register(region.name, region.home)
         if (value := kind.read(name)) is None:
             raise ControlError(f"{region.name} is not complete yet: give it endpoints and a key.")
-        changed.append((kind, name, _with_pause(value, wanted.to_json() if wanted else None)))
+        changed.append((kind, name, value))
+    running = wanted.to_json() if wanted else None
     for kind, name, value in changed:
-        write_register(kind, name, value, author=author)
+        change_register(kind, name, value, _with_pause(value, running), author=author)
 
 
 def _with_pause(value: RegionValue, running: dict[str, Any] | None) -> RegionValue:

@@ -15,6 +15,7 @@ from replication.log import bucket_owners
 from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError, ObjectsLeave
 from replication.log.writes.register_writes import (
+    change_register,
     write_register,
     write_registers,
 )
@@ -178,7 +179,8 @@ def save_rule(  # noqa: PLR0913  (the fields of a rule's form)
         "left": str(left or ""),
         "created_ms": previous.get("created_ms", now_ms) if previous else now_ms,
     }
-    write_register(kind, register, value, author=author)
+    # A region that shares rules gets none of a mirror, so it needs a released one whole.
+    change_register(kind, register, None if mark else previous, value, author=author)
     if removal is not None:
         controls.start(removal, "the rule selects fewer objects", author=author, restart=True)
     if is_in_effect:
