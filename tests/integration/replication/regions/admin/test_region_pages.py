@@ -80,7 +80,8 @@ def test_all_links_to_a_region_are_paused_on_every_node(console, region):
     before = definitions.REGIONS.read(region.name)
     steered = console.post(reverse("admin:region_steer", args=[region.name, "pause"]), follow=True)
     assert "Resume all links" in steered.content.decode()
-    assert definitions.REGIONS.read(region.name) == {**before, "is_enabled": False, "pause": ANY}
+    paused = {**before, "is_enabled": False, "pause": ANY, "changes": ANY}
+    assert definitions.REGIONS.read(region.name) == paused
     assert console.post(f"/api/regions/{region.name}/pause/").status_code == 400
     assert console.post(f"/api/regions/{region.name}/resume/").json()["is_enabled"]
 
