@@ -38,7 +38,7 @@ fmt: setup ## format the code
 
 ##@ Static checks, and the rest of CI
 
-test-all: setup all-clients image .venv-3.14/.installed .venv-lowest/.installed ## all that make test leaves out; needs root and micromamba
+test-all: setup all-clients image .venv-3.14/.installed .venv-lowest/.installed ## the rest of what CI runs; needs root and micromamba
 	@$(BIN)/python -m tests.run $@
 
 lint: style ## format, style, types, layers, migrations
@@ -90,6 +90,9 @@ coverage: setup apt programs ## write a coverage report to .coverage-html
 	$(BIN)/coverage report --skip-covered --sort=cover
 
 ##@ Longer tests, not in CI
+
+test-repeats: all-clients image .venv-3.14/.installed ## on real nodes, what CI tests in one process or in fewer ways
+	@$(BIN)/python -m tests.run $@
 
 foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: moto, SeaweedFS
 	@echo "moto takes any credentials and checksums, so tests of wrong ones are left out"

@@ -17,7 +17,12 @@ from tests.browser.page_checks import overflow, shoot
 from tests.browser.page_setup import LISTEN, TIMEOUT_MS
 from tests.probe.cluster import LightCluster, wait_until
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
+pytestmark = [
+    pytest.mark.browser,
+    pytest.mark.needs("chromium"),
+    pytest.mark.timeout(1200),
+    pytest.mark.repeats("browser/test_object_browser.py"),
+]
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,12 @@ from tests.browser.page_checks import SHOTS, shoot
 from tests.browser.page_setup import LISTEN
 from tests.probe.cluster import LightCluster, wait_until
 
-pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
+pytestmark = [
+    pytest.mark.browser,
+    pytest.mark.needs("chromium"),
+    pytest.mark.timeout(1200),
+    pytest.mark.repeats("browser/test_daily_work.py"),
+]
 
 SECONDS = 120
 KINDS = {

@@ -1,5 +1,8 @@
 """Every client behaves against real nodes as docs/reference/s3-clients.md documents."""
 
+from contextlib import ExitStack
+from functools import lru_cache
+
 import pytest
 
 from tests.clients import matrix, report
@@ -8,28 +11,42 @@ from tests.clients.roster import ROSTER
 
 pytestmark = [pytest.mark.clients, pytest.mark.timeout(900)]
 
-
-@pytest.fixture(
-    scope="module",
-    params=[
-        "HTTP",
-        pytest.param("TLS", marks=pytest.mark.long),
-        pytest.param(Region.transport, marks=pytest.mark.needs("haproxy")),
-    ],
-)
-def node(request):
-    with matrix.server_for(request.param) as running:
-        yield running
+# CI runs all clients over HTTP, and these in another way too.
+ALSO_IN_CI = {
+    # They frame or sign their bodies differently there.
+    "TLS": {"boto3", "boto3 with CRT", "minio-py", "pyarrow", "AWS SDK for JavaScript"},
+    # They depend most on reading what they have just written.
+    Region.transport: {"boto3", "rclone", "pyiceberg", "LanceDB"},
+}
+MARKS = {"HTTP": [], "TLS": [pytest.mark.long], Region.transport: [pytest.mark.needs("haproxy")]}
 
 
-def _case(entry):
-    marks = [pytest.mark.needs(entry.needs)] if entry.needs else []
-    return pytest.param(entry, id=entry.name, marks=marks)
+@pytest.fixture(scope="module")
+def server():
+    """Return a function that gives the server of a transport, and ends the one before."""
+    with ExitStack() as stack:
+
+        @lru_cache(maxsize=1)
+        def start(transport):
+            stack.close()
+            return stack.enter_context(matrix.server_for(transport))
+
+        yield start
 
 
-@pytest.mark.parametrize("entry", [_case(entry) for entry in ROSTER])
-def test_s3_client_results_match_compatibility_page(node, entry):
-    result = matrix.run_client(entry, node)
+def _case(transport, entry):
+    marks = MARKS[transport] + ([pytest.mark.needs(entry.needs)] if entry.needs else [])
+    if transport in ALSO_IN_CI and entry.name not in ALSO_IN_CI[transport]:
+        marks.append(pytest.mark.repeats)
+    return pytest.param(transport, entry, id=f"{transport}-{entry.name}", marks=marks)
+
+
+CASES = [_case(transport, entry) for transport in MARKS for entry in ROSTER]
+
+
+@pytest.mark.parametrize(("transport", "entry"), CASES)
+def test_s3_client_results_match_compatibility_page(server, transport, entry):
+    result = matrix.run_client(entry, server(transport))
 
     assert not result.failed, f"{report.line(result)}\n{result.stderr[-4000:]}"
     written = report.claims(report.DOCUMENT.read_text(encoding="utf-8"), entry)

@@ -8,6 +8,8 @@ import pytest
 from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import body_of, put_many, read
 
+pytestmark = pytest.mark.repeats("integration/replication/repair/healing")
+
 COPIES = 3
 BODIES = 40
 BODY_BYTES = 200_000

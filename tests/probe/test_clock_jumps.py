@@ -7,6 +7,8 @@ import pytest
 from tests.chaos.lab import shim
 from tests.probe.cluster import LightCluster, wait_until
 
+pytestmark = pytest.mark.repeats("integration/replication/clocks")
+
 # More than nodes accept of each other, and less than they accept of a client.
 AHEAD_SECONDS = 800
 SECONDS = 60
@@ -17,7 +19,6 @@ def versions(s3):
     return [(one["VersionId"], one["LastModified"].timestamp()) for one in found]
 
 
-@pytest.mark.long
 @pytest.mark.needs("gcc")
 def test_members_that_were_ahead_together_recover(tmp_path):
     clocks = shim.Shim(tmp_path / "control", shim.build(tmp_path))

@@ -10,6 +10,8 @@ import pytest
 from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import body_of, list_all, put_many, read, wait_for_bodies
 
+pytestmark = pytest.mark.repeats("integration/replication/regions/copying")
+
 # What takes a day takes seconds here; a node that joins must still find the first events.
 HASTE = {
     "RS3GW_EVENT_RETENTION": "20s",

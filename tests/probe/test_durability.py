@@ -5,11 +5,14 @@ import io
 import signal
 from pathlib import Path
 
+import pytest
 from boto3.s3.transfer import TransferConfig
 
 from rs3gw.server.devcluster import control, state
 from tests.probe.cluster import LightCluster
 from tests.probe.objects import body_of, read
+
+pytestmark = pytest.mark.repeats("integration/replication/log/test_fallback_holders.py")
 
 PART_BYTES = 5 * 2**20
 # The failure detector stays out of it: the writes themselves must get around a holder.

@@ -95,6 +95,7 @@ def test_one_command_starts_a_node_in_an_empty_folder(run):
     wait_until(lambda: not any(map(is_running, children)), seconds=10, what="the end of the node")
 
 
+@pytest.mark.repeats("probe/test_readme.py")
 def test_demo_of_two_regions_starts_in_an_empty_folder(run):
     process, folder, _ = run("demo", "--base-port", str(free_base_port(8)))
     log = folder / "log"

@@ -17,6 +17,8 @@ from tests.probe.cluster import (
 )
 from tests.probe.newcomer import Newcomer
 
+pytestmark = pytest.mark.repeats("integration/cluster/test_token_join.py")
+
 ROUNDS = 5
 
 

@@ -16,7 +16,9 @@ from tests.probe.objects import body_of, list_all, put_many, read
 _numbers = itertools.count()
 
 
-@pytest.fixture(scope="module", params=["sqlite", "postgres"])
+@pytest.fixture(
+    scope="module", params=["sqlite", pytest.param("postgres", marks=pytest.mark.repeats)]
+)
 def region(request, clusters):
     settings = {"RS3GW_WEB_PROCESSES": "2"}
     running = clusters.get(

@@ -12,6 +12,8 @@ from tests.bench.backlog_bench import Watch
 from tests.probe.cluster import DevCluster, wait_until
 from tests.probe.objects import body_of, list_all, put_many, wait_for_bodies
 
+pytestmark = pytest.mark.repeats("integration/server/test_shedding.py")
+
 # A process runs 28 requests and lets up to 128 wait; four times that come.
 CLIENTS = 624
 LOAD_SECONDS = 6.0

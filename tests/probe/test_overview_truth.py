@@ -14,7 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.probe.cable import Cable, wait_until_only_cables_are_used
 from tests.probe.cluster import wait_until
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.repeats("integration/console")
 US, EU = "us-east-1", "eu-west-1"
 LEVELS = ("ok", "warning", "critical")
 PAGE_LEVELS = {"ok": "ok", "info": "ok", "warn": "warning", "bad": "critical"}

@@ -4,6 +4,8 @@ import pytest
 
 from tests.probe.cluster import wait_until
 
+pytestmark = pytest.mark.repeats("property/regions/mirror_life")
+
 EAST, WEST = "us-east-1", "eu-west-1"
 SECONDS = 90
 
@@ -14,7 +16,6 @@ def keys(s3):
     return {entry["Key"] for entry in s3.list_objects_v2(Bucket="photos").get("Contents", [])}
 
 
-@pytest.mark.long
 def test_restored_standby_gets_the_later_changes(clusters, tmp_path):
     cluster = clusters.get(topology=f"{EAST}:1,{WEST}:1", mode="async")
     east, west = cluster.nodes

@@ -6,9 +6,12 @@ The endpoint is the S3 port of a node of another region: to the senders any S3 s
 import random
 import threading
 
+import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.probe.cluster import wait_until
+
+pytestmark = pytest.mark.repeats("integration/replication/regions/s3_endpoints")
 
 KEYS = [f"k{number}" for number in range(12)]
 WRITES = 40

@@ -80,6 +80,7 @@ def minio():
         yield server
 
 
+@pytest.mark.repeats("integration/storage/test_storage_classes.py")
 def test_transitioned_objects_can_be_read_copied_and_deleted(clusters, minio):  # noqa: PLR0915
     cluster = clusters.get(topology="us-east-1:2,eu-west-1:1", settings=QUICK)
     site, west = Site(cluster, minio), cluster.s3(cluster.in_region("eu-west-1")[0])
@@ -192,7 +193,7 @@ def test_transitioned_objects_survive_node_kill_and_replacement(clusters, minio,
     assert {key: get(other, key) for key in objects} == objects
 
 
-@pytest.mark.parametrize("copies", [1, 2])
+@pytest.mark.parametrize("copies", [1, pytest.param(2, marks=pytest.mark.repeats)])
 def test_objects_survive_node_freeze_during_transition(clusters, minio, copies):
     total = 60
     cluster = clusters.get(

@@ -4,7 +4,7 @@ import pytest
 
 from tests.probe.cluster import wait_until
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.repeats("integration/console/test_storage_figures.py")
 US, EU = "us-east-1", "eu-west-1"
 SECONDS = 60
 

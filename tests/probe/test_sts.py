@@ -15,6 +15,8 @@ from tests.probe.cluster import wait_until
 from tests.programs import program
 from tests.servers import SignOnServer, python_path
 
+pytestmark = pytest.mark.repeats("integration/s3/sts")
+
 ROLE = {"RoleArn": "arn:aws:iam::root:role/default", "RoleSessionName": "test"}
 AWS = (sys.executable, "-m", "awscli")
 

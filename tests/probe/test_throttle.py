@@ -9,6 +9,8 @@ import pytest
 from tests.probe.cluster import wait_until
 from tests.probe.objects import body_of, read
 
+pytestmark = pytest.mark.repeats("integration/replication/log/test_large_transfers.py")
+
 LARGE_BYTES = 32 * 2**20
 LIMIT = 256 * 1024
 BEFORE_CUT_BYTES = 2**20

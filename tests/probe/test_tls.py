@@ -7,6 +7,8 @@ import requests
 
 from tests.probe.cluster import wait_until
 
+pytestmark = pytest.mark.repeats("integration/cluster/test_node_tls.py")
+
 
 @pytest.fixture(scope="module")
 def encrypted(clusters):

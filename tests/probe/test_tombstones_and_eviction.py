@@ -7,6 +7,8 @@ import pytest
 from tests.probe.cluster import LightCluster, wait_until
 from tests.probe.objects import read
 
+pytestmark = pytest.mark.repeats("integration/replication/repair")
+
 # Everything that takes a day takes a moment here.
 HASTE = {
     "RS3GW_EVENT_RETENTION": "0s",

@@ -114,6 +114,7 @@ def test_page_brings_back_a_site_that_was_lost_for_good(machines):
     assert_same_state(east, west)
 
 
+@pytest.mark.repeats("probe/test_rebuilt_sites.py")
 def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines, second_nodes):
     east, west = machines[EAST], machines[WEST]
     east_nodes, west_nodes = (east, second_nodes[0]), (west, second_nodes[1])

@@ -9,6 +9,8 @@ from botocore.exceptions import ClientError
 
 from tests.probe.cluster import LightCluster, wait_until
 
+pytestmark = pytest.mark.repeats("integration/replication/log/test_upgrade.py")
+
 NEXT_RELEASE = Path(__file__).with_name("next_release.py")
 
 

@@ -14,16 +14,19 @@ NEWEST_PYTHON = ".venv-3.14/bin/python"
 LOWEST_PACKAGES = ".venv-lowest/bin/python"
 PYTEST = ("-m", "pytest", "-q", "--durations", "5", "--continue-on-collection-errors")
 
-QUICK = "not (needs or long)"
-LEFT = "needs or long"
-ALL = ""
+QUICK = "not (needs or long or repeats)"
+LEFT = "(needs or long) and not repeats"
+ALL = "not repeats"
+REPEATS = "repeats"
 
 
 @dataclass(frozen=True)
 class Lane:
+    """`node_cores` is how many cores its real nodes keep busy; 0 if it starts none."""
+
     name: str
     command: tuple[str, ...]
-    has_nodes: bool = False
+    node_cores: int = 0
     env: dict[str, str] = field(default_factory=dict)
 
 
@@ -50,19 +53,12 @@ S3_UNIT = ("tests/unit/s3", "tests/unit/server", "tests/unit/common")
 UNIT = ("tests",)
 # `make test` runs none of these.
 PROBES = ("tests/probe",)
-LOST_SITES = probes("rebuilt_sites", "two_sites", "failover", "restored_standby")
-LOST_NODES = probes(
-    "node_lifecycle", "body_healing", "durability", "tombstones_and_eviction", "join", "overload"
-)
-UPGRADES = probes("releases", "upgrade", "open_backup")
-TLS_AND_PROXIES = probes(
-    "tls", "auto_tls_life", "auto_tls_rollout", "proxies", "site_recipes", "memory"
-)
+LOST_SITES = probes("rebuilt_sites", "two_sites", "failover")
+LOST_NODES = probes("node_lifecycle", "crash", "disks")
+UPGRADES = probes("releases")
+TLS_AND_PROXIES = probes("auto_tls_life", "auto_tls_rollout", "proxies", "site_recipes", "memory")
 INSTALLATIONS = probes("installed", "image", "chart", "systemd", "setup", "guide")
-COPIES = probes(
-    *("copy_jobs", "minio", "region_behind_a_balancer", "round_trips", "s3_regions"),
-    *("storage_classes", "throttle"),
-)
+COPIES = probes("minio", "region_behind_a_balancer", "round_trips", "storage_classes")
 BROWSER = ("tests/browser",)
 SIMULATIONS = ("tests/simulation",)
 PROTOCOL_PROPERTIES = ("tests/property/cluster", "tests/property/replication")
@@ -77,12 +73,12 @@ OTHER_STORES = integration(
 CHAOS = ("tests/chaos",)
 
 _WITHOUT_CLUSTER = UNIT + S3_UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
+_STORIES = LOST_SITES + LOST_NODES + UPGRADES + TLS_AND_PROXIES + INSTALLATIONS + COPIES
 _NAMED = (*_WITHOUT_CLUSTER, *README, *CLIENTS, *PROBES, *BROWSER, *SIMULATIONS)
-_NAMED += (*PROTOCOL_PROPERTIES, *MIRRORS, *OTHER_STORES, *CHAOS)
-_NAMED += LOST_SITES + LOST_NODES + UPGRADES + TLS_AND_PROXIES + INSTALLATIONS + COPIES
+_NAMED += (*PROTOCOL_PROPERTIES, *MIRRORS, *OTHER_STORES, *_STORIES, *CHAOS)
 
 
-def pytest_lane(name, paths, markers, *options, python=None, has_nodes=False):
+def pytest_lane(name, paths, markers, *options, python=None, node_cores=0):
     """Return a lane for these paths, without what another group names below them."""
     below = tuple(f"{path}/" for path in paths)
     ignored = [path for path in _NAMED if path.startswith(below) and path not in paths]
@@ -90,7 +86,7 @@ def pytest_lane(name, paths, markers, *options, python=None, has_nodes=False):
     words += [*(f"--ignore={path}" for path in ignored), "-m", markers, *options]
     env = {FORBIDDEN: "1"} if markers == QUICK else {}
     python = python or (PYTHON if markers == QUICK else NEWEST_PYTHON)
-    return Lane(name, (python, *PYTEST, *words), has_nodes, env)
+    return Lane(name, (python, *PYTEST, *words), node_cores, env)
 
 
 def _make_lane(name, *targets):
@@ -103,9 +99,9 @@ def _after_make(target, lane):
     return replace(lane, command=("sh", "-c", script, "sh", *lane.command))
 
 
-def _node_lane(name, paths, markers=ALL):
+def _node_lane(name, paths, markers=ALL, cores=1):
     # -v undoes -q: there are few tests, so show a percentage for each file.
-    return pytest_lane(name, paths, markers, "-v", has_nodes=True)
+    return pytest_lane(name, paths, markers, "-v", node_cores=cores)
 
 
 def packages():
@@ -149,7 +145,15 @@ TEST = [
 # Code with SQL of its own. `make integration-postgres` runs all integration tests on PostgreSQL.
 _WITH_OWN_SQL = integration(
     "backup",
-    "replication",
+    "replication/clocks",
+    "replication/jobs",
+    "replication/log",
+    "replication/regions/copying",
+    "replication/regions/delete_guard",
+    "replication/regions/gate/test_gate_locks.py",
+    "replication/regions/test_concurrent_definitions.py",
+    "replication/regions/test_replication_status.py",
+    "replication/repair",
     "storage",
     "console/test_admin_pages.py",
     "console/test_bucket_copies.py",
@@ -161,13 +165,6 @@ _WITH_OWN_SQL = integration(
     "s3/test_ranges_and_conditional_reads.py",
     "s3/test_versions.py",
 )
-# Long stories among those, whose SQL the others run too.
-_SQLITE_ONLY = integration(
-    "replication/regions/failover/test_mirror_failover.py",
-    "replication/regions/gate/test_mirror_settings.py",
-    "replication/regions/gate/test_setting_table.py",
-)
-_ON_POSTGRESQL = ("--database", "postgres", *(f"--ignore={path}" for path in _SQLITE_ONLY))
 # Code that depends most on other packages.
 _BUILT_ON_PACKAGES = (
     *integration(
@@ -187,19 +184,19 @@ _BUILT_ON_PACKAGES = (
 
 # Of each kind, the longest come first.
 TEST_ALL = [
-    _node_lane("Other real nodes", PROBES, "not shared_cluster"),
+    _node_lane("Upgrades", UPGRADES, cores=2),
+    _node_lane("Lost sites", LOST_SITES, cores=2),
     _node_lane("Browser", BROWSER),
-    _node_lane("Lost sites", LOST_SITES),
-    _node_lane("Lost nodes", LOST_NODES),
-    _node_lane("Copies", COPIES),
-    _node_lane("Other clients, TLS, three nodes", CLIENTS, LEFT),
+    _node_lane("Other real nodes", PROBES, f"{ALL} and not shared_cluster"),
     _node_lane("TLS and proxies", TLS_AND_PROXIES),
-    _node_lane("Upgrades", UPGRADES),
     _node_lane("Installations", INSTALLATIONS),
-    _node_lane("Shared cluster", PROBES, "shared_cluster"),
+    _node_lane("Shared cluster", PROBES, f"{ALL} and shared_cluster"),
+    _node_lane("Lost nodes", LOST_NODES),
+    _node_lane("Other clients, TLS, three nodes", CLIENTS, LEFT),
+    _node_lane("Copies", COPIES),
     _node_lane("Restart of the demo", README, LEFT),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
-    pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, *_ON_POSTGRESQL),
+    pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, "--database", "postgres"),
     pytest_lane("Mirrors", MIRRORS, ALL),
     pytest_lane("Other S3 servers", OTHER_STORES, ALL),
     pytest_lane("Lowest versions", _BUILT_ON_PACKAGES, ALL, python=LOWEST_PACKAGES),
@@ -207,4 +204,9 @@ TEST_ALL = [
     pytest_lane("Properties of the protocols", PROTOCOL_PROPERTIES, ALL),
     # Status 77: the advisories cannot be fetched, which breaks no build.
     Lane("Vulnerabilities", ("bash", "-c", f"{PYTHON} -m tests.audit --offline || test $? -eq 77")),
+]
+
+TEST_REPEATS = [
+    _node_lane("Repeats on real nodes", PROBES, REPEATS),
+    _node_lane("Other repeats", BROWSER + CLIENTS + README + _STORIES, REPEATS),
 ]

@@ -50,7 +50,7 @@ class _Running:
         self.log = logs / f"{re.sub(r'[^a-z0-9]+', '-', lane.name.lower())}.log"
         with self.log.open("wb") as output:
             self.process = subprocess.Popen(
-                ["nice", "-n", str(0 if lane.has_nodes else FILLER_NICENESS), *lane.command],
+                ["nice", "-n", str(0 if lane.node_cores else FILLER_NICENESS), *lane.command],
                 cwd=ROOT,
                 env=os.environ | lane.env,
                 stdin=subprocess.DEVNULL,
@@ -85,12 +85,13 @@ def _next_lane(waiting, running, at_once):
     """Return the lane that may start now, if there is one.
 
     Real nodes use the processor also while they wait for it, so too many of them only slow each
-    other down. While lanes without nodes are left, one of them runs and fills their pauses.
+    other down. Lanes without nodes fill their pauses.
     """
     if len(running) >= at_once or not waiting:
         return None
-    has_room_for_nodes = sum(lane.has_nodes for lane in running) < at_once - 1
-    return next((lane for lane in waiting if has_room_for_nodes or not lane.has_nodes), waiting[0])
+    taken = sum(lane.node_cores for lane in running)
+    free = max(0, at_once - 1 - taken)
+    return next((lane for lane in waiting if not taken or lane.node_cores <= free), None)
 
 
 def run(lanes, *, at_once, logs):

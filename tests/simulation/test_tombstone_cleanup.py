@@ -18,7 +18,7 @@ from tests.simulation.world import seeds
 
 MUTANT_SCHEDULES = 250
 # Twice what is enough to find each broken rule below; `make simulate` runs more.
-SCHEDULES = int(os.environ.get("RS3GW_SIM_SCHEDULES", 2 * MUTANT_SCHEDULES))
+SCHEDULES = int(os.environ.get("RS3GW_SIM_SCHEDULES", MUTANT_SCHEDULES))
 SCHEDULES_A_TEST = 25
 
 

@@ -1,5 +1,6 @@
 """`make test` and `make test-all` together run every test once, and report what happened."""
 
+import re
 import sys
 
 import pytest
@@ -8,7 +9,7 @@ from tests import programs
 from tests.run import lanes, runner
 
 FILES = [str(path.relative_to(lanes.ROOT)) for path in (lanes.ROOT / "tests").rglob("test_*.py")]
-MARKERS = ("needs", "long", "shared_cluster")
+MARKERS = ("needs", "long", "repeats", "shared_cluster")
 # These run a selection of tests in another environment on purpose.
 OTHER_ENVIRONMENTS = {"PostgreSQL", "Lowest versions"}
 
@@ -23,7 +24,7 @@ def runs(lane, file, markers):
     words = lane.command[lane.command.index("pytest") :]
     ignored = [word.removeprefix("--ignore=") for word in words if word.startswith("--ignore=")]
     expression = words[words.index("-m") + 1]
-    is_chosen = eval(expression or "True", {name: name in markers for name in MARKERS})
+    is_chosen = eval(expression, {name: name in markers for name in MARKERS})
     return is_chosen and is_below(file, words) and not is_below(file, ignored)
 
 
@@ -34,6 +35,17 @@ def test_each_test_is_in_exactly_one_lane(marker, cluster):
     for file in FILES:
         names = [lane.name for lane in lanes.TEST + lanes.TEST_ALL if runs(lane, file, markers)]
         assert len(names) == (0 if is_below(file, lanes.CHAOS) else 1), (file, names)
+
+
+def test_each_repeat_has_a_lane_and_names_tests_that_ci_runs():
+    marks = {
+        file: re.findall(r'mark\.repeats(?:\("(.+?)"\))?', (lanes.ROOT / file).read_text())
+        for file in FILES
+    }
+    for file in filter(marks.get, FILES):
+        assert sum(runs(lane, file, ["repeats"]) for lane in lanes.TEST_REPEATS) == 1, file
+        for path in filter(None, marks[file]):
+            assert any(is_below(one, [f"tests/{path}"]) and not marks[one] for one in FILES), file
 
 
 @pytest.mark.parametrize("marker", ["needs", "long"])
