@@ -1,26 +1,32 @@
 """Keeps backups in a bucket of an S3 endpoint. It loads boto3."""
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager
+from dataclasses import replace
+from typing import Any, TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 from urllib3.exceptions import HTTPError
 
 from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.part_sizes import part_sizes
 from rs3gw.backup.destinations import READ_BYTES
+from rs3gw.backup.s3_retries import ATTEMPTS_MIN, Retries
 from rs3gw.backup_status.core.backup_plans import Plan, bucket_and_prefix
+from rs3gw.common import clock
 from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.s3_client.client_factory import ClientOptions, make_client
 from rs3gw.common.s3_client.error_responses import code_of
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload, upload_in_parts
 
-PART_BYTES_MIN = 8 * 1024 * 1024
-# S3 takes 10,000 parts. Those after the planned ones grow, in case the backup is larger.
-PLANNED_PARTS, PARTS_PER_DOUBLING = 8000, 250
-ATTEMPTS = 3
+T = TypeVar("T")
+PATIENCE_SECONDS = 300.0
 LISTED_PAGES_MAX = 200
+# Alibaba's and Tencent's answers to a bucket's name in the path.
+_PATH_REFUSALS = frozenset({"SecondLevelDomainForbidden", "PathStyleDomainForbidden"})
 _ADVICE = {
+    "SlowDown": "The provider is busy. Try again later.",
     "NoSuchBucket": "Create the bucket first.",
     "NoSuchKey": "`rs3gw backup list` shows the backups that are there.",
     "InvalidAccessKeyId": "Check the access key.",
@@ -38,11 +44,14 @@ class S3Destination:
         secret_key: str,
         *,
         timeout_seconds: float = 120.0,
+        patience_seconds: float = PATIENCE_SECONDS,
+        pause: Callable[[float], object] = clock.sleep,
         also_allowed: Collection[str] = (),
     ) -> None:
         self._description = f"{plan.destination} at {plan.endpoint}"
         self._bucket, self._prefix = bucket_and_prefix(plan.destination)
-        options = ClientOptions(
+        self._retries = Retries(patience_seconds, pause)
+        self._options = ClientOptions(
             url=plan.endpoint,
             signing_region=plan.signing_region,
             addressing="path",
@@ -51,37 +60,28 @@ class S3Destination:
             connect_timeout_seconds=5.0,
             send_timeout_seconds=timeout_seconds,
             read_timeout_seconds=timeout_seconds,
-            attempts=ATTEMPTS,
+            attempts=1,
             connections=1,
             make_error=lambda _, message: BackupError(message),
             also_allowed=also_allowed,
             corrects_region=True,
         )
-        try:
-            self._client = make_client(options)
-        except (ValueError, BotoCoreError) as error:
-            raise BackupError(f"{self._description} cannot be used: {error}") from None
+        self._client = self._new_client()
 
     def prepare(self) -> None:
         with self._explained():
-            self._client.list_objects_v2(Bucket=self._bucket, Prefix=self._prefix, MaxKeys=1)
+            self._send("list_objects_v2", Bucket=self._bucket, Prefix=self._prefix, MaxKeys=1)
             # An object would stay in a bucket that locks them.
             MultipartUpload.begin(self._client, self._location("rs3gw-write-test")).abort()
 
     def sizes(self) -> dict[str, int]:
-        pages = self._client.get_paginator("list_objects_v2").paginate(
-            Bucket=self._bucket, Prefix=self._prefix, Delimiter="/"
-        )
         with self._explained():
-            return {
-                one["Key"].removeprefix(self._prefix): one["Size"]
-                for _, page in zip(range(LISTED_PAGES_MAX), pages, strict=False)
-                for one in page.get("Contents", [])
-            }
+            return self._in_either_style(self._list_sizes)
 
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
+        parts = _parts(chunks, part_sizes(self._options.url, expected_bytes))
         with self._explained():
-            upload_in_parts(self._client, self._location(name), _parts(chunks, expected_bytes))
+            upload_in_parts(self._client, self._location(name), parts)
 
     def read(self, name: str) -> Iterator[bytes]:
         """Yield a file; after a broken connection, go on where it broke."""
@@ -89,7 +89,7 @@ class S3Destination:
         with self._explained():
             while True:
                 rest = {"Range": f"bytes={offset}-"} if offset else {}
-                body = self._client.get_object(**self._location(name), **rest)["Body"]
+                body = self._send("get_object", **self._location(name), **rest)["Body"]
                 try:
                     with closing(body):
                         while chunk := body.read(READ_BYTES):
@@ -97,7 +97,7 @@ class S3Destination:
                             yield chunk
                 except (BotoCoreError, HTTPError):
                     failures += 1
-                    if failures == ATTEMPTS:
+                    if failures == ATTEMPTS_MIN:
                         raise
                 else:
                     return
@@ -116,6 +116,38 @@ class S3Destination:
 
     def shares_disk_with_index(self) -> bool:
         return False
+
+    def _new_client(self) -> Any:
+        try:
+            client = make_client(self._options)
+        except (ValueError, BotoCoreError) as error:
+            raise BackupError(f"{self._description} cannot be used: {error}") from None
+        client.meta.events.register("needs-retry.s3", self._retries.after_attempt)
+        return client
+
+    def _send(self, operation: str, **arguments: Any) -> Any:
+        return self._in_either_style(lambda: getattr(self._client, operation)(**arguments))
+
+    def _in_either_style(self, request: Callable[[], T]) -> T:
+        """Send what may be the first request; put the bucket into the host name if it must be."""
+        try:
+            return request()
+        except ClientError as error:
+            if code_of(error) not in _PATH_REFUSALS and "virtual host" not in str(error).lower():
+                raise
+        self._options = replace(self._options, addressing="virtual")
+        self._client = self._new_client()
+        return request()
+
+    def _list_sizes(self) -> dict[str, int]:
+        pages = self._client.get_paginator("list_objects_v2").paginate(
+            Bucket=self._bucket, Prefix=self._prefix, Delimiter="/"
+        )
+        return {
+            one["Key"].removeprefix(self._prefix): one["Size"]
+            for _, page in zip(range(LISTED_PAGES_MAX), pages, strict=False)
+            for one in page.get("Contents", [])
+        }
 
     def _location(self, name: str) -> dict[str, str]:
         return {"Bucket": self._bucket, "Key": f"{self._prefix}{name}"}
@@ -140,14 +172,11 @@ class S3Destination:
             ) from None
 
 
-def _parts(chunks: Iterable[bytes], expected_bytes: int) -> Iterator[bytes]:
-    part, count = bytearray(), 0
-    planned_bytes = max(PART_BYTES_MIN, expected_bytes // PLANNED_PARTS)
+def _parts(chunks: Iterable[bytes], sizes: Iterator[int]) -> Iterator[bytes]:
+    part, size_bytes = bytearray(), next(sizes)
     for chunk in chunks:
         part += chunk
-        # Some providers want all parts but the last to have exactly the same size.
-        size_bytes = planned_bytes << (max(0, count - PLANNED_PARTS) // PARTS_PER_DOUBLING)
         if len(part) > size_bytes:
             yield bytes(memoryview(part)[:size_bytes])
-            part, count = part[size_bytes:], count + 1
+            part, size_bytes = part[size_bytes:], next(sizes)
     yield bytes(part)
