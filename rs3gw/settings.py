@@ -36,6 +36,7 @@ from rs3gw.common.environment.env import (
 from rs3gw.common.environment.join_grant import load as load_grant
 from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.environment.offline_commands import is_offline
+from rs3gw.common.environment.restored_settings import load as load_restored
 from rs3gw.common.environment.socket_directory import choose_socket_directory
 from rs3gw.common.errors import SettingError
 from rs3gw.common.installation import HOME, IS_INSTALLED
@@ -231,7 +232,7 @@ RS3GW_ACCESS_LOG = envchoice("RS3GW_ACCESS_LOG", "writes", {"errors", "writes", 
 RS3GW_JOIN_TOKEN = envsecret("RS3GW_JOIN_TOKEN")
 # The secret and settings that this node received when it joined by token.
 _grant = load_grant(RS3GW_DATA_DIR)
-set_region_defaults(_grant.settings if _grant else {})
+set_region_defaults({**(_grant.settings if _grant else {}), **load_restored(RS3GW_DATA_DIR)})
 #: Cluster mode. Without it the node is a complete S3 server by itself.
 #: Default: `false`; `true` on a node with a join token, or that joined by one
 RS3GW_CLUSTER_ENABLED = envbool("RS3GW_CLUSTER_ENABLED", default=bool(RS3GW_JOIN_TOKEN or _grant))

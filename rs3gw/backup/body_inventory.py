@@ -94,10 +94,15 @@ def entries_without_files() -> Iterator[Entry]:
     has_others = any(not row.is_self and row.state != Lifecycle.LEFT for row in rows)
     if has_others or settings.RS3GW_BODY_ENDPOINT is not None:
         return
-    walk = HealingJob()
-    while page := body_checks.next_page(walk):
+    for page in pages_of_entries():
         for entry in page:
             large = (name for name, size in entry.bodies() if not bodies.is_inline(size))
             if not entry.headers.tier and not all(map(bodies.has_body, large)):
                 yield entry
+
+
+def pages_of_entries() -> Iterator[list[Entry]]:
+    walk = HealingJob()
+    while page := body_checks.next_page(walk):
+        yield page
         walk.cursor = str(page[-1].row_id)

@@ -66,9 +66,6 @@ def _end_runs(runs: dict[str, Run], schedules: dict[str, Schedule]) -> None:
                 _publish(run.schedule, run.report)
         elif _is_called_off(run, schedules.get(schedule_id)):
             run.must_stop.set()
-        else:
-            # It must not delete by a number that was raised meanwhile.
-            run.schedule = schedules[schedule_id]
 
 
 def _is_called_off(run: Run, schedule: Schedule | None) -> bool:

@@ -64,7 +64,10 @@ class SaveBackupScheduleSerializer(BackupScheduleNameSerializer):
     contents = serializers.ChoiceField([one.value for one in Contents], required=False)
     interval_seconds = serializers.IntegerField(required=False, help_text="By default a day.")
     start_time = _text("The time of day in UTC from which intervals count; by default `02:00`.")
-    keep = serializers.IntegerField(required=False, help_text="Backups of each node; by default 7.")
+    keep = serializers.IntegerField(
+        required=False,
+        help_text="Backups of each node; by default 7. Those that exist stay until their old time.",
+    )
     endpoint = _text("The address of the S3 endpoint.")
     signing_region = _text("By default `us-east-1`.")
     access_key = _text("For the S3 endpoint.")

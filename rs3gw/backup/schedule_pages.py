@@ -64,7 +64,10 @@ class ScheduleForm(forms.Form):
     )
     interval_seconds = DurationField(label="Every", help_text="Such as 6 h, 1 d or 7 d.")
     start_time = forms.CharField(label="Counted from", help_text="A time of day in UTC.")
-    keep = CountField(label="Backups to keep of each node")
+    keep = CountField(
+        label="Backups to keep of each node",
+        help_text="Those that exist stay until their old time.",
+    )
     key = _secret_field("Backup key", "It encrypts the backups. Leave it empty to get a new one.")
 
     def __init__(self, data: Any, *, name: str) -> None:

@@ -11,12 +11,14 @@ from django.db import connections
 
 from replication.models import JobKind
 from replication.repair.healing import body_checks
-from rs3gw.backup import body_inventory, chunk_reader, scheduling, services
+from rs3gw.backup import body_inventory, chunk_reader, folder_mounts, scheduling, services
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
 from rs3gw.backup.core.backup_names import Series
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup_status import node_backups
+from rs3gw.backup_status.backup_registers import ORDERS, SCHEDULES, key_of
+from rs3gw.backup_status.core import backup_states, retention
 from rs3gw.backup_status.core.backup_plans import Contents, Schedule
 from rs3gw.backup_status.core.backup_states import BackupState, Checked, Report
 from rs3gw.common import clock, identity
@@ -81,12 +83,15 @@ class Run(threading.Thread):
 
     def _back_up(self) -> None:
         own, contents = scheduling.secrets_of(self.schedule), self.schedule.contents
-        destination = scheduling.destination_of(self.schedule, own.secret_key)
+        destination = scheduling.destination_of(self.schedule, own.secret_key, pause=self._pause)
         destination.prepare()
+        if not self.schedule.is_s3:
+            folder_mounts.require_usual_disk(self.schedule)
         if self._series.includes(self._interrupted_file):
             with suppress(BackupError):
                 destination.discard_unfinished(self._interrupted_file)
-        if self.report.file in destination.sizes():
+        earlier = self._series.times_of(destination.sizes())
+        if self.report.file in earlier:
             raise BackupError(f"{self.report.file} exists already. Check the node's clock.")
         stream = services.BackupStream(
             BackupKey(own.key, is_passphrase=False),
@@ -97,7 +102,15 @@ class Run(threading.Thread):
             self._write_and_check(destination, stream)
             if contents is Contents.INDEX:
                 backup_holds.hold(self.schedule.id, stream.needed_files)
+        if not self.schedule.is_s3:
+            folder_mounts.record(self.schedule, self.report.file)
+        if contents is Contents.EVERYTHING:
+            self._record_losses(stream, earlier)
         self._finish(destination, stream)
+
+    def _pause(self, seconds: float) -> None:
+        if self.must_stop.wait(seconds):
+            raise _Stopped
 
     def _write_and_check(self, destination: Destination, stream: services.BackupStream) -> None:
         name = self.report.file
@@ -133,12 +146,17 @@ class Run(threading.Thread):
             self.report = replace(self.report, done_bytes=self.report.done_bytes + len(chunk))
             yield chunk
 
+    def _record_losses(self, stream: services.BackupStream, earlier: Iterable[str]) -> None:
+        report, previous = self.report, max(earlier, default="")
+        self.report = replace(
+            report,
+            whole_file=report.whole_file if stream.left_out else report.file,
+            losses=retention.losses_after(report.losses, stream.left_out, previous=previous),
+        )
+
     def _finish(self, destination: Destination, stream: services.BackupStream) -> None:
-        report, damaged = self.report, stream.summary.totals.damaged
-        if self.schedule.contents is Contents.EVERYTHING:
-            damaged += sum(1 for _ in body_inventory.entries_without_files())
-        whole_file = report.whole_file if damaged else report.file
-        notes = [*self._limits(destination, stream), *self._delete_expired(destination, whole_file)]
+        report, damaged = self.report, len(stream.left_out)
+        notes = [*self._limits(destination, stream), *self._delete_expired(destination)]
         last = Checked(
             destination=self.schedule.destination,
             file=report.file,
@@ -147,11 +165,12 @@ class Run(threading.Thread):
             size_bytes=report.total_bytes,
             notes=notes,
         )
-        self.report = replace(report, last=last, whole_file=whole_file)
+        self.report = replace(report, last=last)
         logger.info("the backup %s is written and checked", report.file)
         problem = (
-            f"Files that are damaged or missing on the node were left out: {damaged:,}. The last "
-            "complete backup is kept. Repair or delete those objects, and back up again."
+            f"It is incomplete. Files that are damaged or missing were left out: {damaged:,}. The "
+            "last backups that have them are kept. Get those objects out with `rs3gw backup open`, "
+            "or delete them, and back up again."
         )
         self._end(BackupState.DONE, problem if damaged else "")
 
@@ -163,16 +182,29 @@ class Run(threading.Thread):
         ):
             yield f"Large objects that would be lost with the data directory: {count:,}."
 
-    def _delete_expired(self, destination: Destination, whole_file: str) -> list[str]:
+    def _delete_expired(self, destination: Destination) -> list[str]:
         """Return a note if that fails: a destination may forbid deletes on purpose."""
-        newest, keep = self.report.file, self.schedule.keep
         try:
-            names = destination.sizes()
-            for name in self._series.expired(names, newest=newest, keep=keep, spared=[whole_file]):
+            for name in self._expired(destination.sizes()):
                 destination.delete(name)
         except BackupError as error:
             return [f"Older backups were not deleted. {error.message}"]
         return []
+
+    def _expired(self, names: Iterable[str]) -> list[str]:
+        # The schedule may have changed during the backup.
+        schedule = {one.id: one for one in SCHEDULES.read_all().values()}.get(self.schedule.id)
+        if schedule is None:
+            return []
+        order = ORDERS.read(key_of(schedule, self._series.node_id))
+        return retention.expired(
+            self._series.times_of(names),
+            newest=self.report.file,
+            keep=schedule.keep,
+            now=clock.now(),
+            promises=backup_states.promises(schedule, order),
+            spared=[self.report.whole_file, *self.report.losses.spared],
+        )
 
 
 def _check(chunks: Iterator[bytes], written: services.BackupStream) -> None:

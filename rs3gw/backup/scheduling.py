@@ -3,7 +3,7 @@
 import json
 import secrets
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from replication.log.registers import Kind
@@ -13,7 +13,7 @@ from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import Destination, FolderDestination
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
-from rs3gw.backup_status.core import backup_plans
+from rs3gw.backup_status.core import backup_plans, retention
 from rs3gw.backup_status.core.backup_plans import Plan, Schedule
 from rs3gw.backup_status.core.backup_states import Order
 from rs3gw.common import clock, node_confirmation
@@ -25,8 +25,7 @@ from rs3gw.people.core.roles import ADMIN_ONLY
 from rs3gw.s3.models import AccessKey
 from rs3gw.storage import selectors
 
-# Whoever chooses the destination and the key gets every secret and object of the region. Whoever
-# starts many backups in a row pushes all earlier ones out of their retention.
+# Whoever chooses the destination and the key gets every secret and object of the region.
 MAY_CHANGE = ADMIN_ONLY
 MAY_SEE = "cluster.view_node"
 PURPOSE = "backup-schedule"
@@ -65,6 +64,7 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
 
     Args:
         fields: Those of `Plan` and `Secrets`. Omitted ones and empty secrets stay as they are.
+            `keep` applies to the existing backups only if a command on a node gives it.
     """
     _require_allowed(name)
     old = SCHEDULES.read(name)
@@ -87,11 +87,28 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
         id=old.id if old else secrets.token_hex(4),
         backup_secrets=old.backup_secrets if old and own == former else sealed,
     )
+    if old is not None:
+        schedule = _with_promises(schedule, old, may_shorten="keep" in fields and not _is_login())
     if schedule != old:
         write_register(SCHEDULES, name, schedule, author=author)
     if has_new_target:
         _give_orders(schedule, _node_ids(""), is_stop=False, is_first=old is None)
     return generated
+
+
+def _is_login() -> bool:
+    return current_login.http_request() is not None
+
+
+def _with_promises(new: Schedule, old: Schedule, *, may_shorten: bool) -> Schedule:
+    """Let the existing backups stay for as long as they would have without this change."""
+    if may_shorten:
+        return replace(new, released_at=clock.now())
+    new = replace(new, promises=old.promises, released_at=old.released_at)
+    if new == old:
+        return old
+    promises = retention.with_promise(old.promises, old.promise(clock.now()))
+    return replace(new, promises=tuple(promises))
 
 
 def _require_allowed(name: str) -> None:
@@ -123,7 +140,9 @@ def _test_target(plan: Plan, own: Secrets) -> None:
                 f"The bucket {bucket} and its access key belong to this region, so each backup "
                 "would hold the earlier ones and be lost with them. Choose a bucket elsewhere."
             )
-    destination_of(plan, own.secret_key, timeout_seconds=TEST_TIMEOUT_SECONDS).prepare()
+    destination_of(
+        plan, own.secret_key, timeout_seconds=TEST_TIMEOUT_SECONDS, patience_seconds=0
+    ).prepare()
 
 
 def remove(name: str, *, author: str) -> None:
@@ -155,10 +174,13 @@ def _give_orders(
 ) -> None:
     # A node may begin its first backup before the order arrives, and must not make two.
     given = Order(id="" if is_first else secrets.token_hex(8), at=clock.now(), is_stop=is_stop)
+    by_login_at = given.at if _is_login() and not is_stop else 0.0
     # The audit log gets one line from the caller, not one for each node.
     with audit_trail.collect_changes():
         for node_id in node_ids:
-            write_register(ORDERS, key_of(schedule, node_id), given)
+            key = key_of(schedule, node_id)
+            latest = max(by_login_at, (ORDERS.read(key) or given).by_login_at)
+            write_register(ORDERS, key, replace(given, by_login_at=latest))
 
 
 def _chosen(name: str) -> dict[str, Schedule]:

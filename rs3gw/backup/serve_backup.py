@@ -130,6 +130,7 @@ def _environment(backup: OpenBackup, node_secrets: Mapping[str, str], port: int)
         "RS3GW_REGION": backup.region,
         "RS3GW_BIND_ADDR": f"{HOST}:{port}",
         "RS3GW_CLUSTER_ENABLED": "false",
+        "RS3GW_REPLICATION_MODE": "async",
         "RS3GW_STAY_UNCONFIRMED": "true",
         "RS3GW_WEB_PROCESSES": "1",
         "RS3GW_DRAIN_SECONDS": "0",

@@ -19,6 +19,8 @@ from rs3gw.backup import (
     backup_encryption,
     body_inventory,
     disk_restore,
+    lost_bodies,
+    region_settings,
     stored_secrets,
     tables,
     unknown_report,
@@ -71,6 +73,7 @@ class BackupStream:
     Attributes:
         summary: Complete once `chunks` has ended.
         needed_files: The `body_name_set` of its index, from then on.
+        left_out: The bodies that are damaged on this node or lost in its region, from then on.
     """
 
     def __init__(
@@ -88,6 +91,7 @@ class BackupStream:
             "tables": tables.last_migrations(),
         }
         self._writer, self._has_moved = Writer(), has_moved
+        self.left_out = self._writer.left_out
         self.key, self.summary, self.needed_files = key, Summary(manifest, self._writer.totals), b""
 
     def chunks(self) -> Generator[bytes, None, None]:
@@ -112,6 +116,7 @@ class BackupStream:
                 yield from body_inventory.garbage_records(writer, self.needed_files, before=began)
             if manifest["has_bodies"]:
                 yield from _body_records(writer, self.needed_files)
+                yield from _lost_body_records(writer, self.needed_files)
             if manifest["has_bodies"] and self._has_moved:
                 yield from _tiered_body_records(writer)
         yield writer.end()
@@ -151,6 +156,13 @@ def _body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
         chunks = None if blobs.file_status(sha256) else s3_bodies.read_whole(sha256)
         if chunks is not None:
             yield from writer.body(sha256, chunks)
+
+
+def _lost_body_records(writer: Writer, needed_files: bytes) -> Iterator[bytes]:
+    """Name each lost body without bytes, so that every reader counts it as damaged."""
+    for sha256 in lost_bodies.find(needed_files):
+        if sha256 not in writer.left_out:
+            yield from writer.body(sha256, ())
 
 
 def _tiered_body_records(writer: Writer) -> Iterator[bytes]:
@@ -337,6 +349,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
         raise BackupError(f"The backup is inconsistent: {error}") from None
     if is_older:
         _upgrade(node_id)
+    region_settings.adopt()
     identity.adopt_proposed()
     data_location.record()
     disk_restore.rewrite_markers(node_id)

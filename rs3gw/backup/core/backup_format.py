@@ -85,6 +85,7 @@ class Writer:
 
     def __init__(self) -> None:
         self.totals = Totals()
+        self.left_out: set[str] = set()
         self._digest = hashlib.sha256()
 
     def manifest(self, manifest: Mapping[str, Any]) -> bytes:
@@ -111,6 +112,7 @@ class Writer:
             self.totals.body_bytes += size_bytes
         else:
             self.totals.damaged += 1
+            self.left_out.add(sha256)
         yield self._record(CLOSE, b"whole" if is_whole else b"damaged")
 
     def end(self) -> bytes:

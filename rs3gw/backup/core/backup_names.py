@@ -1,7 +1,8 @@
-"""The names of scheduled backups, and which of them have expired."""
+"""The names of scheduled backups."""
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -26,12 +27,14 @@ class Series:
         pattern = rf"{re.escape(self.node_id)}-[0-9]{{8}}T[0-9]{{6}}Z{re.escape(self._ending())}"
         return re.fullmatch(pattern, name) is not None
 
-    def expired(
-        self, names: Iterable[str], *, newest: str, keep: int, spared: Collection[str] = ()
-    ) -> list[str]:
-        """Return the names to delete. `newest` stays whatever the clock said when it was made."""
-        others = sorted((n for n in names if self.includes(n) and n != newest), reverse=True)
-        return [name for name in others[keep - 1 :] if name not in spared]
+    def times_of(self, names: Iterable[str]) -> dict[str, float]:
+        """Return when each of its backups among these files was made, in Unix seconds."""
+        times = {}
+        for name in filter(self.includes, names):
+            moment = name.removeprefix(f"{self.node_id}-").removesuffix(self._ending())
+            with suppress(ValueError):
+                times[name] = datetime.strptime(moment, "%Y%m%dT%H%M%S%z").timestamp()
+        return times
 
     def _ending(self) -> str:
         return f"-{self.contents}-{self.schedule_id}{SUFFIX}"

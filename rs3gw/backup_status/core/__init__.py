@@ -1,1 +1,1 @@
-"""Decides whether a schedule is valid, and when a backup is due or overdue."""
+"""Decides whether a schedule is valid, and when a backup is due, overdue or expired."""

@@ -7,6 +7,7 @@ from enum import StrEnum
 from pathlib import PurePosixPath
 from typing import Any
 
+from rs3gw.backup_status.core.retention import Promise
 from rs3gw.common import typed_values
 from rs3gw.common.errors import Rs3gwError
 
@@ -64,6 +65,10 @@ class Plan:
         """What goes where; a change of it needs a new backup."""
         return self.destination, self.contents, self.endpoint, self.signing_region, self.access_key
 
+    def promise(self, at: float) -> Promise:
+        """Return how long the backups of that moment stay if nobody interferes."""
+        return Promise(at=at, age_seconds=self.keep * self.interval_seconds)
+
     def next_start(self, after: float) -> float:
         hours, minutes = map(int, self.start_time.split(":"))
         # Counted from a Sunday, so that weekly backups fall on one.
@@ -73,10 +78,17 @@ class Plan:
 
 @dataclass(frozen=True, kw_only=True)
 class Schedule(Plan):
-    """A stored plan. A schedule that is made again under its name has another `id`."""
+    """A stored plan. A schedule that is made again under its name has another `id`.
+
+    Attributes:
+        promises: Those of the plans that it had before.
+        released_at: When a command on a node last ended all promises.
+    """
 
     id: str
     backup_secrets: str
+    promises: tuple[Promise, ...] = ()
+    released_at: float = 0.0
 
     @property
     def plan(self) -> Plan:

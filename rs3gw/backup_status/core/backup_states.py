@@ -3,7 +3,8 @@
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from rs3gw.backup_status.core.backup_plans import Plan
+from rs3gw.backup_status.core.backup_plans import Plan, Schedule
+from rs3gw.backup_status.core.retention import Losses, Promise
 
 FIRST_RETRY_SECONDS = 60
 DOUBLINGS_MAX = 8
@@ -24,11 +25,16 @@ class BackupState(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
-    """A person's latest wish that a node backs up, or stops. Its `id` needs no common clock."""
+    """A person's latest wish that a node backs up, or stops. Its `id` needs no common clock.
+
+    Attributes:
+        by_login_at: When a login last ordered a backup, which must push no other one out.
+    """
 
     id: str
     at: float
     is_stop: bool
+    by_login_at: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,7 +57,7 @@ class Report:
         since: When it made its first attempt.
         attempts: How many have begun since the last success.
         problem: Why the last one failed or is incomplete. It stays until one succeeds.
-        whole_file: The last backup that left nothing out.
+        whole_file: The last backup of everything that left nothing out.
     """
 
     since: float
@@ -66,6 +72,7 @@ class Report:
     problem: str = ""
     last: Checked | None = None
     whole_file: str = ""
+    losses: Losses = field(default_factory=Losses)
 
     @property
     def is_running(self) -> bool:
@@ -74,6 +81,13 @@ class Report:
 
 def is_ordered(report: Report, order: Order | None) -> bool:
     return order is not None and not order.is_stop and order.id != report.order_id
+
+
+def promises(schedule: Schedule, order: Order | None) -> tuple[Promise, ...]:
+    """Return all promises that cover the backups of the node with this order."""
+    if order is None or order.by_login_at <= schedule.released_at:
+        return schedule.promises
+    return *schedule.promises, schedule.promise(order.by_login_at)
 
 
 def due_at(plan: Plan, report: Report | None, order: Order | None, now: float) -> float:

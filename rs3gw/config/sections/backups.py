@@ -25,6 +25,9 @@ def _validate_fields(name: str, fields: Fields) -> Fields:
 
 def _save(change: Change, author: str) -> None:
     fields = {**change.after, "secret_key": change.secret, "key": change.key}
+    # On a node, naming it would shorten the time of the existing backups.
+    if "keep" not in change.new_values():
+        del fields["keep"]
     scheduling.save(change.name, fields, author=author)
 
 

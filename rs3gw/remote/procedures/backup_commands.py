@@ -43,6 +43,7 @@ def schedule(
     """Back up every node regularly, and now.
 
     DESTINATION is a folder, or s3://bucket/prefix. Run it again to change single options.
+    Existing backups stay until their old time, unless you give --keep on a node.
     """
     fields = {_FIELDS.get(name, name): value for name, value in given.items() if value}
     for name, file in (("key", key_file), ("secret_key", secret_key_file)):

@@ -6,26 +6,34 @@ import io
 import json
 import os
 import shutil
+import subprocess
+import sys
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from django.contrib.auth import get_user_model
 from django.core.management import CommandError, call_command
 from django.urls import reverse
 
+from cluster.core.node import LABEL_SETTINGS
+from cluster.errors import PeerUnreachable
+from cluster.models import Node
 from cluster.services import joining
 from replication.log.writes import bucket_writes, object_writes
 from replication.log.writes.register_writes import write_register
 from rs3gw.audit.models import AuditEntry
-from rs3gw.backup import scheduling, tasks, unknown_report
+from rs3gw.backup import lost_bodies, scheduling, tasks, unknown_report
 from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.backup_names import Series
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup_status import backup_metrics, node_backups
 from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES
 from rs3gw.backup_status.core.backup_states import BackupState
 from rs3gw.common import clock, identity
-from rs3gw.common.environment import generated_key, join_grant
+from rs3gw.common.environment import generated_key, join_grant, restored_settings
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
 from rs3gw.console.machine_findings import machine_findings
@@ -38,7 +46,7 @@ from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
 from tests.integration.storage.disks.disk_helpers import entry, put, put_many, read_all
-from tests.servers import free_port, wait_until
+from tests.servers import free_port, python_path, wait_until
 
 KEY = "k" * 64
 
@@ -56,7 +64,9 @@ def folder(transactional_db, settings, tmp_path):
     yield tmp_path / "backups"
     identity.path().unlink(missing_ok=True)
     identity.load.cache_clear()
-    shutil.rmtree(settings.RS3GW_DATA_DIR / "backup-holds", ignore_errors=True)
+    for name in ("backup-holds", "backup-folders"):
+        shutil.rmtree(settings.RS3GW_DATA_DIR / name, ignore_errors=True)
+    (settings.RS3GW_DATA_DIR / restored_settings.FILE_NAME).unlink(missing_ok=True)
 
 
 def schedule(destination, **fields):
@@ -169,6 +179,122 @@ def test_last_complete_backup_stays_when_the_node_has_lost_a_file(folder):
     whole = work().last_file
     blobs.file_path(entry("cat").sha256).unlink()
     assert "left out: 1" in back_up().problem and Path(whole).exists()
+
+
+@pytest.mark.long
+def test_last_backup_of_each_lost_file_stays_and_incomplete_ones_restore(folder):
+    put("cat")
+    schedule(folder, keep=1)
+    with_cat = work().last_file
+    blobs.file_path(entry("cat").sha256).unlink()
+    dog = put("dog", os.urandom(2**17))
+    with_dog = back_up().last_file
+    blobs.file_path(entry("dog").sha256).unlink()
+    back_up()
+    newest = back_up().last_file
+
+    listed = [line.split()[0] for line in command(folder, "list", folder).splitlines()]
+    assert listed == [with_cat, with_dog, newest] and conditions() == {"backup_failed"}
+    assert "incomplete: 2" in command(folder, "verify", newest)
+    assert "SECRET_KEY" in command(folder, "secrets", newest, "--output", folder.parent / "out")
+    assert "incomplete: 1" in command(folder, "restore", with_dog, "--replace")
+    assert read_all(["dog"]) == {"dog": dog}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("keep", "path", "fields"), [(7, "schedule", {"keep": 1, "key": "x" * 64}), (1, "now", {})]
+)
+def test_only_a_command_on_a_node_shortens_the_past(folder, client, keep, path, fields):
+    client.force_login(get_user_model().objects.create_superuser("ann"))
+    schedule(folder, keep=keep, interval_seconds=2 * 86_400)
+    first = Path(work().last_file)
+    series = Series(identity.load().node_id, "everything", SCHEDULES.read("default").id)
+    young, old = (
+        folder / series.name_at(clock.utcnow() - timedelta(days=2 * keep + more))
+        for more in (-1, 1)
+    )
+    young.touch(), old.touch()
+
+    assert client.post(f"/api/backups/{path}", fields, "application/json").status_code == 200
+    back_up()
+    assert first.exists() and young.exists() and not old.exists()
+
+    assert not run("backup schedule --keep 1 --no-wait")[0]
+    assert [Path(back_up().last_file)] == list(folder.iterdir())
+
+
+@pytest.mark.long
+def test_folder_below_the_backup_disk_is_refused_until_it_is_accepted(folder, monkeypatch):
+    mounts = {Path("/"), folder.resolve()}
+    monkeypatch.setattr(os.path, "ismount", lambda path: Path(path) in mounts)
+    schedule(folder)
+    Path(work().last_file).unlink()
+    # Files may be moved away.
+    Path(back_up().last_file).unlink()
+
+    mounts.remove(folder.resolve())
+    problem = back_up().problem
+    assert "mounted" in problem and conditions() == {"backup_failed"} and not list(folder.iterdir())
+    Path(problem.partition("delete ")[2].removesuffix(" on the node.")).unlink()
+    assert back_up().state == "done"
+
+    # A container sees no mount go.
+    monkeypatch.setattr(FolderDestination, "shares_disk_with_index", lambda _: True)
+    folder.rename(folder.with_name("disk"))
+    assert "mounted" in back_up().problem
+
+
+@pytest.mark.parametrize(
+    ("peer", "is_holder", "is_lost"),
+    [
+        ("has it", True, False),
+        ("lacks it", False, True),
+        ("down", True, True),
+        ("down", False, False),
+    ],
+)
+def test_member_counts_a_file_as_lost_if_no_other_has_it(
+    folder, monkeypatch, peer, is_holder, is_lost
+):
+    put("cat")
+    name, others = entry("cat").sha256, [SimpleNamespace(node_id="other")]
+    blobs.file_path(name).unlink()
+
+    def answer(*_):
+        if peer == "down":
+            raise PeerUnreachable("It is down.")
+        return {"present": [name] if peer == "has it" else []}
+
+    holder = identity.load().node_id if is_holder else "other"
+    with monkeypatch.context() as patch:
+        patch.setattr(lost_bodies, "call", answer)
+        patch.setattr(lost_bodies, "holder_ids", lambda _: [holder])
+        patch.setattr(lost_bodies.body_requests, "reachable_peers", others.copy)
+        patch.setattr(lost_bodies.cluster, "registered_members", others.copy)
+        assert ("is incomplete" in command(folder, "create", folder, "--with-bodies")) == is_lost
+
+
+def test_restore_brings_back_the_settings_of_the_region(folder, settings, monkeypatch):
+    label = "RS3GW_REPLICATION_MODE=quorum RS3GW_REPLICATION_FACTOR=7"
+    assert Node.objects.filter(is_self=True).update(metadata={LABEL_SETTINGS: label})
+    command(folder, "create", folder)
+    monkeypatch.delenv("RS3GW_REPLICATION_MODE", raising=False)
+    monkeypatch.setenv("RS3GW_REPLICATION_FACTOR", "3")
+
+    said = command(folder, "restore", folder, "--replace")
+
+    assert "MODE is quorum again" in said and "FACTOR was 7" in said
+    code = "import rs3gw.settings as s; print(s.RS3GW_REPLICATION_MODE, s.RS3GW_REPLICATION_FACTOR)"
+    env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")} | {
+        "PYTHONPATH": python_path(),
+        "RS3GW_DATA_DIR": str(settings.RS3GW_DATA_DIR),
+        "RS3GW_SECRET_KEY": KEY,
+        "RS3GW_REPLICATION_FACTOR": "3",
+    }
+    assert (
+        subprocess.check_output([sys.executable, "-c", code], env=env, timeout=120) == b"quorum 3\n"
+    )
 
 
 @pytest.mark.long

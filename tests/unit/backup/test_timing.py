@@ -1,11 +1,10 @@
-"""When scheduled backups are due, overdue and expired."""
+"""When scheduled backups are due and overdue."""
 
 from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
 
-from rs3gw.backup.core.backup_names import Series
 from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.backup_status.core.backup_states import (
     BackupState,
@@ -45,9 +44,3 @@ def test_weekly_backup_is_on_sunday():
 def test_daily_backup_is_overdue_after_36_hours(report):
     order = Order(id="", at=NOON, is_stop=False)
     assert [is_overdue(Plan(), report, order, NOON + n * HOUR) for n in (35, 37)] == [False, True]
-
-
-def test_newest_backup_stays_although_others_have_later_dates():
-    series = Series("a", "index", "0123abcd")
-    names = [series.name_at(datetime(year, 1, 1, tzinfo=UTC)) for year in (2027, 2050, 2051)]
-    assert series.expired(names, newest=names[0], keep=2) == [names[1]]

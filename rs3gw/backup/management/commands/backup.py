@@ -14,7 +14,14 @@ from typing import IO, Any
 from django.conf import settings
 from django.core.management.base import CommandError
 
-from rs3gw.backup import body_inventory, chunk_reader, scheduling, serve_backup, services
+from rs3gw.backup import (
+    body_inventory,
+    chunk_reader,
+    region_settings,
+    scheduling,
+    serve_backup,
+    services,
+)
 from rs3gw.backup.backup_encryption import BackupKey, read_key
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.destinations import Destination, FolderDestination
@@ -102,7 +109,7 @@ class Command(ReportCommand):
                     self.progress(f"Its data and its secret key are in {settings.RS3GW_DATA_DIR}.")
                 if not summary.manifest["has_bodies"]:
                     self.progress(*_unreadable_objects())
-                self.progress(UNCONFIRMED)
+                self.progress(*region_settings.changes(), UNCONFIRMED)
             else:
                 secrets = services.read_secrets(file, key)
                 paths = services.write_secrets(secrets, Path(options["output"]))
@@ -154,8 +161,8 @@ class Command(ReportCommand):
         ]
         if totals.damaged:
             lines.append(
-                f"{totals.damaged} bodies were damaged on the node's disk and are left out; other "
-                "nodes may have them."
+                f"It is incomplete: {totals.damaged} bodies were damaged or missing, and are left "
+                "out. Other nodes or earlier backups may have them."
             )
         shown = {name: value for name, value in manifest.items() if name != "tables"}
         self.show({**shown, **totals.to_json()}, lines)

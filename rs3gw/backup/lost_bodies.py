@@ -1,0 +1,50 @@
+"""Finds the bodies that no backup of the region can have, because no node has them."""
+
+from collections.abc import Iterator
+
+from cluster import selectors as cluster
+from cluster.core.node import NodeInfo
+from cluster.errors import PeerError
+from cluster.rpc import call
+from replication.log import bodies
+from replication.log.body_holders import holder_ids
+from replication.log.member_endpoints import HELD_BODIES, OfferedBodies
+from replication.repair.healing import body_requests
+from rs3gw.backup import body_inventory
+from rs3gw.common import identity
+from rs3gw.storage.core import body_name_set
+from rs3gw.storage.disks.body_locations import Body
+
+
+def find(needed_files: bytes) -> Iterator[str]:
+    """Yield the lost ones of a `body_name_set`, perhaps more than once.
+
+    While a member does not answer, only the bodies that this node should have can count as lost.
+    """
+    own, peers = identity.load().node_id, body_requests.reachable_peers()
+    others = {node.node_id for node in cluster.registered_members()} - {own}
+    for page in body_inventory.pages_of_entries():
+        absent = [
+            (name, size_bytes)
+            for entry in page
+            if not entry.headers.tier
+            for name, size_bytes in entry.bodies()
+            if body_name_set.contains(needed_files, name) and not bodies.has_body(name)
+        ]
+        for peer in list(peers):
+            try:
+                absent = list(_absent_at(peer, absent))
+            except PeerError:
+                peers.remove(peer)
+        have_all_answered = others <= {peer.node_id for peer in peers}
+        for name, _ in absent:
+            # It may have moved here meanwhile.
+            if (have_all_answered or own in holder_ids(name)) and not bodies.has_body(name):
+                yield name
+
+
+def _absent_at(peer: NodeInfo, wanted: list[Body]) -> Iterator[Body]:
+    for start in range(0, len(wanted), body_requests.HELD_MAX):
+        batch = wanted[start : start + body_requests.HELD_MAX]
+        present = set(call(peer, HELD_BODIES, OfferedBodies(bodies=batch))["present"])
+        yield from (body for body in batch if body[0] not in present)
