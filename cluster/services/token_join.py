@@ -11,7 +11,7 @@ from hashlib import sha256
 from http import HTTPStatus
 
 from django.conf import settings
-from django.db import DatabaseError
+from django.db import DatabaseError, connection
 
 from cluster import conf
 from cluster.core.token_states import fingerprint_of, parse_token, region_and_seeds
@@ -92,10 +92,18 @@ def _require_new_node() -> None:
             "a token to rejoin that cluster."
         )
     try:
-        is_used = Node.objects.filter(is_self=True).exists()
+        former = Node.objects.filter(is_self=True).first()
     except DatabaseError:
-        is_used = False  # Its tables are not made yet.
-    if is_used:
+        former = None  # Its tables are not made yet.
+    if former is not None and connection.vendor == "postgresql":
+        raise ClusterConflict(
+            f"The PostgreSQL database {connection.settings_dict['NAME']!r} still has the data of "
+            f"the node {former.node_id}, and only an empty node can join. If the region has its "
+            "objects, drop that database, create it again, and repeat this command. If the node "
+            "has run standalone, keep both the database and RS3GW_DATA_DIR, join with empty ones, "
+            "and copy the objects with an S3 client."
+        )
+    if former is not None:
         raise ClusterConflict(
             "This node has run standalone, and the region could not decrypt its secrets. Join "
             "with an empty RS3GW_DATA_DIR and copy the objects with an S3 client."

@@ -6,6 +6,7 @@ from io import StringIO
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.db import connection
 
 from cluster import conf, transport
 from cluster.core.token_states import BadToken
@@ -196,8 +197,10 @@ def test_join_preconditions_are_checked_before_any_request(member, settings):
     settings.RS3GW_CLUSTER_ENABLED = False
     joining.start()
     assert Node.objects.filter(is_self=True).exists()
-    with pytest.raises(ClusterConflict, match="run standalone"):
+    with pytest.raises(ClusterConflict, match="run standalone") as refusal:
         join_with_token()
+    names_database = f"database {connection.settings_dict['NAME']!r}" in refusal.value.message
+    assert names_database == (connection.vendor == "postgresql")
 
     settings.RS3GW_CLUSTER_SECRET = SECRET
     with pytest.raises(ClusterConflict, match="needs no token"):
