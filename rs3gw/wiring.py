@@ -35,7 +35,7 @@ from replication.log import (
     tiered_bodies,
     write_holds,
 )
-from replication.log.receiving import applier, copy_on_join
+from replication.log.receiving import applier
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.log.writes import bucket_writes
@@ -150,9 +150,9 @@ def connect() -> None:
 def _connect_membership() -> None:
     conf.capacity_bytes.connect(disk_reports.capacity_bytes)
     disk_space.space_of_disks.connect(disk_reports.body_space)
-    hooks.copy_from.connect(copy_on_join.copy_from)
+    hooks.copy_from.connect(returned_members.copy_from)
     hooks.catch_up_from.connect(missing_events.fetch_missing)
-    hooks.review_old_data.connect(returned_members.reconcile_after_eviction)
+    hooks.review_old_data.connect(returned_members.review_old_data)
     hooks.is_old_copy.connect(writer_ids.is_local_data_rolled_back)
     hooks.renew_writer_id.connect(member_changes.renew_writer_id)
     hooks.may_shrink.connect(missing_events.is_handed_over)

@@ -200,6 +200,8 @@ def refresh_key(bucket: Bucket, key: str) -> None:
     wanted = set(known.holders) if known is not None else set()
     if not wanted:
         wanted = {node.node_id for node in cluster_selectors.routable() if not node.is_self}
+    if not wanted and cluster_selectors.is_copying():
+        raise ReadRefused(quorum_reads.STILL_JOINING)
     quorum_reads.refresh_key(bucket, key, is_enough=wanted.issubset)
 
 

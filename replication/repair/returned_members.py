@@ -1,10 +1,10 @@
-"""Compares the objects of an evicted member that joins again with those of the region.
+"""Compares the objects of a node that joins again with those of the region.
 
-The member was down for longer than tombstones are kept, so any of its objects may have been
-deleted. `replication.repair.core.rejoin_decisions` decides about each object: most are in the
-region and stay; one that no member received is written again if it wins, and one that no member
-knows waits in quarantine for an operator. Changes that waited in its log are dropped: sent now,
-they could bring back objects whose deletes the others have forgotten.
+The node was evicted, had left, or was restored. Its data may be older than tombstones are kept, so
+any of its objects may have been deleted. `replication.repair.core.rejoin_decisions` decides about
+each: most are in the region and stay, and one that the region no longer knows waits in quarantine
+for an operator. After an eviction, the changes that waited in its log are dropped: sent now, they
+could bring back objects whose deletes the others have forgotten.
 """
 
 import logging
@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from django.conf import settings
+from django.db.models import Max
 
 from cluster import selectors as cluster_selectors
 from cluster import transport
@@ -20,19 +21,21 @@ from cluster.core.node import NodeInfo
 from cluster.rpc import call
 from replication.log import bucket_state, entry_conversion, event_log
 from replication.log.core.applied_sequences import AppliedRanges
-from replication.log.member_endpoints import KNOWN_VERSIONS, Versions
+from replication.log.member_endpoints import KNOWN_VERSIONS, READ_REGISTERS, RegisterQuery, Versions
+from replication.log.receiving import copy_on_join
 from replication.log.status import member_progress, selectors
 from replication.models import Eviction, MemberFrontier, QuarantinedVersion, ReplicationEventRecord
-from replication.repair import absent_changes
+from replication.repair import absent_changes, forgotten_buckets
 from replication.repair.core.rejoin_decisions import (
     MemberReport,
     MemberReports,
     RejoinAction,
     ReturnedValue,
     choose_action,
+    choose_without_eviction,
     would_expose_sibling,
 )
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, identity, process_state
 from rs3gw.storage import (
     clock_shards,
     commit,
@@ -51,6 +54,8 @@ from rs3gw.storage.version_attributes import VersionDot
 logger = logging.getLogger(__name__)
 PAGE_ROWS = 300
 KEYS_MAX = 500
+# The id of the last index row before the copy, by the member that was copied.
+_last_old_rows: dict[str, int] = process_state.resettable({})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,16 +67,39 @@ class _ReviewContext:
         others: Clients of the other members that answer.
         old: The last change of each of this node's writers when it was told to join again.
         shared: The last one of these that every member had taken.
+        last_old_row: Rows with a higher id were stored after the copy began.
     """
 
     source: NodeInfo
     others: Sequence[NodeInfo]
     old: Mapping[int, int]
     shared: Mapping[int, int]
+    last_old_row: int
+    was_evicted: bool
 
 
-def reconcile_after_eviction(node: NodeInfo) -> int:
-    """Reconcile this node's values after an eviction; return how many were quarantined.
+def copy_from(node: NodeInfo) -> int:
+    """Copy all that a member has, and note what was here before; return the number of entries.
+
+    Raises:
+        PeerError: The member stopped answering. Copying again is safe.
+    """
+    snapshot = call(node, READ_REGISTERS, RegisterQuery())
+    forgotten_buckets.mark_deleted(snapshot)
+    copy_on_join.merge_control_snapshot(snapshot)
+    # Not earlier: merging buckets moves rows.
+    _last_old_rows[node.node_id] = _last_row_id()
+    count = copy_on_join.copy_entries(node)
+    copy_on_join.adopt_frontiers(snapshot["frontiers"])
+    return count
+
+
+def _last_row_id() -> int:
+    return ObjectVersion.objects.aggregate(last=Max("pk"))["last"] or 0
+
+
+def review_old_data(node: NodeInfo) -> int:
+    """Reconcile the values that this node has brought along; return how many were quarantined.
 
     Runs after the index was copied from `node`, and before this node is a member again.
 
@@ -79,21 +107,23 @@ def reconcile_after_eviction(node: NodeInfo) -> int:
         PeerError: The member stopped responding; reviewing again is safe.
     """
     notice = member_progress.own_eviction()
-    if notice is None:
-        return 0
-    context = _review_context(node, {int(actor): seq for actor, seq in notice.own_frontier.items()})
+    context = _review_context(node, notice)
     sent: set[tuple[int, int]] = set()
     # Review deletes last: they are needed to see which values lose against them.
     count = _review_rows(context, node, sent, deletes=False)
     _review_rows(context, node, sent, deletes=True)
-    _drop_unsent_events(notice, context.old, sent)
+    forgotten_buckets.hide_emptied()
     outcome = f"joined again from {node.node_id}; {count} objects in quarantine"
-    Eviction.objects.filter(pk=notice.pk).update(ended_at=clock.utcnow(), outcome=outcome)
-    logger.warning("this node %s", outcome)
+    if notice is not None:
+        _drop_unsent_events(notice, context.old, sent)
+        Eviction.objects.filter(pk=notice.pk).update(ended_at=clock.utcnow(), outcome=outcome)
+    if notice is not None or count:
+        logger.warning("this node %s", outcome)
     return count
 
 
-def _review_context(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
+def _review_context(node: NodeInfo, notice: Eviction | None) -> _ReviewContext:
+    old = {int(actor): seq for actor, seq in notice.own_frontier.items()} if notice else {}
     registered = cluster_selectors.registered_peers()
     reported = {row.node_id: row.frontiers for row in MemberFrontier.objects.all()}
     reachable = [n for n in cluster_selectors.routable() if not n.is_self]
@@ -107,6 +137,8 @@ def _review_context(node: NodeInfo, old: Mapping[int, int]) -> _ReviewContext:
             )
             for actor in old
         },
+        last_old_row=_last_old_rows.get(node.node_id, _last_row_id()),
+        was_evicted=notice is not None,
     )
 
 
@@ -115,7 +147,7 @@ def _review_rows(
 ) -> int:
     """Reconcile all values or all deletes; return how many were quarantined."""
     count = after = 0
-    while page := _read_entry_page(after, deletes=deletes):
+    while page := _read_entry_page(context, after, deletes=deletes):
         after = page[-1].row_id or 0
         known = _fetch_all_reports(context, page)
         fates = [(e, _choose_action(context, e, k)) for e, k in zip(page, known, strict=True)]
@@ -125,9 +157,11 @@ def _review_rows(
     return count
 
 
-def _read_entry_page(after: int, *, deletes: bool) -> list[Entry]:
+def _read_entry_page(context: _ReviewContext, after: int, *, deletes: bool) -> list[Entry]:
     # Values that this review writes again get higher row ids, and count as new.
     values = ObjectVersion.objects.filter(pk__gt=after).order_by("pk")
+    if not context.was_evicted:
+        values = values.filter(pk__lte=context.last_old_row)
     tombstone = ObjectState.TOMBSTONE
     values = values.filter(state=tombstone) if deletes else values.exclude(state=tombstone)
     ids = list(values.values_list("pk", flat=True)[:PAGE_ROWS])
@@ -209,12 +243,19 @@ def report_known_versions(keys: Iterable[Sequence[object]]) -> list[list[str]]:
 
 def _choose_action(context: _ReviewContext, entry: Entry, known: MemberReports) -> RejoinAction:
     best = winner(_version_siblings(entry), conflict_strategies.winner_picker(entry.bucket_id))
+    is_winner = best is not None and _has_same_dot(best, entry)
     is_own = entry.actor in context.old
+    is_copied = not is_own and (entry.row_id or 0) > context.last_old_row
+    if not context.was_evicted:
+        return choose_without_eviction(known, is_winner=is_winner, is_tombstone=entry.is_tombstone)
+    if is_copied and not known.source.was_applied:
+        # It came from a further member, which is ahead of the source.
+        return RejoinAction.KEEP
     value = ReturnedValue(
         is_own=is_own,
         is_old=entry.seq <= context.old.get(entry.actor, entry.seq),
         is_shared=is_own and entry.seq <= context.shared[entry.actor],
-        is_winner=best is not None and _has_same_dot(best, entry),
+        is_winner=is_winner,
         is_named=entry.version_id != NULL_VERSION,
         is_tombstone=entry.is_tombstone,
     )

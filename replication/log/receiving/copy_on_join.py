@@ -166,20 +166,8 @@ def _register_records(wanted: QuerySet[Register], *, with_revisions: bool) -> li
     return list(records.values())
 
 
-def copy_from(node: NodeInfo) -> int:
-    """Copy all that a member has; return the number of index entries.
-
-    Raises:
-        PeerError: The member stopped answering. Copying again is safe.
-    """
-    snapshot = call(node, READ_REGISTERS, RegisterQuery())
-    merge_control_snapshot(snapshot)
-    count = _copy_entries(node)
-    adopt_frontiers(snapshot["frontiers"])
-    return count
-
-
-def _copy_entries(node: NodeInfo) -> int:
+def copy_entries(node: NodeInfo) -> int:
+    """Copy all index entries of a member; return their number."""
     fetch = partial(call, node, ENTRY_PAGE.parsed_by(decode_batch))
     batch, count = fetch(PageQuery(after=0)), 0
     while batch.through:

@@ -36,6 +36,7 @@ from rs3gw.storage.version_attributes import VersionDot
 VERSIONS_MAX = 100
 TOKEN_WAIT_SECONDS_MAX = 0.5
 TOKEN_POLL_SECONDS = 0.01
+STILL_JOINING = "This node is still joining its region. Retry in a moment, or ask another node."
 _EMPTY_BATCH = Batch(sender_node="", sender_region="", cluster_id="")
 # Returns whether the answers of these members are enough.
 QuorumCheck = Callable[[Collection[str]], bool]
@@ -125,7 +126,16 @@ def refresh_key(bucket: Bucket, key: str, *, is_enough: QuorumCheck | None = Non
     for batch in differing.values():
         if batch.events:
             copy_on_join.merge_entries(batch)
+    if len(differing) == len(answers) and not cluster_selectors.has_vote():
+        _require_known_versions(bucket, key, differing.values())
     _read_repair(bucket, key, differing)
+
+
+def _require_known_versions(bucket: Bucket, key: str, theirs: Collection[Batch]) -> None:
+    """Keep a joining node from serving or spreading what only it has: that may be long deleted."""
+    known = {(event.actor, event.seq) for batch in theirs for event in batch.events}
+    if any((entry.actor, entry.seq) not in known for entry in local_versions(bucket, key)):
+        raise ReadRefused(STILL_JOINING)
 
 
 def usable_peers() -> list[NodeInfo]:

@@ -1,7 +1,7 @@
-"""Decides what happens to each object of an evicted member when it joins again.
+"""Decides what happens to each object of a member that joins again.
 
-The region may have cleaned up tombstones meanwhile, so the member's undelivered writes could undo
-deletes and are not simply sent. If the region knows the version, the object competes with the
+The region may have cleaned up tombstones meanwhile, so an evicted member's undelivered writes could
+undo deletes and are not simply sent. If the region knows the version, the object competes with the
 region's value and is written as a new change if it wins. Otherwise an operator decides.
 """
 
@@ -119,6 +119,22 @@ def _action_for_undelivered(known: MemberReports, value: ReturnedValue) -> Rejoi
     if value.is_winner:
         return RejoinAction.WRITE_AGAIN
     return RejoinAction.KEEP if known.any("has_row") else RejoinAction.DROP
+
+
+def choose_without_eviction(
+    known: MemberReports, *, is_winner: bool, is_tombstone: bool
+) -> RejoinAction:
+    """Decide about a value of a node that was not evicted, such as a restored one.
+
+    What the region has never received stays: if all nodes were restored, it is in the newest
+    backup only.
+    """
+    if not known.source.was_replaced:
+        return RejoinAction.KEEP
+    if known.any("has_row") and not known.source.has_version:
+        # A delete is forgotten only when all members have it, so the source has lost the value.
+        return RejoinAction.KEEP
+    return RejoinAction.SET_ASIDE if is_winner and not is_tombstone else RejoinAction.DROP
 
 
 def would_expose_sibling(fate: RejoinAction, *, is_tombstone: bool, has_live_rival: bool) -> bool:

@@ -115,7 +115,7 @@ def test_page_of_unknown_entries_does_not_end_backfill(region):
             )
             return cluster_transport.PeerResponse(200, {}, body)
 
-    assert copy_on_join._copy_entries(Member()) == 0
+    assert copy_on_join.copy_entries(Member()) == 0
     assert asked == ["/_cluster/entries?after=0", "/_cluster/entries?after=5"]
 
 

@@ -270,7 +270,7 @@ def member(monkeypatch):
 
 def reviewed(three):
     receive_own_eviction(three)
-    return returned_members.reconcile_after_eviction(cluster_selectors.member("node-2"))
+    return returned_members.review_old_data(cluster_selectors.member("node-2"))
 
 
 def listed_keys(bucket):
@@ -304,7 +304,7 @@ def test_version_unknown_to_members_is_quarantined_and_not_sent(three, bucket, m
 def test_write_after_eviction_notice_is_not_quarantined(three, bucket, member):
     receive_own_eviction(three)
     three.put(bucket, "new")
-    assert returned_members.reconcile_after_eviction(cluster_selectors.member("node-2")) == 0
+    assert returned_members.review_old_data(cluster_selectors.member("node-2")) == 0
     assert listed_keys(bucket) == ["new"]
     assert ReplicationEventRecord.objects.filter(key="new").exists()
     assert not SkippedEvent.objects.filter(actor__in=ClockShard.objects.values("actor")).filter(
@@ -314,7 +314,7 @@ def test_write_after_eviction_notice_is_not_quarantined(three, bucket, member):
 
 def test_node_that_was_not_evicted_quarantines_nothing(three, bucket, member):
     three.put(bucket, "k")
-    assert returned_members.reconcile_after_eviction(cluster_selectors.member("node-2")) == 0
+    assert returned_members.review_old_data(cluster_selectors.member("node-2")) == 0
     assert listed_keys(bucket) == ["k"]
 
 
