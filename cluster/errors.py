@@ -2,7 +2,7 @@
 
 from typing import Self
 
-from cluster.core.diagnoses import Cause, Diagnosis, Link, of_refusal
+from cluster.core.diagnoses import Cause, Diagnosis, Link, of_refusal, refusal_code
 from rs3gw.common.errors import Rs3gwError
 
 
@@ -67,6 +67,7 @@ class PeerRefused(PeerError):
 
     Attributes:
         body: First bytes of the response.
+        peer_code: The `code` in it; "" if there is none.
         retry_after_seconds: When to try again; 0 if the response does not say.
     """
 
@@ -83,6 +84,7 @@ class PeerRefused(PeerError):
     ) -> None:
         self.status = status
         self.body = body
+        self.peer_code = refusal_code(body)
         self.retry_after_seconds = retry_after_seconds
         self.retryable = status >= 500 or status == 429
         self._explain(address, of_refusal(status, body, link))

@@ -244,6 +244,10 @@ def _of_bare_response(status: int, body: bytes, link: Link) -> Diagnosis | None:
     return OTHER_SERVER if is_markup and status in (400, 403, 404, 405) else None
 
 
+def refusal_code(body: bytes) -> str:
+    return _read_refusal(body)[0]
+
+
 def _read_refusal(body: bytes) -> tuple[str, str, dict[str, object]]:
     """Return the code of a refusal, its message as one printable line, and its further facts."""
     try:

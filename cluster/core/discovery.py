@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from cluster.core.node import Lifecycle, NodeInfo
+from cluster.core.copy_sources import PendingSources
+from cluster.core.node import Lifecycle, Liveness, NodeInfo
 
 
 class StartupStep(StrEnum):
@@ -63,3 +64,19 @@ def copy_sources(peers: Sequence[NodeInfo]) -> tuple[NodeInfo, ...]:
     """Return the members that a joining node may copy from, leaving ones last."""
     routable = [peer for peer in peers if peer.is_routable]
     return tuple(sorted(routable, key=lambda peer: peer.lifecycle == Lifecycle.LEAVING))
+
+
+def waiting_sources(
+    peers: Sequence[NodeInfo], missing: PendingSources | None
+) -> tuple[NodeInfo, ...]:
+    """Return the nodes that a joining one waits for, if all of them are up and wait themselves.
+
+    Once it has copied these too, no node is left that could have more.
+    """
+    names = missing.nodes if missing else ()
+    waiting = tuple(
+        peer
+        for peer in peers
+        if peer.node_id in names and peer.awaits and peer.liveness == Liveness.ALIVE
+    )
+    return waiting if len(waiting) == len(names) else ()

@@ -4,7 +4,6 @@ A typing error in the seeds must never merge two clusters. The other cluster ref
 this node remembers that, because nothing else would explain the missing seed.
 """
 
-import json
 import logging
 from collections.abc import Mapping
 
@@ -21,15 +20,8 @@ def record_refusals(failures: Mapping[str, PeerError]) -> None:
     """Remember which seeds refused this node as a member of another cluster."""
     seeds = conf.cluster_config().other_seeds()
     for address, error in failures.items():
-        if address in seeds and isinstance(error, PeerRefused) and _is_other_cluster(error):
+        if address in seeds and isinstance(error, PeerRefused) and error.peer_code == CODE:
             _record_foreign_seed(address)
-
-
-def _is_other_cluster(error: PeerRefused) -> bool:
-    try:
-        return bool(json.loads(error.body)["code"] == CODE)
-    except (ValueError, LookupError, TypeError):
-        return False
 
 
 def _record_foreign_seed(address: str) -> None:

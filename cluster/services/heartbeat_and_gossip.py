@@ -33,7 +33,13 @@ from cluster.services import (
     readmission,
     secret_rotation,
 )
-from cluster.services.joining import advance_startup, join, other_seeds, start
+from cluster.services.joining import (
+    advance_startup,
+    join,
+    other_seeds,
+    rejoin_if_secret_ended,
+    start,
+)
 from cluster.services.worker_memory import WorkerMemory, worker_memory
 from cluster.transport import PeerClient
 from rs3gw.common import commit_detection, node_confirmation
@@ -62,6 +68,8 @@ def heartbeat_tick(now: float) -> None:
     )
     member_failures.record(peers, replies.errors)
     answers = replies.answers
+    if not answers:
+        rejoin_if_secret_ended(replies.errors.values())
     seen = [peer for peer in peers if peer.address in answers]
     behind = [
         p.address

@@ -1,7 +1,8 @@
 """Copies the members' data into a joining node.
 
 One member may lack writes that the others confirmed. So the node copies from several, until it
-cannot lack a confirmed write. Meanwhile it shows which nodes it waits for.
+cannot lack a confirmed write. Meanwhile it shows which nodes it waits for. Nodes that
+would only wait for each other take what the others have, and go on.
 """
 
 import logging
@@ -11,13 +12,14 @@ from django.conf import settings
 
 from cluster import selectors
 from cluster.core.copy_sources import PendingSources, pending_sources
-from cluster.core.discovery import copy_sources
+from cluster.core.discovery import copy_sources, waiting_sources
 from cluster.core.node import LABEL_AWAITS, LABEL_COUNTED, LABEL_SET, SAME_DISK, Lifecycle, NodeInfo
 from cluster.core.voting_sets import joining_ids_from_header, member_sets_from_header
 from cluster.rpc.membership_endpoints import HEARTBEAT, Heartbeat
 from cluster.selectors import Snapshot
 from cluster.services import broadcast, hooks, member_table
 from cluster.services.worker_memory import WorkerMemory
+from cluster.transport import PeerError
 from rs3gw.common import clock
 
 logger = logging.getLogger(__name__)
@@ -40,12 +42,18 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
         # This node has just begun to count. Other nodes have the writes confirmed before.
         member_sets = {members for members in member_sets if own.node_id not in members}
     own_disk = {own.node_id} if own.metadata.get(LABEL_COUNTED) == SAME_DISK else set[str]()
-    missing = pending_sources(own.node_id, member_sets, own_disk.union(memory.copied))
+
+    def pending() -> PendingSources | None:
+        return pending_sources(own.node_id, member_sets, own_disk.union(memory.copied))
+
     for source in _copy_sources(memory, snapshot, headers):
-        if memory.copied and missing is None:
-            break
+        # With its old disk it asks all: one may have evicted it over changes that the others lack.
+        if own_disk or not memory.copied or pending() is not None:
+            _copy_from_member(memory, source)
+    for source in waiting_sources(snapshot.peers, pending()) if memory.copied else ():
+        logger.warning("%s waits too, so this node takes what it has and goes on", source.node_id)
         _copy_from_member(memory, source)
-        missing = pending_sources(own.node_id, member_sets, own_disk.union(memory.copied))
+    missing = pending()
     if missing is not None:
         _publish_pending_sources(own, missing)
     if missing is not None or not memory.copied:
@@ -58,9 +66,19 @@ def catch_up(memory: WorkerMemory, before: Collection[frozenset[str]] = ()) -> b
         # While it copied, writes were confirmed without it; from now on it is asked too.
         _join_electorate(memory, member_sets)
         return catch_up(memory, member_sets)
-    assert memory.source is not None
-    hooks.review_old_data(memory.source)
+    _review_old_data(memory)
     return True
+
+
+def _review_old_data(memory: WorkerMemory) -> None:
+    assert memory.source is not None
+    try:
+        hooks.review_old_data(memory.source)
+    except PeerError:
+        if all(node.node_id != memory.source.node_id for node in selectors.routable()):
+            # Only the member that was copied first can answer, so begin again with another one.
+            memory.source, memory.copied = None, set()
+        raise
 
 
 def _may_old_disk_acks_count(memory: WorkerMemory, member_sets: Collection[frozenset[str]]) -> bool:

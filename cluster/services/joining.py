@@ -2,6 +2,7 @@
 
 import logging
 import threading
+from collections.abc import Iterable
 
 from django.db import connection
 
@@ -33,7 +34,7 @@ from cluster.services.broadcast import broadcast_record
 from cluster.services.errors import ClusterConflict, require_enabled
 from cluster.services.initial_copy import catch_up
 from cluster.services.worker_memory import WorkerMemory, worker_memory
-from cluster.transport import PeerClient, PeerError
+from cluster.transport import PeerClient, PeerError, PeerRefused
 from rs3gw.common import identity
 
 logger = logging.getLogger(__name__)
@@ -190,6 +191,8 @@ def _contact_seeds(memory: WorkerMemory, snapshot: Snapshot) -> bool:
     for failure in replies.errors.values():
         logger.info("cannot join yet: %s", failure)
     foreign_seeds.record_refusals(replies.errors)
+    if not replies.answers.keys() & peers:
+        rejoin_if_secret_ended(replies.errors.values())
     for address, table in replies.answers.items():
         if _merge_seed_response(address, table, is_seed=address in seeds):
             memory.has_met_seed = True
@@ -224,7 +227,26 @@ def rejoin_as_new() -> None:
     member_table.update_own_state(
         Lifecycle.STARTING,
         is_member=False,
-        reason="was restored from an old copy of its data",
+        reason=member_table.RESTORED_FROM_OLD_COPY,
+        labels={LABEL_COUNTED: LABEL_SET},
+        always_in_history=True,
+    )
+
+
+def rejoin_if_secret_ended(errors: Iterable[PeerError]) -> None:
+    """Stop serving if the members, none of which has answered, have replaced this node's secret.
+
+    They end a secret only when all have the next one, so this node's data is from the past.
+    """
+    refusals = [e for e in errors if isinstance(e, PeerRefused) and e.peer_code == "SecretReplaced"]
+    row = member_table.own_row() if refusals else None
+    if row is None or not row.is_member:
+        return
+    logger.error("this node serves no clients until it has joined again: %s", refusals[0])
+    member_table.update_own_state(
+        Lifecycle.STARTING,
+        is_member=False,
+        reason="has a cluster secret that was replaced",
         labels={LABEL_COUNTED: LABEL_SET},
         always_in_history=True,
     )

@@ -146,9 +146,8 @@ def _leave_in_thread(progress: LeaveProgress) -> None:
 def remove(node_id: str, *, is_forced: bool = False, removed_by: str = "") -> None:
     """Remove a node that failed and will not return.
 
-    A node that waits for others before it can join may be removed too: if several disks are lost at
-    once, such nodes wait for each other. `is_forced` removes it without a majority, so the others
-    may still hear it.
+    A node that waits for others before it can join may be removed too. `is_forced` removes it
+    without a majority, so the others may still hear it.
     """
     require_enabled()
     row = selectors.read_fresh_snapshot().rows.get(node_id)

@@ -44,6 +44,7 @@ ATTEMPTS_MAX = 5
 TRANSITIONS_MAX = 10_000
 REASON_CHARS_MAX = 255
 REMOVED_WHILE_DOWN = "was removed, and joins again under a new writer id"
+RESTORED_FROM_OLD_COPY = "was restored from an old copy of its data"
 FAILURES_KEPT = 32
 # Label of a node that an operator removed although no majority could be reached.
 FORCED = "forced"
@@ -304,13 +305,16 @@ def _refute(reported: MemberRecord) -> None:
             return
         # This node had left, but its restored database does not know that.
         lifecycle, is_member, reason = Lifecycle.STARTING, False, "had left, and joins again"
+    elif is_member and lifecycle == Lifecycle.STARTING and reported.facts.actor != row.actor:
+        # The members know a later disk of this node, and no longer how far this one had come.
+        is_member, reason = False, RESTORED_FROM_OLD_COPY
     update_own_state(
         lifecycle,
         is_member=is_member,
         reason=reason,
         incarnation_min=refutation.incarnation,
         labels=retained_labels(row, lifecycle, is_member=is_member)
-        | _replaced_disk_label(row, reported),
+        | ({} if is_member else _replaced_disk_label(row, reported)),
     )
 
 
@@ -318,7 +322,7 @@ def _replaced_disk_label(row: Node, reported: MemberRecord) -> dict[str, str]:
     """Return the label of a node that was a member with another disk, as it learns only now."""
     was_counted = reported.facts.is_member or LABEL_COUNTED in reported.facts.metadata
     is_other_disk = reported.facts.actor != row.actor and reported.status != Status.LEFT
-    return {LABEL_COUNTED: LABEL_SET} if was_counted and is_other_disk and not row.is_member else {}
+    return {LABEL_COUNTED: LABEL_SET} if was_counted and is_other_disk else {}
 
 
 def mark_self_removed(removal: Removal) -> bool:

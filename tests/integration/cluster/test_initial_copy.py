@@ -9,6 +9,7 @@ from cluster.models import Node, NodeTransition
 from cluster.peer import views
 from cluster.services import joining, leaving, member_table
 from cluster.services.errors import ClusterConflict
+from cluster.transport import PeerUnreachable
 from rs3gw.common import identity
 from tests.integration.cluster.network import deliver
 from tests.unit.cluster.nodes import record
@@ -203,3 +204,87 @@ def test_restart_during_initial_copy_starts_over(replaced, ticker, copied):
     ticker.run(3)
     assert copied == [("all", "node-2")] * 2
     assert own().state is NodeState.JOINING
+
+
+def let_wait(peer):
+    labels = {"rs3gw.counted": "yes", "rs3gw.awaits": "1:node-1"}
+    peer.learn(
+        record(peer.node_id, 9, lifecycle=Lifecycle.JOINING, is_member=False, metadata=labels)
+    )
+
+
+def test_nodes_that_wait_only_for_each_other_go_on(replaced, ticker, copied):
+    let_wait(replaced("node-2", "node-3")["node-3"])
+
+    ticker.run(4)
+
+    assert copied == [("all", "node-2"), ("rest", "node-3")]
+    assert own().state is NodeState.ACTIVE
+
+
+def test_waiting_node_does_not_stand_in_for_a_member_that_is_down(replaced, ticker, copied):
+    let_wait(replaced("node-2", "node-3", "node-4", down=["node-4"])["node-3"])
+
+    ticker.run(4)
+
+    assert copied == [("all", "node-2")]
+    assert own().waits_because.startswith("It waits for 1 of node-3, node-4")
+
+
+def test_node_that_joins_again_gets_what_any_member_has(seeded, ticker, copied):
+    seeded("node-2", "node-3")
+    copied.clear()
+
+    joining.join()
+    ticker.run(3)
+
+    assert copied == [("all", "node-2"), ("rest", "node-3")]
+
+
+def test_review_begins_again_when_its_member_has_failed(seeded, ticker, copied, hooks):
+    two, _ = seeded("node-2", "node-3")
+
+    def review(source):
+        if source.node_id == "node-2":
+            two.is_down = True
+            raise PeerUnreachable
+
+    hooks.review_old_data = review
+    joining.join()
+    ticker.run(40)
+
+    assert copied[-1] == ("all", "node-3")
+    assert own().state is NodeState.ACTIVE
+
+
+def test_copy_of_a_disk_that_was_replaced_since_joins_again(seeded, ticker, copied):
+    (two,) = seeded("node-2")
+    two.learn(record("node-1", 40, actor=512))
+    copied.clear()
+
+    joining.start()
+    ticker.run(3)
+
+    assert copied == [("all", "node-2")]
+    assert own().state is NodeState.ACTIVE
+
+
+@pytest.mark.parametrize("is_starting", [True, False])
+def test_node_with_an_ended_secret_waits_for_the_new_one(seeded, ticker, copied, is_starting):
+    (two,) = seeded("node-2")
+    copied.clear()
+    # So answers a node from the past, which must not stop this one.
+    two.refusal = (401, b'{"code": "NotAPeer", "message": "The signature does not match."}')
+    joining.start()
+    ticker.run(5)
+    assert own().state is NodeState.ACTIVE
+
+    two.refusal = (401, b'{"code": "SecretReplaced", "message": "It was replaced."}')
+    if is_starting:
+        joining.start()
+    ticker.run(2 if is_starting else 6)
+    assert (own().state, selectors.is_copying()) == (NodeState.STARTING, True)
+
+    two.refusal = None
+    ticker.run(10)
+    assert (own().state, copied) == (NodeState.ACTIVE, [("all", "node-2")])
