@@ -167,10 +167,11 @@ class _Cache:
         identity.refresh()
         mark, is_apart = commit_detection.marker(), _is_isolated()
         version = None if mark is None else (mark, identity.load(), is_apart)
-        if version is not None and self._last_read is not None and self._last_read[0] == version:
+        last_read = self._last_read  # Another thread may clear it.
+        if version is not None and last_read is not None and last_read[0] == version:
             # A replaced secret expires on time, even if nothing was committed.
             signing_keys.refresh_keys(is_any=bool(conf.keys.label))
-            return replace(self._last_read[1], read_at=now)
+            return replace(last_read[1], read_at=now)
         fresh = _isolated_snapshot(_read_snapshot(now)) if is_apart else _read_snapshot(now)
         self._last_read = None if version is None else (version, fresh)
         return fresh
