@@ -40,6 +40,7 @@ from replication.regions.rules.rule_writes import bucket_status, delete_rule
 from replication.regions.sharing import share_agreements
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
+from rs3gw.common.errors import SealError
 from rs3gw.common.logs import audit_trail
 
 PAIRING_KEY_BYTES = 32
@@ -294,7 +295,7 @@ def _credentials(options: S3Options, current: ReplicationRegion | None) -> bytes
 
 def _sealed(secret: bytes, stored: str | None, purpose: str) -> str:
     """Seal a secret for the other nodes. An unchanged one keeps its text, and so is no change."""
-    with suppress(secretbox.SealError):
+    with suppress(SealError):
         if stored and secretbox.unseal_from_cluster(stored, purpose=purpose) == secret:
             return stored
     return secretbox.seal_for_cluster(secret, purpose=purpose)
