@@ -29,7 +29,7 @@ stop: ## stop the demo
 test-fast: setup ## style and unit tests, in 2 minutes; PACKAGE=s3 adds its integration tests
 	@$(BIN)/python -m tests.run $@ $(addprefix --package ,$(PACKAGE))
 
-test: setup ## static checks, tests on SQLite, real nodes, clients from PyPI, in 10 minutes
+test: setup ## static checks, tests on SQLite, real nodes, clients from PyPI
 	@$(BIN)/python -m tests.run $@
 
 fmt: setup ## format the code

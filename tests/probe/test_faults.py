@@ -56,6 +56,7 @@ def test_corrupt_entry_is_never_served_and_is_repaired_from_peer(cluster, east, 
     assert sizes_on(east[1], keys) == [OBJECT_BYTES] * 3
 
 
+@pytest.mark.repeats("probe/test_catch_up.py")
 def test_killed_node_fails_no_write_and_catches_up(cluster, east, bucket):
     victim, others = east[2], east[:2]
     clients = [cluster.s3(others[number % 2]) for number in range(CLIENTS)]
@@ -154,6 +155,7 @@ def start_worker(cluster, node_id):
     return process
 
 
+@pytest.mark.repeats("integration/replication/log/test_write_modes.py")
 def test_without_majority_writes_are_refused_and_reads_served(cluster, east, bucket):
     s3 = cluster.s3(east[0])
     s3.put_object(Bucket=bucket, Key="before", Body=b"kept")

@@ -87,7 +87,7 @@ def _peaks(cluster):
     return found
 
 
-@pytest.fixture(scope="module", params=["plain", "tls"])
+@pytest.fixture(scope="module", params=[pytest.param("plain", marks=pytest.mark.repeats), "tls"])
 def pair(request, clusters):
     """Two nodes, and one copy of each body: the other node has to fetch it."""
     words = ["--replication-factor", "1", *(["--tls"] if request.param == "tls" else [])]

@@ -195,6 +195,7 @@ def _try(call, **arguments):
         return None
 
 
+@pytest.mark.repeats("integration/replication/log/test_multipart_recovery.py")
 def test_returning_node_learns_that_upload_was_completed(cluster, east, bucket):
     first, second, _ = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)

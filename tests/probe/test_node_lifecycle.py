@@ -34,6 +34,7 @@ def nodes(region):
     region.wait_healthy()
 
 
+@pytest.mark.repeats("probe/test_releases.py")
 def test_rolling_restart_fails_no_request(region, nodes):
     region.s3(nodes[0]).create_bucket(Bucket="rolling")
     keys = region.report["access_key"], region.report["secret_key"]
@@ -79,6 +80,7 @@ def _unready(node):
     return (answer.status_code, answer.text) if answer.status_code == 503 else None
 
 
+@pytest.mark.repeats("probe/test_setup.py")
 def test_node_with_replaced_disk_recovers_all_objects_and_rejoins(region, nodes):
     other, victim = nodes[0], nodes[2]
     region.s3(other).create_bucket(Bucket="replaced")
@@ -98,6 +100,7 @@ def test_node_with_replaced_disk_recovers_all_objects_and_rejoins(region, nodes)
     assert _member_ids(region, other) == {node["node_id"] for node in nodes}
 
 
+@pytest.mark.repeats("integration/replication/log/test_new_writer_id.py")
 def test_stale_data_directory_is_detected_without_data_loss(region, nodes):
     other, victim = nodes[0], nodes[2]
     bucket, node_id, home = "restored", victim["node_id"], Path(victim["data_dir"])
@@ -154,6 +157,7 @@ def test_node_restored_from_backup_rejoins_and_catches_up(region, nodes):
     assert region.api(other, "GET", "/api/cluster/replication")["stats"]["events_parked"] == 0
 
 
+@pytest.mark.repeats("integration/cluster/test_fencing.py")
 def test_removed_node_refuses_writes_and_rejoins_with_its_data(region, nodes):
     other, victim = nodes[0], nodes[2]
     node_id = victim["node_id"]

@@ -165,6 +165,7 @@ _WITH_OWN_SQL = integration(
     "s3/test_ranges_and_conditional_reads.py",
     "s3/test_versions.py",
 )
+_ON_POSTGRESQL = ("--database", "postgres", "--ignore=tests/integration/storage/disks")
 # Code that depends most on other packages.
 _BUILT_ON_PACKAGES = (
     *integration(
@@ -178,7 +179,6 @@ _BUILT_ON_PACKAGES = (
         "replication/regions/s3_endpoints/test_failures.py",
         "replication/regions/s3_endpoints/test_sending.py",
     ),
-    "tests/probe/test_without_redis.py",
     "tests/probe/test_celery.py",
 )
 
@@ -191,12 +191,12 @@ TEST_ALL = [
     _node_lane("TLS and proxies", TLS_AND_PROXIES),
     _node_lane("Installations", INSTALLATIONS),
     _node_lane("Shared cluster", PROBES, f"{ALL} and shared_cluster"),
-    _node_lane("Lost nodes", LOST_NODES),
+    _node_lane("Restart of the demo", README, LEFT),
     _node_lane("Other clients, TLS, three nodes", CLIENTS, LEFT),
     _node_lane("Copies", COPIES),
-    _node_lane("Restart of the demo", README, LEFT),
+    _node_lane("Lost nodes", LOST_NODES),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
-    pytest_lane("PostgreSQL", _WITH_OWN_SQL, ALL, "--database", "postgres"),
+    pytest_lane("PostgreSQL", _WITH_OWN_SQL, "not long", *_ON_POSTGRESQL),
     pytest_lane("Mirrors", MIRRORS, ALL),
     pytest_lane("Other S3 servers", OTHER_STORES, ALL),
     pytest_lane("Lowest versions", _BUILT_ON_PACKAGES, ALL, python=LOWEST_PACKAGES),
