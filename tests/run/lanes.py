@@ -22,7 +22,7 @@ REPEATS = "repeats"
 
 @dataclass(frozen=True)
 class Lane:
-    """`node_cores` is how many cores its real nodes keep busy; 0 if it starts none."""
+    """`node_cores` is how many cores its real nodes keep busy."""
 
     name: str
     command: tuple[str, ...]
@@ -59,6 +59,7 @@ UPGRADES = probes("releases")
 TLS_AND_PROXIES = probes("auto_tls_life", "auto_tls_rollout", "proxies", "site_recipes", "memory")
 INSTALLATIONS = probes("installed", "image", "chart", "systemd", "setup", "guide")
 COPIES = probes("minio", "region_behind_a_balancer", "round_trips", "storage_classes")
+TERRAFORM = ("tests/clients/test_terraform.py",)
 BROWSER = ("tests/browser",)
 SIMULATIONS = ("tests/simulation",)
 PROTOCOL_PROPERTIES = ("tests/property/cluster", "tests/property/replication")
@@ -75,7 +76,7 @@ CHAOS = ("tests/chaos",)
 _WITHOUT_CLUSTER = UNIT + S3_UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
 _STORIES = LOST_SITES + LOST_NODES + UPGRADES + TLS_AND_PROXIES + INSTALLATIONS + COPIES
 _NAMED = (*_WITHOUT_CLUSTER, *README, *CLIENTS, *PROBES, *BROWSER, *SIMULATIONS)
-_NAMED += (*PROTOCOL_PROPERTIES, *MIRRORS, *OTHER_STORES, *_STORIES, *CHAOS)
+_NAMED += (*PROTOCOL_PROPERTIES, *MIRRORS, *OTHER_STORES, *_STORIES, *TERRAFORM, *CHAOS)
 
 
 def pytest_lane(name, paths, markers, *options, python=None, node_cores=0):
@@ -195,6 +196,8 @@ TEST_ALL = [
     _node_lane("Other clients, TLS, three nodes", CLIENTS, LEFT),
     _node_lane("Copies", COPIES),
     _node_lane("Lost nodes", LOST_NODES),
+    # Its nodes are idle: most of the time the provider waits, as it must at Amazon.
+    pytest_lane("Terraform", TERRAFORM, ALL),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
     pytest_lane("PostgreSQL", _WITH_OWN_SQL, "not long", *_ON_POSTGRESQL),
     pytest_lane("Mirrors", MIRRORS, ALL),
