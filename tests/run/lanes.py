@@ -183,7 +183,7 @@ _BUILT_ON_PACKAGES = (
     "tests/probe/test_celery.py",
 )
 
-# Of each kind, the longest come first.
+# Of each kind, the longest come first. The shared cluster and the demo must not meet.
 TEST_ALL = [
     _node_lane("Upgrades", UPGRADES, cores=2),
     _node_lane("Lost sites", LOST_SITES, cores=2),
@@ -192,10 +192,10 @@ TEST_ALL = [
     _node_lane("TLS and proxies", TLS_AND_PROXIES),
     _node_lane("Installations", INSTALLATIONS),
     _node_lane("Shared cluster", PROBES, f"{ALL} and shared_cluster"),
-    _node_lane("Restart of the demo", README, LEFT),
+    _node_lane("Lost nodes", LOST_NODES),
     _node_lane("Other clients, TLS, three nodes", CLIENTS, LEFT),
     _node_lane("Copies", COPIES),
-    _node_lane("Lost nodes", LOST_NODES),
+    _node_lane("Restart of the demo", README, LEFT),
     # Its nodes are idle: most of the time the provider waits, as it must at Amazon.
     pytest_lane("Terraform", TERRAFORM, ALL),
     pytest_lane("Long tests, and brokers", _WITHOUT_CLUSTER, LEFT),
@@ -210,6 +210,6 @@ TEST_ALL = [
 ]
 
 TEST_REPEATS = [
-    _node_lane("Repeats on real nodes", PROBES, REPEATS),
+    _node_lane("Repeats on real nodes", PROBES, REPEATS, cores=2),
     _node_lane("Other repeats", BROWSER + CLIENTS + README + _STORIES, REPEATS),
 ]
