@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 
+from replication.log.sending.deliveries import EVENTS_PER_LINE
 from tests.probe.cluster import wait_until
 
 
@@ -38,7 +39,9 @@ def test_logs_trace_write_across_nodes_and_regions(cluster, east, west, bucket):
         line = logged(cluster, request_id, "arrived", node=node["node_id"])
         # With whatever else was in the batch.
         assert request_id in line["requests"]
-        assert sum(line["outcomes"].values()) >= line["count"]
+        # A long batch has several lines, each with the outcomes of all.
+        total = sum(line["outcomes"].values())
+        assert line["count"] in (min(total, EVENTS_PER_LINE), total % EVENTS_PER_LINE)
     # Both ends of a delivery have the same id.
     sent = logged(cluster, request_id, "delivered", destination="eu-west-1")
     taken = logged(cluster, sent["request_id"], "arrived", node=west["node_id"])
