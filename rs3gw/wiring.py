@@ -4,7 +4,7 @@ The last app calls `connect` when Django starts. No other module fills a slot or
 callbacks; `tests/test_wiring.py` checks that.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
 from django.db.models.signals import post_save
@@ -26,8 +26,9 @@ from replication import member_changes
 from replication.clocks import clock_recovery, stored_timestamps
 from replication.core.rules import Rule
 from replication.jobs import job_registers
-from replication.jobs.turns import JobHandler, kinds
+from replication.jobs.turns import JobHandler, Turn, kinds
 from replication.log import (
+    backup_bodies,
     notification_hooks,
     region_bodies,
     region_hooks,
@@ -35,11 +36,12 @@ from replication.log import (
     tiered_bodies,
     write_holds,
 )
+from replication.log.core.body_spans import Span
 from replication.log.receiving import applier
 from replication.log.sending import drain, lane_routes
 from replication.log.status import link_reports, member_progress
 from replication.log.writes import bucket_writes
-from replication.models import Comparison, CopyKind, JobKind
+from replication.models import Comparison, CopyJob, CopyKind, JobKind
 from replication.regions import applied_registers
 from replication.regions.agreed import (
     grant_rows,
@@ -88,7 +90,7 @@ from replication.repair import eviction, index_repair, returned_members, writer_
 from replication.repair.anti_entropy import comparison_jobs, missing_events
 from replication.repair.healing import body_checks, disk_moves, disk_reports, leave_handover, scrub
 from rs3gw.alerts import alert_registers, measuring
-from rs3gw.backup_status import backup_registers
+from rs3gw.backup_status import backup_registers, node_backups
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console.checklist import dismissed_items
@@ -126,7 +128,7 @@ from rs3gw.shared_people import (
     token_registers,
     used_codes,
 )
-from rs3gw.storage import quota_usage
+from rs3gw.storage import backup_holds, quota_usage
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket
 from rs3gw.teams import invitations
@@ -138,6 +140,7 @@ def connect() -> None:
     _connect_gossip()
     _connect_peer_secrets()
     _connect_log()
+    _connect_backups()
     _connect_clock_recovery()
     _connect_s3()
     _connect_notifications()
@@ -227,6 +230,33 @@ def _connect_log() -> None:
     applier.repair_damaged_rows.connect(index_repair.repair_rows)
     member_progress.tombstone_retention_reason.connect(comparison_jobs.tombstone_cleanup_blocker)
     post_save.connect(rule_owners.on_bucket_saved, sender=Bucket)
+
+
+def _connect_backups() -> None:
+    backup_holds.is_region_backup_running.connect(node_backups.is_region_backup_running)
+    backup_bodies.exist.connect(node_backups.has_sources)
+    backup_bodies.find.connect(_find_in_backups)
+    backup_bodies.read.connect(_read_from_backups)
+
+
+def _find_in_backups(names: Sequence[str]) -> set[str]:
+    # Few processes ever read a backup.
+    from rs3gw.backup.region import source_reads
+
+    return source_reads.find(names)
+
+
+def _read_from_backups(span: Span) -> Iterator[bytes]:
+    from rs3gw.backup.region import source_reads
+
+    return source_reads.read(span)
+
+
+def _restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
+    from rs3gw.backup.region import object_restore
+
+    is_from_backup = "backup" in turn.job.options
+    (object_restore.work if is_from_backup else restoring.restore_objects)(turn, bucket)
 
 
 def _connect_clock_recovery() -> None:
@@ -351,6 +381,7 @@ def _define_registers() -> None:
         backup_registers.SCHEDULES,
         backup_registers.ORDERS,
         backup_registers.REPORTS,
+        backup_registers.SOURCES,
         applied_registers.REGIONS,
         applied_registers.RULES,
         applied_registers.SHARED,
@@ -412,7 +443,7 @@ def _define_jobs() -> None:
             started_by="Use POST /api/imports/ for a bucket.",
         ),
         CopyKind.EMPTY: bulk_jobs.define_job_kind(emptying.empty_bucket, "empty"),
-        CopyKind.RESTORE: bulk_jobs.define_job_kind(restoring.restore_objects, "restore"),
+        CopyKind.RESTORE: bulk_jobs.define_job_kind(_restore_objects, "restore"),
         CopyKind.MOVE: bulk_jobs.define_job_kind(moving.move_objects, "move"),
         CopyKind.DELETE: bulk_jobs.define_job_kind(moving.delete_objects, "delete-objects"),
     }

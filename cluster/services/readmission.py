@@ -4,6 +4,8 @@ The node only reads: it does not announce itself, or it would displace the origi
 uses requests that every release answers. Unconfirmed members refuse them.
 """
 
+from collections.abc import Iterable
+
 from cluster import selectors
 from cluster.core.gossip import GossipMessage, GossipReply
 from cluster.core.membership import MemberRecord, Membership, Status
@@ -82,6 +84,12 @@ def identify_node_at(address: str) -> Occupant:
     mark = node_confirmation.unconfirmed_mark()
     is_own = mark is not None and answer.get("unconfirmed") == mark.token
     return Occupant.THIS_NODE if is_own else Occupant.ORIGINAL
+
+
+def answering_nodes(addresses: Iterable[str]) -> list[str]:
+    """Return the addresses at which a confirmed node of this region answers."""
+    clients = [PeerClient(address, is_harmless=True) for address in addresses]
+    return sorted(call_many(clients, PING, None, timeout_seconds=PING_TIMEOUT_SECONDS).answers)
 
 
 def _ping(address: str) -> NodeIdentity:

@@ -3,6 +3,7 @@
 import logging
 from collections import deque
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from functools import partial
 
 from django.conf import settings
@@ -13,7 +14,7 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.core.peer_health import order_for_reading
 from cluster.rpc import recent_failures
-from replication.log import body_holders, region_bodies, tiered_bodies
+from replication.log import backup_bodies, body_holders, region_bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.log.core.body_spans import Span
 from replication.models import HealingItem, ItemKind
@@ -31,6 +32,7 @@ from rs3gw.storage.errors import (
     BodyUndecryptable,
     DiskUnavailable,
     EncryptionKeyRequired,
+    StorageError,
 )
 
 logger = logging.getLogger(__name__)
@@ -206,7 +208,7 @@ def _decrypt_range(
 def read_body_range(
     sha256: str, size_bytes: int, start: int, length: int, *, asks_regions: bool = True
 ) -> Iterator[bytes]:
-    """Yield `length` bytes from `start` of a body, from this node, a member or a paired region.
+    """Yield `length` bytes from `start` of a body, from a node, a backup or a paired region.
 
     Raises:
         BodyMissing: No reachable node has it.
@@ -237,7 +239,7 @@ def _read_other_copy(span: Span, *, is_disk_down: bool, asks_regions: bool) -> I
     if data is not None:
         yield data[start:end]
         return
-    chunks = _read_remote(*span)
+    chunks = _continue_from_backups(_read_remote(*span), span, is_disk_down=is_disk_down)
     if asks_regions:
         chunks = _continue_from_regions(chunks, span, is_disk_down=is_disk_down)
     try:
@@ -253,6 +255,37 @@ def _read_other_copy(span: Span, *, is_disk_down: bool, asks_regions: bool) -> I
             yield chunk
         if start < end:
             raise
+
+
+def _continue_from_backups(
+    chunks: Iterator[bytes], span: Span, *, is_disk_down: bool
+) -> Iterator[bytes]:
+    """Yield the chunks of a span; if no node can read them, the rest from a backup."""
+    start, end = span.start, span.start + span.length
+    try:
+        for chunk in chunks:
+            start += len(chunk)
+            yield chunk
+    except (BodyMissing, BodyStoreDown) as error:
+        if not backup_bodies.find([span.sha256]):
+            raise
+        if type(error) is BodyLost and not is_disk_down:
+            _queue_fetch(*span.body)
+        for chunk in backup_bodies.read(Span(*span.body, start, end - start)):
+            start += len(chunk)
+            yield chunk
+        if start < end:
+            raise BodyMissing(
+                "No node can read this object, and its backup cannot be read now. Retry later."
+            ) from None
+
+
+def _queue_fetch(sha256: str, size_bytes: int) -> None:
+    """Like `report_damage`, but no error is logged: after a restore, every body is missing."""
+    with suppress(DatabaseError, OSError, StorageError):
+        if not HealingItem.objects.filter(sha256=sha256).exists():
+            why = "only a backup has it"
+            queue_for_healing(ItemKind.FETCH, [(sha256, size_bytes, 0)], why=why)
 
 
 def _continue_from_regions(

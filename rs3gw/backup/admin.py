@@ -7,6 +7,7 @@ from django.shortcuts import redirect
 
 from rs3gw.backup import (
     confirming,
+    restore_page,  # noqa: F401  (it registers its page)
     schedule_pages,  # noqa: F401  (it registers its pages)
     unknown_report,
 )

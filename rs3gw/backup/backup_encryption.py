@@ -25,6 +25,10 @@ SCRYPT_COST, SCRYPT_BLOCKS, SCRYPT_LANES = 2**16, 8, 1
 _KEY, _PASSPHRASE = b"k", b"p"
 
 
+class WrongKey(BackupError):
+    """The key does not open this file."""
+
+
 @dataclass(frozen=True, slots=True, repr=False)
 class BackupKey:
     """The key or passphrase that encrypts and decrypts backups."""
@@ -76,10 +80,10 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
     """
     kind, text = head[len(MAGIC) : len(MAGIC) + 1], head[len(MAGIC) + 1 : -1]
     if len(head) != HEAD_BYTES or not head.startswith(MAGIC) or kind not in (_KEY, _PASSPHRASE):
-        raise BackupError("This is not a backup of rs3gw, or it was made by a newer release.")
+        raise WrongKey("This is not a backup of rs3gw, or it was made by a newer release.")
     if key.is_passphrase != (kind == _PASSPHRASE):
         wanted = "a passphrase" if kind == _PASSPHRASE else "a key file"
-        raise BackupError(f"This backup was encrypted with {wanted}.")
+        raise WrongKey(f"This backup was encrypted with {wanted}.")
     try:
         salt = bytes.fromhex(text.decode())
     except ValueError:
@@ -96,7 +100,7 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
     except encrypted_bodies.DecryptionFailed as error:
         if is_open:
             raise BackupDamaged(str(error)) from None
-        raise BackupError("The key is wrong, or the beginning of the backup is damaged.") from None
+        raise WrongKey("The key is wrong, or the beginning of the backup is damaged.") from None
 
 
 def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:

@@ -129,7 +129,9 @@ def _unconfirmed_since(mark: Mark) -> datetime:
 
 
 def _probe_original_node(mark: Mark) -> str:
-    """Return the address at which the original answers; "" if it does not."""
+    """Return the address at which the original, or a member of its region, answers; else ""."""
+    if mark.former_members and (running := readmission.answering_nodes(mark.former_members)):
+        return running[0]
     own = cluster.read_fresh_snapshot().rows.get(identity.load().node_id)
     # Before its first start, the node's row still is the original's.
     address = mark.original_address or ("" if own is None else str(own.address))

@@ -1,23 +1,27 @@
 """Where backups are kept: what a destination can do, and the one for a folder."""
 
 import errno
+import math
 import os
 import shutil
 import tempfile
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import Protocol
 
 from django.conf import settings
 
-from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.common.private_file import sync_directory
 from rs3gw.storage import disk_reserve, unused_bodies
 from rs3gw.storage.disks import disk_list
 
 READ_BYTES = 1024 * 1024
 SPACE_CHECK_BYTES = 8 * 1024 * 1024
+UNFINISHED = ".partial"
+# Delays the bytes that are written; it may raise to end the write.
+Throttle = Callable[[Iterable[bytes]], Iterable[bytes]]
 
 
 class Destination(Protocol):
@@ -26,13 +30,17 @@ class Destination(Protocol):
     def prepare(self) -> None:
         """Check that this node can keep backups there."""
 
-    def sizes(self) -> dict[str, int]:
-        """Return the size of each file, by its name."""
+    def sizes(self, folder: str = "") -> dict[str, int]:
+        """Return the size of each file at the top or in `folder/`, by its whole name."""
 
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
         """Write a file, which appears whole or not at all."""
 
-    def read(self, name: str) -> Iterator[bytes]: ...
+    def put(self, name: str, data: bytes) -> None:
+        """Like `write`, for a file that is in memory. It may be in a new folder."""
+
+    def read(self, name: str, start: int = 0, end: int | None = None) -> Iterator[bytes]:
+        """Yield a file, or what it has of a range; raises `DamagedFile` if it is missing."""
 
     def delete(self, name: str) -> None: ...
 
@@ -45,8 +53,8 @@ class Destination(Protocol):
 class FolderDestination:
     """A folder of this machine."""
 
-    def __init__(self, path: str) -> None:
-        self._path = Path(path)
+    def __init__(self, path: str, throttle: Throttle = iter) -> None:
+        self._path, self._throttle = Path(path), throttle
 
     def prepare(self) -> None:
         with self._explained():
@@ -55,23 +63,24 @@ class FolderDestination:
             self._path.mkdir(mode=0o700, exist_ok=True)
             tempfile.TemporaryFile(dir=self._path).close()
 
-    def sizes(self) -> dict[str, int]:
+    def sizes(self, folder: str = "") -> dict[str, int]:
         found = {}
-        with self._explained(), os.scandir(self._path) as entries:
+        unless_new = suppress(FileNotFoundError) if folder else nullcontext()
+        with self._explained(), unless_new, os.scandir(self._path / folder) as entries:
             for entry in entries:
                 # Other nodes delete their files in a shared folder.
                 with suppress(FileNotFoundError):
                     if entry.is_file(follow_symlinks=False):
-                        found[entry.name] = entry.stat().st_size
+                        found[folder + entry.name] = entry.stat().st_size
         return found
 
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
-        partial, next_check = self._path / f"{name}.partial", 0
+        partial, next_check = self._path / f"{name}{UNFINISHED}", 0
         with self._explained():
             file = os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
             try:
                 with file:
-                    for chunk in chunks:
+                    for chunk in self._throttle(chunks):
                         if file.tell() >= next_check:
                             self._require_space()
                             next_check += SPACE_CHECK_BYTES
@@ -81,21 +90,36 @@ class FolderDestination:
                     # The check must read the disk, not the cache.
                     os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
                 partial.replace(self._path / name)
-                sync_directory(self._path)
+                sync_directory(partial.parent)
             finally:
                 partial.unlink(missing_ok=True)
 
-    def read(self, name: str) -> Iterator[bytes]:
-        with self._explained(), (self._path / name).open("rb") as file:
-            while chunk := file.read(READ_BYTES):
-                yield chunk
+    def put(self, name: str, data: bytes) -> None:
+        with self._explained(), suppress(FileExistsError):
+            (self._path / name).parent.mkdir(mode=0o700)
+            sync_directory(self._path)
+        self.write(name, [data], len(data))
+
+    def read(self, name: str, start: int = 0, end: int | None = None) -> Iterator[bytes]:
+        left = math.inf if end is None else end - start
+        with self._explained():
+            try:
+                with (self._path / name).open("rb") as file:
+                    file.seek(start)
+                    while chunk := file.read(int(min(READ_BYTES, left))):
+                        left -= len(chunk)
+                        yield chunk
+            except OSError as error:
+                if error.errno in (errno.ENOENT, errno.EIO):
+                    raise DamagedFile(str(self._path / name)) from None
+                raise
 
     def delete(self, name: str) -> None:
         with self._explained():
             (self._path / name).unlink(missing_ok=True)
 
     def discard_unfinished(self, name: str) -> None:
-        self.delete(f"{name}.partial")
+        self.delete(f"{name}{UNFINISHED}")
 
     def shares_disk_with_index(self) -> bool:
         with self._explained():

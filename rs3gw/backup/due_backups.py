@@ -7,7 +7,11 @@ from dataclasses import replace
 from django.db import DatabaseError
 
 from replication.log.writes.register_writes import write_register
+from rs3gw.backup.node_run import NodeRun
+from rs3gw.backup.region import sources
+from rs3gw.backup.region.region_run import RegionRun
 from rs3gw.backup.scheduled_run import Run
+from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
 from rs3gw.backup_status.core import backup_states
 from rs3gw.backup_status.core.backup_plans import Schedule
@@ -29,6 +33,7 @@ def run_all() -> None:
     runs: dict[str, Run] = {}
     try:
         _supervise(runs)
+        sources.delete_unused_catalogs(SCHEDULES.read_all().values())
     finally:
         # Their reports still say that they run, so the next start makes them again.
         for run in runs.values():
@@ -43,12 +48,13 @@ def _supervise(runs: dict[str, Run]) -> None:
     while not stopping.is_stopping():
         schedules = {one.id: one for one in SCHEDULES.read_all().values()}
         _end_runs(runs, schedules)
-        if runs and clock.monotonic() - reported_at >= PROGRESS_SECONDS:
-            reported_at = clock.monotonic()
-            # Hours of work must not end because one report cannot be written.
-            with suppress(Rs3gwError, DatabaseError):
-                for schedule_id in runs.keys() & schedules:
-                    _publish(schedules[schedule_id], runs[schedule_id].report)
+        is_time = clock.monotonic() - reported_at >= PROGRESS_SECONDS
+        reported_at = clock.monotonic() if is_time else reported_at
+        # Hours of work must not end because one report cannot be written.
+        with suppress(Rs3gwError, DatabaseError):
+            for run in (runs[schedule_id] for schedule_id in runs.keys() & schedules):
+                if is_time or not run.report.is_running:
+                    _publish(run.schedule, run.report)
         for schedule_id in schedules.keys() - runs:
             if started := _start_if_due(schedules[schedule_id]):
                 runs[schedule_id] = started
@@ -66,33 +72,46 @@ def _end_runs(runs: dict[str, Run], schedules: dict[str, Schedule]) -> None:
                 _publish(run.schedule, run.report)
         elif _is_called_off(run, schedules.get(schedule_id)):
             run.must_stop.set()
+        else:
+            run.schedule = schedules[schedule_id]
 
 
 def _is_called_off(run: Run, schedule: Schedule | None) -> bool:
-    if schedule is None or schedule.target != run.schedule.target:
+    if schedule is None or schedule.target != run.schedule.target or _is_taken_over(schedule):
         return True
     order = ORDERS.read(_own_key(schedule))
-    return order is not None and order.is_stop and order.id != run.report.order_id
+    if order is None or order.id == run.report.order_id:
+        return False
+    # A trial restore makes way for a backup that a person waits for.
+    return order.is_stop or not run.report.is_running
+
+
+def _is_taken_over(schedule: Schedule) -> bool:
+    """Return whether another member has reported since this one began the region's backup."""
+    report = REPORTS.read(_own_key(schedule)) if schedule.is_regional else None
+    return report is not None and report.node_id != identity.load().node_id
 
 
 def _start_if_due(schedule: Schedule) -> Run | None:
     key, now = _own_key(schedule), clock.now()
     report, order = REPORTS.read(key), ORDERS.read(key)
-    if backup_states.due_at(schedule, report, order, now) > now:
+    if node_backups.due_here_at(schedule, now) > now:
         return None
     report = report or Report(since=now)
     if report.is_running and report.attempts >= backup_states.INTERRUPTIONS_MAX:
         problem = "The worker stopped during the backup. Look for the reason in its log."
-        _publish(schedule, replace(report, state=BackupState.FAILED, problem=problem, ended_at=now))
+        failed = replace(report, state=BackupState.FAILED, problem=problem, ended_at=now)
+        write_register(REPORTS, key, failed)
         return None
-    run = Run(schedule, report, order.id if order else "")
-    _publish(schedule, run.report)
+    kind = RegionRun if schedule.is_regional else NodeRun
+    run = kind(schedule, report, order.id if order else "")
+    write_register(REPORTS, key, run.report)
     run.start()
     return run
 
 
 def _publish(schedule: Schedule, report: Report) -> None:
-    if report != REPORTS.read(_own_key(schedule)):
+    if report != REPORTS.read(_own_key(schedule)) and not _is_taken_over(schedule):
         write_register(REPORTS, _own_key(schedule), report)
 
 

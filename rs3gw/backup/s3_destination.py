@@ -9,9 +9,9 @@ from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 from urllib3.exceptions import HTTPError
 
-from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.part_sizes import part_sizes
-from rs3gw.backup.destinations import READ_BYTES
+from rs3gw.backup.destinations import READ_BYTES, Throttle
 from rs3gw.backup.s3_retries import ATTEMPTS_MIN, Retries
 from rs3gw.backup_status.core.backup_plans import Plan, bucket_and_prefix
 from rs3gw.common import clock
@@ -22,13 +22,14 @@ from rs3gw.common.s3_client.multipart_upload import MultipartUpload, upload_in_p
 
 T = TypeVar("T")
 PATIENCE_SECONDS = 300.0
-LISTED_PAGES_MAX = 200
+TIMEOUT_SECONDS, SHORT_TIMEOUT_SECONDS = 120.0, 8.0
+LISTED_PAGES_MAX = 20_000
+CONNECTIONS = 16
 # Alibaba's and Tencent's answers to a bucket's name in the path.
 _PATH_REFUSALS = frozenset({"SecondLevelDomainForbidden", "PathStyleDomainForbidden"})
 _ADVICE = {
     "SlowDown": "The provider is busy. Try again later.",
     "NoSuchBucket": "Create the bucket first.",
-    "NoSuchKey": "`rs3gw backup list` shows the backups that are there.",
     "InvalidAccessKeyId": "Check the access key.",
     "SignatureDoesNotMatch": "Check the secret key.",
     "AccessDenied": "Let the access key list, write, read and delete there, and abort uploads.",
@@ -36,20 +37,21 @@ _ADVICE = {
 
 
 class S3Destination:
-    """`s3://bucket/prefix` at an endpoint."""
+    """`s3://bucket/prefix` at an endpoint. Give it no patience while a person or a client waits."""
 
     def __init__(
         self,
         plan: Plan,
         secret_key: str,
         *,
-        timeout_seconds: float = 120.0,
         patience_seconds: float = PATIENCE_SECONDS,
         pause: Callable[[float], object] = clock.sleep,
         also_allowed: Collection[str] = (),
+        throttle: Throttle = iter,
     ) -> None:
         self._description = f"{plan.destination} at {plan.endpoint}"
         self._bucket, self._prefix = bucket_and_prefix(plan.destination)
+        timeout_seconds = TIMEOUT_SECONDS if patience_seconds else SHORT_TIMEOUT_SECONDS
         self._retries = Retries(patience_seconds, pause)
         self._options = ClientOptions(
             url=plan.endpoint,
@@ -61,7 +63,8 @@ class S3Destination:
             send_timeout_seconds=timeout_seconds,
             read_timeout_seconds=timeout_seconds,
             attempts=1,
-            connections=1,
+            connections=CONNECTIONS,
+            throttle=throttle,
             make_error=lambda _, message: BackupError(message),
             also_allowed=also_allowed,
             corrects_region=True,
@@ -74,22 +77,25 @@ class S3Destination:
             # An object would stay in a bucket that locks them.
             MultipartUpload.begin(self._client, self._location("rs3gw-write-test")).abort()
 
-    def sizes(self) -> dict[str, int]:
+    def sizes(self, folder: str = "") -> dict[str, int]:
         with self._explained():
-            return self._in_either_style(self._list_sizes)
+            return self._in_either_style(lambda: self._list_sizes(folder))
 
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
         parts = _parts(chunks, part_sizes(self._options.url, expected_bytes))
         with self._explained():
             upload_in_parts(self._client, self._location(name), parts)
 
-    def read(self, name: str) -> Iterator[bytes]:
-        """Yield a file; after a broken connection, go on where it broke."""
-        offset, failures = 0, 0
+    def put(self, name: str, data: bytes) -> None:
+        with self._explained():
+            self._send("put_object", **self._location(name), Body=data)
+
+    def read(self, name: str, start: int = 0, end: int | None = None) -> Iterator[bytes]:
+        """After a broken connection, it goes on where it broke."""
+        offset, failures = start, 0
         with self._explained():
             while True:
-                rest = {"Range": f"bytes={offset}-"} if offset else {}
-                body = self._send("get_object", **self._location(name), **rest)["Body"]
+                body = self._get(name, offset, end)
                 try:
                     with closing(body):
                         while chunk := body.read(READ_BYTES):
@@ -117,6 +123,15 @@ class S3Destination:
     def shares_disk_with_index(self) -> bool:
         return False
 
+    def _get(self, name: str, start: int, end: int | None) -> Any:
+        wanted = {"Range": f"bytes={start}-{end - 1 if end else ''}"} if start or end else {}
+        try:
+            return self._send("get_object", **self._location(name), **wanted)["Body"]
+        except ClientError as error:
+            if code_of(error) in ("NoSuchKey", "InvalidRange"):
+                raise DamagedFile(f"{name} in {self._description}") from None
+            raise
+
     def _new_client(self) -> Any:
         try:
             client = make_client(self._options)
@@ -139,9 +154,9 @@ class S3Destination:
         self._client = self._new_client()
         return request()
 
-    def _list_sizes(self) -> dict[str, int]:
+    def _list_sizes(self, folder: str) -> dict[str, int]:
         pages = self._client.get_paginator("list_objects_v2").paginate(
-            Bucket=self._bucket, Prefix=self._prefix, Delimiter="/"
+            Bucket=self._bucket, Prefix=self._prefix + folder, Delimiter="/"
         )
         return {
             one["Key"].removeprefix(self._prefix): one["Size"]

@@ -6,15 +6,19 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from replication.models import CopyJob
+from replication.regions.copying.api import CopyJobSerializer
 from rs3gw.backup import scheduling
+from rs3gw.backup.region import object_restore
 from rs3gw.backup.scheduling import MAY_CHANGE, MAY_SEE
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
-from rs3gw.backup_status.core.backup_plans import DEFAULT_NAME, Contents, Plan
+from rs3gw.backup_status.core.backup_plans import DEFAULT_NAME, Contents, Plan, Scope
 from rs3gw.backup_status.node_backups import NodeBackup
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
+from rs3gw.storage import selectors
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,6 +45,9 @@ serializer_of(
     problem="Why the last backup failed or is incomplete. It stays until one succeeds.",
     last_backup_at="When the last backup that passed its check began.",
     notes="Limits of that backup.",
+    scope="With `region`, the schedule has one entry, for the node that is in charge.",
+    last_sent_bytes="What that backup has added to the destination.",
+    trial_passed_at="When the index of a region's backup was last restored as a trial.",
 )
 BackupsSerializer = serializer_of(
     Backups, generated_key="Only in the answer that creates a schedule. A restore needs it."
@@ -49,6 +56,11 @@ BackupsSerializer = serializer_of(
 
 def _text(help_text: str) -> serializers.CharField:
     return serializers.CharField(required=False, allow_blank=True, help_text=help_text)
+
+
+def _period(name: str) -> serializers.IntegerField:
+    help_text = f"For so many {name}s, the first backup of each {name} stays too."
+    return serializers.IntegerField(required=False, help_text=help_text)
 
 
 class BackupScheduleNameSerializer(Serializer):
@@ -66,8 +78,17 @@ class SaveBackupScheduleSerializer(BackupScheduleNameSerializer):
     start_time = _text("The time of day in UTC from which intervals count; by default `02:00`.")
     keep = serializers.IntegerField(
         required=False,
-        help_text="Backups of each node; by default 7. Those that exist stay until their old time.",
+        help_text="The newest backups; by default 7. Those that exist stay until their old time.",
     )
+    keep_days = _period("day")
+    keep_weeks = _period("week")
+    keep_months = _period("month")
+    scope = serializers.ChoiceField(
+        [one.value for one in Scope],
+        required=False,
+        help_text="`region` by default; `node` for a full file of each node, or other contents.",
+    )
+    limit_bytes_per_second = serializers.IntegerField(required=False, help_text="0 for none.")
     endpoint = _text("The address of the S3 endpoint.")
     signing_region = _text("By default `us-east-1`.")
     access_key = _text("For the S3 endpoint.")
@@ -84,6 +105,23 @@ class BackupOrderSerializer(Serializer):
     node = serializers.CharField(default="", allow_blank=True, help_text="A node; by default all.")
 
 
+class RestoreFromBackupSerializer(Serializer):
+    """Which objects to bring back from a backup of the region."""
+
+    bucket = serializers.CharField(help_text="It must exist, with the owner that it had.")
+    path = serializers.CharField(
+        default="",
+        allow_blank=True,
+        trim_whitespace=False,
+        max_length=object_restore.PATH_CHARS_MAX,
+        help_text="An object or a folder; by default the whole bucket.",
+    )
+    backup = serializers.CharField(
+        default="", allow_blank=True, help_text="A name from `backup list`; by default the newest."
+    )
+    overwrite = serializers.BooleanField(default=False, help_text="Also replace changed objects.")
+
+
 def _backups(*, name: str = "", node: str = "", generated_key: str = "") -> Backups:
     return Backups(
         schedules=[
@@ -94,7 +132,8 @@ def _backups(*, name: str = "", node: str = "", generated_key: str = "") -> Back
         nodes=[
             one
             for one in node_backups.statuses()
-            if name in ("", one.schedule) and node in ("", one.node_id)
+            if name in ("", one.schedule)
+            and (node in ("", one.node_id) or one.scope == Scope.REGION)
         ],
         generated_key=generated_key,
     )
@@ -153,10 +192,26 @@ class StopView(APIView):
         return _order(data, is_stop=True)
 
 
+class RestoreObjectsView(APIView):
+    access = Access(change=MAY_CHANGE)
+
+    @operation(
+        "backups_restore_objects",
+        body=RestoreFromBackupSerializer,
+        answer=CopyJobSerializer,
+        status=201,
+    )
+    def post(self, request: Request, data: Data) -> CopyJob:
+        """Start a job that brings objects back from a backup, as new versions."""
+        bucket = selectors.get_bucket(data.pop("bucket"))
+        return object_restore.start(bucket, **data, author=request.user.get_username())
+
+
 urlpatterns = [
     api_path("backups", BackupsView.as_view(), "backups"),
     api_path("backups/schedule", ScheduleView.as_view(), "backups-schedule"),
     api_path("backups/unschedule", UnscheduleView.as_view(), "backups-unschedule"),
     api_path("backups/now", NowView.as_view(), "backups-now"),
     api_path("backups/stop", StopView.as_view(), "backups-stop"),
+    api_path("backups/restore-objects", RestoreObjectsView.as_view(), "backups-restore-objects"),
 ]

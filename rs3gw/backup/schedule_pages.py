@@ -1,6 +1,6 @@
 """The admin's page "Backups", and the form of a schedule."""
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any
 
 from django import forms
@@ -15,15 +15,21 @@ from rs3gw.backup import scheduling
 from rs3gw.backup.scheduling import MAY_CHANGE, MAY_SEE
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
-from rs3gw.backup_status.core.backup_plans import DEFAULT_NAME, BadPlan, Contents, Plan
+from rs3gw.backup_status.core.backup_plans import (
+    DEFAULT_NAME,
+    KEPT_PERIODS,
+    BadPlan,
+    Contents,
+    Scope,
+)
 from rs3gw.backup_status.core.backup_states import BackupState
 from rs3gw.backup_status.node_backups import NodeBackup
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.units import format_exact_duration
+from rs3gw.common.units import format_exact_duration, format_exact_rate
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.buttons import Button
-from rs3gw.common.web.form_fields import CountField, DurationField
+from rs3gw.common.web.form_fields import CountField, DurationField, RateField
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back, respond
 
 USUAL_FOLDER = "/var/backups/rs3gw"
@@ -31,6 +37,10 @@ CONTENTS = {
     Contents.EVERYTHING: "Everything",
     Contents.INDEX: "Settings, index and small objects",
     Contents.SETTINGS: "Settings only",
+}
+SCOPES = {
+    Scope.REGION: "One backup of the region, which sends only what is new",
+    Scope.NODE: "A full file of each node",
 }
 CHIPS = {
     BackupState.WAITING: ("Waiting", "off"),
@@ -50,7 +60,7 @@ def _secret_field(label: str, help_text: str = "") -> forms.CharField:
 class ScheduleForm(forms.Form):
     name = forms.CharField()
     destination = forms.CharField(
-        help_text="A folder on each node, best on another machine's disk, or s3://bucket/prefix."
+        help_text="A folder, best on another machine's disk, or s3://bucket/prefix."
     )
     endpoint = forms.CharField(required=False, help_text="Such as https://s3.example.com")
     signing_region = forms.CharField(required=False)
@@ -62,11 +72,24 @@ class ScheduleForm(forms.Form):
         help_text="With its index, a node that has lost its data directory finds the large "
         "objects on its other disks again.",
     )
+    scope = forms.ChoiceField(
+        label="Kind",
+        choices=list(SCOPES.items()),
+        widget=forms.RadioSelect,
+        required=False,
+        help_text="Contents other than everything are always a file of each node.",
+    )
     interval_seconds = DurationField(label="Every", help_text="Such as 6 h, 1 d or 7 d.")
     start_time = forms.CharField(label="Counted from", help_text="A time of day in UTC.")
     keep = CountField(
-        label="Backups to keep of each node",
+        label="Newest backups to keep",
         help_text="Those that exist stay until their old time.",
+    )
+    keep_days = CountField(label="Days to keep a daily backup", required=False)
+    keep_weeks = CountField(label="Weeks to keep a weekly backup", required=False)
+    keep_months = CountField(label="Months to keep a monthly backup", required=False)
+    limit_bytes_per_second = RateField(
+        label="Bandwidth limit", required=False, help_text="Such as 20 MB/s."
     )
     key = _secret_field("Backup key", "It encrypts the backups. Leave it empty to get a new one.")
 
@@ -74,7 +97,8 @@ class ScheduleForm(forms.Form):
         schedules = SCHEDULES.read_all()
         if name and name not in schedules:
             raise Http404("There is no such schedule.")
-        plan = schedules[name].plan if name else Plan(destination=USUAL_FOLDER)
+        new = replace(scheduling.new_plan(), destination=USUAL_FOLDER)
+        plan = schedules[name].plan if name else new
         free_name = "" if DEFAULT_NAME in schedules else DEFAULT_NAME
         super().__init__(data, initial={**asdict(plan), "name": name or free_name})
         self._taken_names = schedules.keys() - {name}
@@ -84,6 +108,11 @@ class ScheduleForm(forms.Form):
             self.fields[
                 "key"
             ].help_text = "Leave it empty to keep it. Earlier backups still need the earlier key."
+
+    def clean(self) -> dict[str, Any]:
+        given, amounts = self.cleaned_data, (*KEPT_PERIODS, "limit_bytes_per_second")
+        scope = given.get("scope") or self.initial["scope"]
+        return given | {name: given.get(name) or 0 for name in amounts} | {"scope": scope}
 
     def clean_name(self) -> str:
         if self.cleaned_data["name"] in self._taken_names:
@@ -127,6 +156,7 @@ def backups_page(request: HttpRequest) -> HttpResponse:
             "plan": schedule.plan,
             "contents": CONTENTS[schedule.contents],
             "interval": format_exact_duration(schedule.interval_seconds),
+            "limit": format_exact_rate(schedule.limit_bytes_per_second),
             "rows": [_row(one) for one in statuses if one.schedule == name],
             "buttons": [
                 _order_button("Back up now", "now", name),

@@ -6,19 +6,29 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
+from cluster import selectors as cluster
 from replication.log.registers import Kind
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup.backup_encryption import KEY_BYTES_MIN
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import Destination, FolderDestination
 from rs3gw.backup_status import node_backups
-from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
+from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
 from rs3gw.backup_status.core import backup_plans, retention
-from rs3gw.backup_status.core.backup_plans import Plan, Schedule
+from rs3gw.backup_status.core.backup_plans import (
+    KEPT_PERIODS,
+    BadPlan,
+    Plan,
+    Schedule,
+    Scope,
+    Source,
+)
 from rs3gw.backup_status.core.backup_states import Order
-from rs3gw.common import clock, node_confirmation
+from rs3gw.common import clock, identity, node_confirmation
+from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.text_files import BOM
 from rs3gw.people import current_login
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -31,7 +41,8 @@ MAY_SEE = "cluster.view_node"
 PURPOSE = "backup-schedule"
 SCHEDULES_MAX = 8
 KEY_CHARS_MAX = 4096
-TEST_TIMEOUT_SECONDS = 8.0
+# Who runs a command on the machine may also set RS3GW_LOCAL_TARGETS.
+ALLOWED_IN_COMMANDS = (LOOPBACK, LINK_LOCAL_EXCEPT_METADATA)
 
 
 class NoSuchSchedule(BackupError):
@@ -45,18 +56,30 @@ class Secrets:
     key: str = ""
     secret_key: str = ""
 
+    def sealed(self) -> str:
+        return secretbox.seal_for_cluster(json.dumps(asdict(self)).encode(), purpose=PURPOSE)
 
-def secrets_of(schedule: Schedule) -> Secrets:
+
+def secrets_of(schedule: Schedule | Source) -> Secrets:
     found = json.loads(secretbox.unseal_from_cluster(schedule.backup_secrets, purpose=PURPOSE))
     return Secrets(found["key"], found["secret_key"])
 
 
 def destination_of(plan: Plan, secret_key: str, **options: Any) -> Destination:
     if not plan.is_s3:
-        return FolderDestination(plan.destination)
+        return FolderDestination(plan.destination, options.get("throttle", iter))
     from rs3gw.backup.s3_destination import S3Destination
 
     return S3Destination(plan, secret_key, **options)
+
+
+def new_plan() -> Plan:
+    return Plan(scope=Scope.NODE if _nodes_without_region_backups() else Scope.REGION)
+
+
+@fallback_for(Level.V0_2_0_807D75D1)
+def _nodes_without_region_backups() -> list[str]:
+    return cluster.nodes_below(Level.V0_3_0)
 
 
 def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
@@ -68,7 +91,11 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
     """
     _require_allowed(name)
     old = SCHEDULES.read(name)
-    plan = backup_plans.changed(old.plan if old else Plan(), fields)
+    plan = backup_plans.changed(old.plan if old else new_plan(), fields)
+    needs_upgrade = plan.is_regional or any(getattr(plan, period) for period in KEPT_PERIODS)
+    if needs_upgrade and (older := ", ".join(_nodes_without_region_backups())):
+        advice = "Until then, each node backs up alone and keeps only its newest backups."
+        raise BadPlan("scope", f"Upgrade {older} first. {advice}")
     given = Secrets(
         fields.get("key", "").removeprefix(BOM).strip(), fields.get("secret_key", "").strip()
     )
@@ -81,11 +108,12 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
     has_new_target = old is None or own != former or old.plan.target != plan.target
     if has_new_target:
         _test_target(plan, own)
-    sealed = secretbox.seal_for_cluster(json.dumps(asdict(own)).encode(), purpose=PURPOSE)
     schedule = Schedule(
         **asdict(plan),
         id=old.id if old else secrets.token_hex(4),
-        backup_secrets=old.backup_secrets if old and own == former else sealed,
+        backup_secrets=old.backup_secrets if old and own == former else own.sealed(),
+        # This node has tried the destination.
+        node_id=old.node_id if old and old.target == plan.target else identity.load().node_id,
     )
     if old is not None:
         schedule = _with_promises(schedule, old, may_shorten="keep" in fields and not _is_login())
@@ -140,9 +168,7 @@ def _test_target(plan: Plan, own: Secrets) -> None:
                 f"The bucket {bucket} and its access key belong to this region, so each backup "
                 "would hold the earlier ones and be lost with them. Choose a bucket elsewhere."
             )
-    destination_of(
-        plan, own.secret_key, timeout_seconds=TEST_TIMEOUT_SECONDS, patience_seconds=0
-    ).prepare()
+    destination_of(plan, own.secret_key, patience_seconds=0).prepare()
 
 
 def remove(name: str, *, author: str) -> None:
@@ -154,8 +180,11 @@ def remove(name: str, *, author: str) -> None:
         kinds: tuple[Kind[Any], ...] = ORDERS, REPORTS
         for kind in kinds:
             for key in kind.read_all():
-                if key.startswith(key_of(schedule, "")):
+                if key.startswith(f"{schedule.id}/"):
                     write_register(kind, key, None)
+        for key, source in SOURCES.read_all().items():
+            if source.schedule_id == schedule.id and not source.serves_restore:
+                write_register(SOURCES, key, None)
 
 
 def order(*, is_stop: bool, name: str = "", node: str = "") -> None:
@@ -177,8 +206,7 @@ def _give_orders(
     by_login_at = given.at if _is_login() and not is_stop else 0.0
     # The audit log gets one line from the caller, not one for each node.
     with audit_trail.collect_changes():
-        for node_id in node_ids:
-            key = key_of(schedule, node_id)
+        for key in {key_of(schedule, node_id) for node_id in node_ids}:
             latest = max(by_login_at, (ORDERS.read(key) or given).by_login_at)
             write_register(ORDERS, key, replace(given, by_login_at=latest))
 

@@ -11,6 +11,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
@@ -22,6 +23,7 @@ from typing import IO, Any
 from rs3gw.backup import services
 from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common import clock
 from rs3gw.common.private_file import write_durably
 
@@ -52,9 +54,25 @@ class OpenBackup:
     secret_key: str
 
 
+@dataclass(frozen=True, slots=True, repr=False)
+class Restorable:
+    """A backup as `rs3gw backup restore` takes it; `words` name it there."""
+
+    manifest: Mapping[str, Any]
+    words: list[str]
+    key: BackupKey
+    secret_key: str = ""
+
+
+def words_for(plan: Plan, file: str) -> list[str]:
+    names = ("endpoint", "signing_region", "access_key") if plan.is_s3 else ()
+    options = (f"--{name.replace('_', '-')}={getattr(plan, name)}" for name in names)
+    return [f"{plan.destination}/{file}", *options]
+
+
 @contextmanager
 def serve_backup(
-    file: Path | IO[bytes], key: BackupKey, *, port: int = 0, parent: str = ""
+    file: Path | IO[bytes] | Restorable, key: BackupKey, *, port: int = 0, parent: str = ""
 ) -> Iterator[tuple[OpenBackup, "subprocess.Popen[bytes]"]]:
     """Restore and serve a backup; afterwards stop its process and remove its folder.
 
@@ -66,9 +84,7 @@ def serve_backup(
         try:
             made = tempfile.TemporaryDirectory(prefix="rs3gw-backup-", dir=parent or None)
             folder = Path(stack.enter_context(made)).resolve()
-            path = _as_regular_file(file, folder)
-            with path.open("rb") as stream:
-                manifest = services.read_manifest(stream, key)
+            source = file if isinstance(file, Restorable) else _from_file(file, key, folder)
         except OSError as error:
             raise BackupError(
                 f"{error.filename or 'The temporary folder'}: {error.strerror}."
@@ -76,12 +92,18 @@ def serve_backup(
         # The port stays reserved during the restore, which may take long.
         with _reserve_port(port) as reserved:
             port = reserved.getsockname()[1]
-            backup = _build_open_backup(manifest, folder, port)
-            environment = _environment(backup, manifest["secrets"], port)
-            _restore(path, key, folder, environment)
+            backup = _build_open_backup(source.manifest, folder, port)
+            restore_into(folder, source, threading.Event())
+        environment = _environment(folder, source.manifest, port) | _first_login(backup)
         server = stack.enter_context(_child_process(["serve", "--init"], folder, environment))
         _wait_until_listening(server, port, folder)
         yield backup, server
+
+
+def _from_file(file: Path | IO[bytes], key: BackupKey, folder: Path) -> Restorable:
+    path = _as_regular_file(file, folder)
+    with path.open("rb") as stream:
+        return Restorable(services.read_manifest(stream, key), [str(path)], key)
 
 
 def _as_regular_file(source: Path | IO[bytes], folder: Path) -> Path:
@@ -121,19 +143,24 @@ def _build_open_backup(manifest: Mapping[str, Any], folder: Path, port: int) -> 
     )
 
 
-def _environment(backup: OpenBackup, node_secrets: Mapping[str, str], port: int) -> dict[str, str]:
-    files = services.write_secrets(node_secrets, backup.directory / "secrets")
+def _environment(folder: Path, manifest: Mapping[str, Any], port: int) -> dict[str, str]:
+    files = services.write_secrets(manifest["secrets"], folder / "secrets")
     return {
         **{name: value for name, value in os.environ.items() if not name.startswith("RS3GW_")},
         **{f"RS3GW_{path.name.upper()}_FILE": str(path) for path in files},
-        "RS3GW_DATA_DIR": str(backup.directory / "data"),
-        "RS3GW_REGION": backup.region,
+        "RS3GW_DATA_DIR": str(folder / "data"),
+        "RS3GW_REGION": manifest["region"],
         "RS3GW_BIND_ADDR": f"{HOST}:{port}",
         "RS3GW_CLUSTER_ENABLED": "false",
         "RS3GW_REPLICATION_MODE": "async",
         "RS3GW_STAY_UNCONFIRMED": "true",
         "RS3GW_WEB_PROCESSES": "1",
         "RS3GW_DRAIN_SECONDS": "0",
+    }
+
+
+def _first_login(backup: OpenBackup) -> dict[str, str]:
+    return {
         "RS3GW_INIT_ADMIN_USER": backup.admin_user,
         "RS3GW_INIT_ADMIN_PASSWORD": backup.admin_password,
         "RS3GW_INIT_ACCESS_KEY": backup.access_key,
@@ -141,16 +168,25 @@ def _environment(backup: OpenBackup, node_secrets: Mapping[str, str], port: int)
     }
 
 
-def _restore(path: Path, key: BackupKey, folder: Path, environment: Mapping[str, str]) -> None:
+def restore_into(folder: Path, backup: Restorable, must_stop: threading.Event) -> bool:
+    """Restore a backup as a node in this folder; return False if that was stopped."""
     key_file = folder / "secrets" / "backup_key"
-    write_durably(key_file, key.secret)
-    option = "--passphrase-file" if key.is_passphrase else "--key-file"
-    arguments = ["backup", "restore", str(path), option, str(key_file)]
-    with _child_process(arguments, folder, environment) as process:
-        # It takes as long as the backup is large, and a signal ends the wait.
-        if process.wait():
-            raise BackupError(child_log_tail(folder).removeprefix("CommandError: "))
+    write_durably(key_file, backup.key.secret)
+    option = "--passphrase-file" if backup.key.is_passphrase else "--key-file"
+    arguments = ["backup", "restore", *backup.words, option, str(key_file)]
+    # A restore makes sure that nobody listens at its node's port.
+    with _reserve_port(0) as silent:
+        environment = _environment(folder, backup.manifest, silent.getsockname()[1])
+        environment["AWS_SECRET_ACCESS_KEY"] = backup.secret_key
+        with _child_process(arguments, folder, environment) as process:
+            # It takes as long as the backup is large.
+            while process.poll() is None:
+                if must_stop.wait(POLL_SECONDS):
+                    return False
+    if process.returncode:
+        raise BackupError(child_log_tail(folder).removeprefix("CommandError: "))
     key_file.unlink()
+    return True
 
 
 @contextmanager

@@ -3,12 +3,12 @@
 import os
 import socket
 from collections import deque
-from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, Self
 
 from django.conf import settings
 from django.core.management import call_command
@@ -66,6 +66,33 @@ class Summary:
     manifest: Mapping[str, Any]
     totals: Totals
 
+    @classmethod
+    def of(cls, manifest: Mapping[str, Any], totals: Totals) -> Self:
+        return cls({k: one for k, one in manifest.items() if k not in ("secrets", "grant")}, totals)
+
+
+# Gives a consumer the contents of a backup, of whatever format.
+Reader = Callable[[Consumer], Totals]
+
+
+def new_manifest(*, has_bodies: bool, has_index: bool) -> dict[str, Any]:
+    return {
+        "format": FORMAT,
+        "node_id": identity.load().node_id,
+        "region": settings.RS3GW_REGION,
+        "release": settings.RS3GW_VERSION,
+        "created_at": clock.utcnow().isoformat(timespec="seconds"),
+        "has_bodies": has_bodies,
+        "has_index": has_index or has_bodies,
+        "disks": [disk.path for disk in disk_list.all_disks() if disk.path],
+        "tables": tables.last_migrations(),
+    }
+
+
+def with_secrets(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    secrets = {name: getattr(settings, setting) for name, setting in _SECRETS.items()}
+    return {**manifest, "secrets": secrets, "grant": stored_secrets.stored_grant()}
+
 
 class BackupStream:
     """A backup of this node, which may go on working.
@@ -79,17 +106,7 @@ class BackupStream:
     def __init__(
         self, key: BackupKey, *, has_bodies: bool, has_index: bool = False, has_moved: bool = True
     ) -> None:
-        manifest = {
-            "format": FORMAT,
-            "node_id": identity.load().node_id,
-            "region": settings.RS3GW_REGION,
-            "release": settings.RS3GW_VERSION,
-            "created_at": clock.utcnow().isoformat(timespec="seconds"),
-            "has_bodies": has_bodies,
-            "has_index": has_index or has_bodies,
-            "disks": [disk.path for disk in disk_list.all_disks() if disk.path],
-            "tables": tables.last_migrations(),
-        }
+        manifest = new_manifest(has_bodies=has_bodies, has_index=has_index)
         self._writer, self._has_moved = Writer(), has_moved
         self.left_out = self._writer.left_out
         self.key, self.summary, self.needed_files = key, Summary(manifest, self._writer.totals), b""
@@ -101,10 +118,7 @@ class BackupStream:
 
     def _records(self) -> Generator[bytes, None, None]:
         writer, manifest = self._writer, self.summary.manifest
-        secrets = {name: getattr(settings, setting) for name, setting in _SECRETS.items()}
-        yield writer.manifest(
-            {**manifest, "secrets": secrets, "grant": stored_secrets.stored_grant()}
-        )
+        yield writer.manifest(with_secrets(manifest))
         # Bodies that are deleted meanwhile stay until they are written.
         with unused_bodies.pause_collection():
             began = clock.now()
@@ -225,13 +239,13 @@ def _open_private(name: str, flags: int) -> int:
 
 def verify(file: IO[bytes], key: BackupKey) -> Summary:
     """Read and check a whole backup."""
-    return _read_backup(file, key, Consumer())
+    return read_file(file, key, Consumer())
 
 
 def read_secrets(file: IO[bytes], key: BackupKey) -> dict[str, str]:
     """Return the secrets of the node in a backup, by the names of their settings."""
     reader = Consumer()
-    _read_backup(file, key, reader)
+    read_file(file, key, reader)
     return {name: str(text) for name, text in reader.manifest["secrets"].items() if text}
 
 
@@ -249,7 +263,7 @@ def read_manifest(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
     """Return the manifest of a backup, with its secrets; the rest is neither read nor checked."""
     reader = _ManifestReader()
     with suppress(_ManifestRead):
-        _read_backup(file, key, reader)
+        read_file(file, key, reader)
     return reader.manifest
 
 
@@ -261,14 +275,21 @@ def write_secrets(secrets: Mapping[str, str], directory: Path) -> list[Path]:
     return paths
 
 
-def _read_backup(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary:
-    head = file.read(backup_encryption.HEAD_BYTES)
+def read_file(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Summary:
+    return summarize(partial(_read_records, file, key), consumer)
+
+
+def summarize(reader: Reader, consumer: Consumer) -> Summary:
     try:
-        totals = read(backup_encryption.unseal(head, _chunks(file), key), consumer)
+        totals = reader(consumer)
     except BackupDamaged as error:
         raise DamagedBackup(str(error)) from None
-    manifest = {k: value for k, value in consumer.manifest.items() if k not in ("secrets", "grant")}
-    return Summary(manifest, totals)
+    return Summary.of(consumer.manifest, totals)
+
+
+def _read_records(file: IO[bytes], key: BackupKey, consumer: Consumer) -> Totals:
+    head = file.read(backup_encryption.HEAD_BYTES)
+    return read(backup_encryption.unseal(head, _chunks(file), key), consumer)
 
 
 class _Restorer(Consumer):
@@ -324,6 +345,10 @@ def _is_in_s3_body_store(sha256: str) -> bool:
 
 
 def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
+    return restore_from(partial(_read_records, file, key), is_replacing=is_replacing)
+
+
+def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
     """Turn this node into the one in a backup; after an error, nothing has changed.
 
     The node gets a new writer id: other nodes may know changes that it made after the backup, under
@@ -339,7 +364,7 @@ def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
     try:
         with _mark_node_unconfirmed(), ExitStack() as stack:
             consumer = _Restorer(stack)
-            summary = _read_backup(file, key, consumer)
+            summary = summarize(reader, consumer)
             consumer.loader.reset_sequences()
             node_id = str(consumer.manifest["node_id"])
             is_older = summary.manifest["tables"] != tables.last_migrations()

@@ -3,9 +3,10 @@
 import base64
 import json
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import date, datetime
+from functools import partial
 from typing import Any
 
 from django.apps import apps
@@ -13,13 +14,18 @@ from django.apps.registry import Apps
 from django.core.exceptions import ValidationError
 from django.core.management import call_command
 from django.core.management.color import no_style
-from django.db import connection, models, transaction
+from django.db import DEFAULT_DB_ALIAS, connection, connections, models, transaction
 from django.db.migrations.executor import MigrationExecutor
 
 from rs3gw.backup.core.backup_format import ROWS_BYTES, BackupDamaged, Writer
 
 CHUNK_ROWS = 1000
 Model = type[models.Model]
+_PLAIN_FIELDS = (
+    (models.IntegerField | models.ForeignKey, int),
+    (models.CharField | models.TextField, str),
+    (models.BooleanField, bool),
+)
 
 # People log in again, and the worker recomputes the sums of the index and the disk of each body.
 _NOT_BACKED_UP = frozenset(
@@ -160,17 +166,30 @@ def snapshot() -> Iterator[None]:
 def dump(writer: Writer, *, has_index: bool) -> Iterator[bytes]:
     """Yield all rows as records; call it inside a `snapshot`."""
     for name, model in backed_up_models(has_index=has_index).items():
-        columns = [field.attname for field in model._meta.concrete_fields]
-        rows, size_bytes = [], 0
-        query = model._base_manager.order_by("pk").values_list(*columns)
-        for values in query.iterator(chunk_size=CHUNK_ROWS):
-            rows.append(json.dumps(values, default=_to_json_text))
-            size_bytes += len(rows[-1])
-            if size_bytes >= ROWS_BYTES:
-                yield writer.rows(name, columns, rows)
-                rows, size_bytes = [], 0
-        if rows:
-            yield writer.rows(name, columns, rows)
+        for rows in as_json(read_rows(model), ROWS_BYTES):
+            yield writer.rows(name, columns_of(model), rows)
+
+
+def columns_of(model: Model) -> list[str]:
+    return [field.attname for field in model._meta.concrete_fields]
+
+
+def read_rows(model: Model) -> Iterator[tuple[Any, ...]]:
+    query = model._base_manager.order_by("pk").values_list(*columns_of(model))
+    return query.iterator(chunk_size=CHUNK_ROWS)
+
+
+def as_json(rows: Iterable[Sequence[Any]], batch_bytes: int) -> Iterator[list[str]]:
+    """Yield each row as a JSON array, in batches of about this size."""
+    texts, size_bytes = [], 0
+    for text in map(json.JSONEncoder(default=_to_json_text).encode, rows):
+        texts.append(text)
+        size_bytes += len(text)
+        if size_bytes >= batch_bytes:
+            yield texts
+            texts, size_bytes = [], 0
+    if texts:
+        yield texts
 
 
 def _to_json_text(value: object) -> str:
@@ -211,9 +230,8 @@ class Loader:
         marks = ", ".join(["%s"] * len(chosen))
         statement = f"INSERT INTO {_quote_name(model._meta.db_table)} ({names}) VALUES ({marks})"  # noqa: S608
         try:
-            values = [
-                [_to_db_value(f, v) for f, v in zip(chosen, row, strict=True)] for row in rows
-            ]
+            by_column = zip(chosen, zip(*rows, strict=True), strict=False)
+            values = list(zip(*(_to_db_values(*column) for column in by_column), strict=True))
         except (ValueError, TypeError, ValidationError) as error:
             raise BackupDamaged(f"a row of {table} is invalid: {error}") from None
         with connection.cursor() as cursor:
@@ -227,12 +245,18 @@ class Loader:
                 cursor.execute(statement)
 
 
-def _to_db_value(field: Any, value: Any) -> Any:
+def _to_db_values(field: Any, values: Sequence[Any]) -> Sequence[Any]:
+    """Convert a column. Most need nothing, and Django's way would be most of a restore's time."""
+    database = connections[DEFAULT_DB_ALIAS]
     if isinstance(field, models.JSONField):
+        adapt = partial(database.ops.adapt_json_value, encoder=field.encoder)
         # In a column that is not nullable, None is JSON's null, not SQL's NULL.
-        is_sql_null = value is None and field.null
-        return None if is_sql_null else connection.ops.adapt_json_value(value, field.encoder)
-    return field.get_db_prep_save(field.to_python(value), connection)
+        null, empty = None if field.null else adapt(None), adapt({})
+        return [null if one is None else empty if one == {} else adapt(one) for one in values]
+    plain = next((kind for fields, kind in _PLAIN_FIELDS if isinstance(field, fields)), None)
+    if set(map(type, values)) == {plain}:
+        return values
+    return [field.get_db_prep_save(field.to_python(one), database) for one in values]
 
 
 def _quote_name(name: str) -> str:

@@ -3,10 +3,10 @@
 import math
 
 from cluster import selectors as cluster
-from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
+from rs3gw.backup_status import node_backups
+from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core.backup_plans import Contents
-from rs3gw.backup_status.core.backup_states import due_at
-from rs3gw.common import clock, identity
+from rs3gw.common import clock
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import NextRun
 from rs3gw.storage import backup_holds
@@ -18,11 +18,9 @@ from rs3gw.storage import backup_holds
 )
 def back_up(**_: object) -> NextRun:
     """Make and check the scheduled backups of this node, and delete expired ones."""
-    schedules, now, first = SCHEDULES.read_all().values(), clock.now(), math.inf
+    schedules, now = SCHEDULES.read_all().values(), clock.now()
     backup_holds.release_except([one.id for one in schedules if one.contents is Contents.INDEX])
-    for schedule in schedules:
-        key = key_of(schedule, identity.load().node_id)
-        first = min(first, due_at(schedule, REPORTS.read(key), ORDERS.read(key), now))
+    first = min((node_backups.due_here_at(one, now) for one in schedules), default=math.inf)
     # A node that is still joining would replace good backups with half-empty ones.
     if first <= now and not cluster.write_refusal_reason() and not cluster.is_copying():
         from rs3gw.backup import due_backups

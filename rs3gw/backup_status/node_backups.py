@@ -1,12 +1,13 @@
 """The last and the next backup of every node, as any node of the region sees them."""
 
+import math
 from dataclasses import dataclass
 from datetime import datetime
 
 from cluster import selectors as cluster
-from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
+from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
 from rs3gw.backup_status.core import backup_states
-from rs3gw.backup_status.core.backup_plans import Schedule
+from rs3gw.backup_status.core.backup_plans import Contents, Schedule, Scope, Source
 from rs3gw.backup_status.core.backup_states import BackupState, Order, Report
 from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -14,7 +15,7 @@ from rs3gw.common.commit_detection import cached_while_quiet
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeBackup:
-    """The backups of one node by one schedule."""
+    """The backups that one node makes by one schedule: of itself, or of the region."""
 
     schedule: str
     node_id: str
@@ -30,6 +31,9 @@ class NodeBackup:
     last_size_bytes: int
     last_duration_seconds: float
     notes: list[str]
+    scope: Scope
+    last_sent_bytes: int
+    trial_passed_at: datetime | None
 
     @property
     def is_running(self) -> bool:
@@ -51,14 +55,55 @@ def statuses() -> list[NodeBackup]:
     return [
         _status(name, one, node, reports.get(key_of(one, node)), orders.get(key_of(one, node)))
         for name, one in sorted(schedules.items())
-        for node in node_ids()
+        for node in _makers(one, reports.get(key_of(one, "")))
     ]
+
+
+def due_here_at(schedule: Schedule, now: float) -> float:
+    """Return when this node should begin a backup; never while another one is in charge."""
+    own = identity.load().node_id
+    report, order = REPORTS.read(key_of(schedule, own)), ORDERS.read(key_of(schedule, own))
+    if own not in _makers(schedule, report):
+        return math.inf
+    return backup_states.due_at(schedule, report, order, now)
+
+
+def of_region() -> list[NodeBackup]:
+    return [one for one in statuses() if one.scope == Scope.REGION]
+
+
+def is_region_backup_running() -> bool:
+    return any(one.is_running for one in of_region())
+
+
+def schedule_to_switch() -> str:
+    """Return a schedule of full files that should back up the region instead; else ""."""
+    schedules = {} if of_region() else _registers()[0]
+    return min(
+        (n for n, one in schedules.items() if one.contents is Contents.EVERYTHING), default=""
+    )
+
+
+def sources() -> list[Source]:
+    return list(SOURCES.read_all().values())
+
+
+def has_sources() -> bool:
+    return bool(sources())
+
+
+def _makers(schedule: Schedule, report: Report | None) -> list[str]:
+    if not schedule.is_regional:
+        return node_ids()
+    up = {node.node_id for node in cluster.routable()}
+    return [backup_states.node_in_charge(schedule, report, up)]
 
 
 def is_region_backed_up() -> bool:
     """Return whether every node has a scheduled backup that was checked and is not overdue."""
-    covered = {one.node_id for one in statuses() if one.last_backup_at and not one.is_overdue}
-    return bool(covered) and covered == set(node_ids())
+    recent = [one for one in statuses() if one.last_backup_at and not one.is_overdue]
+    has_all = any(one.scope == Scope.REGION for one in recent)
+    return has_all or {one.node_id for one in recent} == set(node_ids())
 
 
 def _status(
@@ -84,6 +129,9 @@ def _status(
         last_size_bytes=last.size_bytes if last else 0,
         last_duration_seconds=round(last.ended_at - last.started_at, 1) if last else 0.0,
         notes=last.notes if last else [],
+        scope=schedule.scope,
+        last_sent_bytes=last.sent_bytes if last else 0,
+        trial_passed_at=_moment(report.trial_passed_at) if report.trial_passed_at else None,
     )
 
 

@@ -11,7 +11,7 @@ The mark is a file and not a row, because a copied data directory may use the or
 import json
 import logging
 import secrets
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from pathlib import Path
 
@@ -64,6 +64,7 @@ class Mark:
         original_address: The cluster address that the original had.
         obstacle: Why the members of its region have not confirmed it; "" while that is open.
         needs_person: The members may not confirm it any more, because the original was running.
+        former_members: The cluster addresses of the members that the restore has removed.
     """
 
     cause: str
@@ -74,6 +75,7 @@ class Mark:
     original_address: str = ""
     obstacle: str = ""
     needs_person: bool = False
+    former_members: list[str] = field(default_factory=list)
 
 
 def is_confirmed() -> bool:

@@ -14,6 +14,7 @@ from django.http import HttpRequest, HttpResponse
 from replication.core.link_figures import LinkStats
 from replication.log.status import link_samples
 from replication.log.status.link_samples import History
+from rs3gw.backup_status import node_backups
 from rs3gw.common import identity
 from rs3gw.common.web.pages import respond
 from rs3gw.console import replication_map
@@ -79,6 +80,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         "read_checklist": partial(checklist_items.current, state.copies),
         "may_dismiss": request.user.has_perm(checklist_items.PERMISSION),
         "storage_tiles": storage_tiles(storage),
+        "region_backups": [one for one in node_backups.of_region() if one.last_backup_at],
         "storage_silent": unresponsive_nodes_text(storage),
         "tiles": overview_tiles(links, signals, last_hour),
         "needs": problems[:problems_shown],

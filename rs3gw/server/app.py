@@ -25,7 +25,7 @@ from django.urls import Resolver404, ResolverMatch, resolve, set_urlconf
 from django.utils.module_loading import import_string
 
 from replication.clocks.peer_clocks import CLOCK
-from replication.log import region_bodies
+from replication.log import backup_bodies, region_bodies
 from replication.log.bodies import BLOB_PATH
 from replication.log.receiving import deferral
 from replication.log.visibility import change_notes, latest_changes
@@ -247,7 +247,7 @@ def s3_admission(*, running_max: int, waiting_max: int, reserve: int = 0) -> Adm
 
 def cluster_admission(*, threads: int, waiting_max: int) -> Admission:
     """Limit the reads of bodies, so that clients of other nodes leave room for replication."""
-    paths = (BLOB_PATH.encode(), region_bodies.PATH.encode())
+    paths = (BLOB_PATH.encode(), region_bodies.PATH.encode(), backup_bodies.PATH.encode())
     return Admission(
         AdmissionConfig(
             running_max=threads // 2,

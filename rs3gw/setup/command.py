@@ -4,6 +4,7 @@ import subprocess
 import sys
 import textwrap
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +14,7 @@ from rs3gw.common.environment import folder_node, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import IS_INSTALLED
 from rs3gw.common.private_file import locked_directory
-from rs3gw.setup import node_processes, questions, setup_report, setup_steps
+from rs3gw.setup import found_backup, node_processes, questions, setup_report, setup_steps
 from rs3gw.setup.core.choices import Address, Choices, SetupError, checked_name, parse_setting
 from rs3gw.setup.node_files import NodeFiles
 from rs3gw.setup.setup_steps import Outcome
@@ -44,6 +45,18 @@ COLUMNS = 100
 @click.option("--set", "settings", metavar="NAME=VALUE", multiple=True, help="Any other setting.")
 @click.option("--systemd", is_flag=True, help="Install the service and start it. Needs root.")
 @click.option("--dir", "folder", metavar="FOLDER", help="Keep the node there. Default: here.")
+@click.option(
+    "--restore",
+    metavar="DESTINATION",
+    help="Bring a lost region back from its newest backup there.",
+)
+@click.option("--key-file", type=click.File("rb"), help="With --restore: the backup key.")
+@click.option("--at", metavar="TIME", help="With --restore: the newest backup up to then, in UTC.")
+@click.option("--allow-damage", is_flag=True, help="With --restore: go on despite damaged packs.")
+@click.option("--endpoint", metavar="URL", help="For s3://, the address of the S3 endpoint.")
+@click.option("--signing-region", metavar="NAME", help="Its region; default us-east-1.")
+@click.option("--access-key", metavar="KEY", help="The access key there.")
+@click.option("--secret-key-file", type=click.File("rb"), help="A file with its secret key.")
 def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
     """Set up a node on this machine, or change its settings. Running it again is safe.
 
@@ -51,13 +64,22 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
     to a region, and one from `rs3gw mirror invite` makes it a second site.
     """
     choices, files = _choices(flags), _files(folder, is_service=systemd)
+    found_backup.check_flags(flags, files, has_token=choices.token is not None)
     if files.is_service:
         node_processes.install_service()
+    backup = None
+    if flags["restore"]:
+        backup = found_backup.find(flags)
+        _say([backup.description, f"  {backup.file}"])
+        choices = replace(choices, region=choices.region or backup.region)
     if sys.stdin.isatty() and not files.text():
         choices = questions.complete(choices)
     files.settings.parent.mkdir(parents=True, exist_ok=True)
     with locked_directory(files.settings.parent):
-        outcome = setup_steps.configure(files, choices)
+        if backup:
+            outcome = setup_steps.restore(files, choices, backup)
+        else:
+            outcome = setup_steps.configure(files, choices)
     _say([*setup_report.summary(files, outcome), *setup_report.warnings(choices)])
     if files.is_service:
         node_processes.install_service()  # Again, so that it may write to the disks.
@@ -67,6 +89,8 @@ def setup(*, systemd: bool, folder: str | None, **flags: Any) -> None:
         setup_steps.join_mirror(files, choices.mirror_token)
         _say([f"This region has joined the mirror of {choices.mirror_token.region}."])
     _say([setup_report.next_step(files, outcome)])
+    if backup:
+        _say(setup_report.after_restore(backup.body_bytes, setup_steps.free_bytes(files)))
 
 
 def main(argv: list[str]) -> int:

@@ -27,10 +27,16 @@ _LOOPBACK_FOR = {"0.0.0.0": "127.0.0.1", "[::]": "[::1]"}  # noqa: S104
 
 def run(files: NodeFiles, settings: Path, *words: str, typed: str = "", **variables: str) -> None:
     """Run a command of the node; raise `SetupError` with its message if it fails."""
-    # Only `join` may wait for a person, so only its progress is shown.
-    output = None if words[0] == "join" else subprocess.DEVNULL
+    # `join` may wait for a person, and `backup` says what it could not restore.
+    output = None if words[0] in ("join", "backup") else subprocess.DEVNULL
     options = _as_node(files, settings, variables)
     _run(management_command_line(*words), input=typed, stdout=output, **options)
+
+
+def output_of(*words: str, **variables: str) -> str:
+    """Run a command that needs no node, as this user."""
+    environment = _environment() | variables
+    return _run(management_command_line(*words), env=environment, stdout=subprocess.PIPE)
 
 
 def install_service() -> None:
@@ -81,10 +87,11 @@ def running(files: NodeFiles) -> Iterator[None]:
             node.wait(STOP_SECONDS)
 
 
-def _run(words: list[str], **options: Any) -> None:
+def _run(words: list[str], **options: Any) -> str:
     done = subprocess.run(words, stderr=subprocess.PIPE, text=True, check=False, **options)  # noqa: S603
     if done.returncode:
         raise SetupError(done.stderr.strip().removeprefix("CommandError: ").removeprefix("rs3gw: "))
+    return done.stdout or ""
 
 
 def _environment() -> dict[str, str]:

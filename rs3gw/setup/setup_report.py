@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
+from rs3gw.common.units import format_bytes
 from rs3gw.setup import node_processes
 from rs3gw.setup.core.choices import DEFAULT_REGION, Choices
 from rs3gw.setup.node_files import NodeFiles
@@ -14,6 +15,7 @@ from rs3gw.setup.wanted_settings import ADVERTISED, NAME, s3_port
 HEADLINES = {
     Outcome.NEW_REGION: "{node} is the first node of {region}.",
     Outcome.JOINED: "{node} has joined {region}, and accepts its logins and keys.",
+    Outcome.RESTORED: "{node} is the first node of {region}, with its old logins and keys.",
     Outcome.CHANGED: "{node} in {region} has new settings.",
     Outcome.UNCHANGED: "{node} in {region} is set up already. Its settings are unchanged.",
 }
@@ -43,6 +45,20 @@ def warnings(choices: Choices) -> Iterator[str]:
             yield f"{disk} is on the system's disk. Is the right disk mounted there?"
     if names := sorted(name for name in os.environ if name.startswith("RS3GW_")):
         yield f"This shell sets {', '.join(names)}. Setup ignored that; other commands do not."
+
+
+def after_restore(body_bytes: int, free_bytes: int) -> Iterator[str]:
+    yield (
+        "If the old nodes are gone for good, run `rs3gw confirm`. Then add nodes with "
+        "`rs3gw join-token create`."
+    )
+    if body_bytes:
+        yield "Keep the backup where it is: the region reads from it until it has all objects."
+    if body_bytes > free_bytes:
+        yield (
+            f"The objects need {format_bytes(body_bytes)}, and this machine has room for "
+            f"{format_bytes(free_bytes)}. Add nodes or disks right after the confirmation."
+        )
 
 
 def next_step(files: NodeFiles, outcome: Outcome) -> str:

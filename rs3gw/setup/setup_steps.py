@@ -3,8 +3,10 @@
 Settings are written as a draft, and replace the present ones only when the node has accepted them.
 """
 
+import shutil
 import socket
 from collections.abc import Mapping
+from dataclasses import replace
 from enum import Enum, auto
 from hashlib import sha256
 from pathlib import Path
@@ -12,17 +14,20 @@ from pathlib import Path
 from rs3gw.common.environment import env_file, join_grant
 from rs3gw.common.private_file import sync_directory
 from rs3gw.setup import node_processes, wanted_settings
-from rs3gw.setup.core.choices import Choices, SetupError, Token, name_after
+from rs3gw.setup.core.choices import Choices, SetupError, Token, name_after, refuse_change
 from rs3gw.setup.core.settings_text import HEADER, with_values
+from rs3gw.setup.found_backup import FoundBackup
 from rs3gw.setup.node_files import NodeFiles, forget_name, stored_name
 from rs3gw.setup.wanted_settings import ADVERTISED, NAME
 
 ADMIN_USER = "admin"
+RESTORE_MARK = "restore-under-way"
 
 
 class Outcome(Enum):
     NEW_REGION = auto()
     JOINED = auto()
+    RESTORED = auto()
     CHANGED = auto()
     UNCHANGED = auto()
 
@@ -32,6 +37,11 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
     data_dir = _data_dir(files, present or choices.settings)
     name = stored_name(data_dir)
     was_interrupted = files.draft.exists()
+    if _is_restore_open(files, data_dir):
+        raise SetupError(
+            f"A restore was interrupted here. Run it again, or empty {data_dir} and "
+            f"{files.secrets} to set up a new node."
+        )
     if name and present:
         return _change(files, choices, name, data_dir)
     if name and not was_interrupted:
@@ -53,6 +63,33 @@ def configure(files: NodeFiles, choices: Choices) -> Outcome:
         _create_region(files, values)
     _adopt_draft(files)
     return Outcome.JOINED if choices.join_token else Outcome.NEW_REGION
+
+
+def restore(files: NodeFiles, choices: Choices, backup: FoundBackup) -> Outcome:
+    _require_empty(files, choices)
+    if choices.name not in ("", backup.node_id):
+        raise SetupError(
+            f"The first node gets the name of the one that made the backup, {backup.node_id}. "
+            "Leave out --name; further nodes may have any name."
+        )
+    refuse_change("region", backup.region, choices.region)
+    choices = replace(choices, region=backup.region, name=backup.node_id)
+    wanted = wanted_settings.for_new_node(files, choices, files.values())
+    wanted |= backup.install_secrets(files, {**files.values(), **wanted})
+    values = _write_draft(files, choices, wanted | {"RS3GW_CLUSTER_SEED_NODES": ""})
+    mark = _data_dir(files, values) / RESTORE_MARK
+    mark.touch(0o644)
+    backup.restore(files)
+    _adopt_draft(files)
+    mark.unlink()
+    return Outcome.RESTORED
+
+
+def free_bytes(files: NodeFiles) -> int:
+    """Return the room for objects on a node that is set up."""
+    values = files.values()
+    disks = list(filter(None, values.get("RS3GW_BODY_DIRS", "").split(",")))
+    return sum(shutil.disk_usage(path).free for path in disks or [str(_data_dir(files, values))])
 
 
 def join_mirror(files: NodeFiles, token: Token) -> None:
@@ -142,6 +179,22 @@ def _write_draft(files: NodeFiles, choices: Choices, changes: Mapping[str, str])
         # A misspelled name is only a warning.
         node_processes.run(files, files.draft, "check", "--tag=server", "--fail-level=WARNING")
     return values
+
+
+def _require_empty(files: NodeFiles, choices: Choices) -> None:
+    """Refuse to restore over a node, unless an interrupted restore has left it."""
+    data_dir = _data_dir(files, files.values() or choices.settings)
+    name = stored_name(data_dir)
+    if not name or _is_restore_open(files, data_dir):
+        return
+    raise SetupError(
+        f"{data_dir} has the data of the node {name}, and a restore needs an empty machine or "
+        "folder. Nothing was changed. To start that node, leave out --restore."
+    )
+
+
+def _is_restore_open(files: NodeFiles, data_dir: Path) -> bool:
+    return files.draft.exists() and (data_dir / RESTORE_MARK).exists()
 
 
 def _adopt_draft(files: NodeFiles) -> None:

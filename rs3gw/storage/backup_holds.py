@@ -12,7 +12,11 @@ from pathlib import Path
 
 from django.conf import settings
 
+from rs3gw.common.slots import Slot
 from rs3gw.storage.core import body_name_set
+
+# Such a backup may ask any member for a body that was deleted since it began.
+is_region_backup_running: Slot[[], bool] = Slot()
 
 
 def hold(holder: str, packed_names: bytes) -> None:

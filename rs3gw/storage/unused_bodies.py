@@ -127,7 +127,7 @@ def _skip_if_disk_fails(folder: Folder) -> AbstractContextManager[None]:
 
 def create_lock_file() -> None:
     """Create it at the start, so that the first sweep of an idle node writes nothing."""
-    with suppress(OSError), try_collector_lock():
+    with suppress(OSError), _collector_flock(fcntl.LOCK_EX | fcntl.LOCK_NB):
         # Without a free inode, no trash could be made, and so no file deleted.
         data_folder().make_directory(data_folder().trash_path(""))
 
@@ -143,6 +143,8 @@ def pause_collection() -> AbstractContextManager[bool]:
 
 def try_collector_lock() -> AbstractContextManager[bool]:
     """Take the lock for deleting bodies without waiting; its value is whether that worked."""
+    if backup_holds.is_region_backup_running():
+        return nullcontext(enter_result=False)
     return _collector_flock(fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 

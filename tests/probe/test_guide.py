@@ -85,7 +85,7 @@ def test_page_leads_to_two_sites_with_tls_backup_and_alert(machines, webhook, tm
     assert "hello" in printed
     assert "passed" in printed
     assert len({certificate_at(machine.port + 1) for machine in machines.values()}) == 4
-    assert len([path for path in (tmp_path / "backups").rglob("*") if path.is_file()]) == 3
+    assert len(list(tmp_path.glob("backups/*.rs3gw-region"))) == 1
     assert {json.loads(body)["region"] for _, body in webhook.messages} == {
         "us-east-1",
         "eu-west-1",

@@ -14,7 +14,7 @@ applied everything that any of them had when the membership changed. A leaving n
 import contextlib
 import logging
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from django.conf import settings
@@ -152,6 +152,36 @@ def fetch_missing(node: NodeInfo) -> int:
     own = frontiers()
     lacking = sorted(actor for actor, seq in highest.items() if seq > own.get(actor, 0))
     return sum(_pull_writer_entries(actor, node, known.get(actor, 0)) for actor in lacking)
+
+
+def catch_up_with_members(seconds_max: float, pause: Callable[[float], None]) -> list[str]:
+    """Get all that the members have applied by now; return those that do not answer.
+
+    It first waits for the lanes, which bring the bodies too.
+    """
+    peers, remote, marks = cluster_selectors.registered_peers(), _remote_writers(), {}
+    for node in (node for node in peers if node.is_routable):
+        with contextlib.suppress(transport.PeerError):
+            applied = event_transport.read_frontiers(node, is_highest=True)
+            marks[node.node_id] = _without_writers(applied, remote)
+
+    def members_ahead() -> list[NodeInfo]:
+        own = frontiers()
+        return [
+            node
+            for node in peers
+            if any(seq > own.get(actor, 0) for actor, seq in marks.get(node.node_id, {}).items())
+        ]
+
+    deadline = clock.monotonic() + seconds_max
+    while members_ahead() and clock.monotonic() < deadline:
+        pause(POLL_SECONDS / 5)
+    for node in members_ahead():
+        try:
+            fetch_missing(node)
+        except transport.PeerError:
+            del marks[node.node_id]
+    return [node.node_id for node in peers if node.node_id not in marks]
 
 
 def _is_writer_up(

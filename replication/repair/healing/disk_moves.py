@@ -14,11 +14,11 @@ from functools import partial
 
 from replication.jobs.job_throttling import RateLimiter
 from replication.jobs.turns import POLL_SECONDS, Turn
-from replication.log import bodies, region_bodies
+from replication.log import bodies
 from replication.log.errors import TransferInterrupted
 from replication.log.tiered_bodies import find_tiered_version
 from replication.models import HealingJob, ItemKind, JobKind, JobState, StorageClass
-from replication.repair.healing import body_requests, fetch_and_rebalance
+from replication.repair.healing import body_requests, fetch_and_rebalance, outside_copies
 from rs3gw.common import clock
 from rs3gw.storage import blobs, rows, s3_bodies, unused_bodies
 from rs3gw.storage.core.disk_choice import bytes_to_move
@@ -99,7 +99,7 @@ def refill(turn: Turn[HealingJob]) -> None:
 def _should_ask_regions(job: HealingJob, disk: Disk) -> bool:
     """A disk that can still be read is tried first, and without room nothing crosses the line."""
     is_last_resort = job.phase > 0 or not disk.is_readable
-    return is_last_resort and bool(region_bodies.partners()) and bool(folders_for_writing())
+    return is_last_resort and outside_copies.may_exist() and bool(folders_for_writing())
 
 
 def _fetch_from_others(
@@ -111,7 +111,7 @@ def _fetch_from_others(
     searches_all = turn.job.phase == 0 and StorageClass.objects.exists()
     found = {body[0] for body in counted if body[2] or searches_all or find_tiered_version(body[0])}
     if asks_regions:
-        found.update(region_bodies.holders([body for body in needed if body[0] not in found]))
+        found.update(outside_copies.find([body for body in needed if body[0] not in found]))
     bodies.queue_for_healing(ItemKind.FETCH, [body for body in counted if body[0] in found])
     job = turn.job
     before = job.done_bodies, job.done_bytes

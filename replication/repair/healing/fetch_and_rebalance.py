@@ -36,7 +36,7 @@ from replication.models import (
     StorageClass,
 )
 from replication.repair.core.healing_schedule import retry_seconds
-from replication.repair.healing import body_requests
+from replication.repair.healing import backup_fetches, body_requests
 from replication.repair.healing.body_requests import EMPTY_INVENTORY, BodyInventory
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, body_upkeep, commit, rows, unused_bodies
@@ -120,6 +120,7 @@ def _fetch_batch(turn: Turn[HealingJob], batch: Sequence[HealingItem]) -> None:
             holders[item].remove(source)
             by_source[source.node_id].append(item)
         if not any(by_source.values()):
+            _fetch_from_backups(turn, problems)
             _fetch_from_regions(turn, problems)
             break
         sources = [(transport.client(n), by_source[n.node_id]) for n in nodes]
@@ -145,6 +146,15 @@ def _fetch_from_storage_classes(
                 _record_outcomes(turn, [outcome])
             else:
                 problems[item] = outcome.problem
+
+
+def _fetch_from_backups(turn: Turn[HealingJob], problems: dict[HealingItem, str]) -> None:
+    tried = backup_fetches.fetch(turn, _bodies_of(problems)) if problems else {}
+    problems.update({item: tried[item.sha256] for item in problems if item.sha256 in tried})
+    stored = [item for item in problems if tried.get(item.sha256) == ""]
+    _record_outcomes(turn, list(map(FetchOutcome, stored)))
+    for item in stored:
+        del problems[item]
 
 
 def _fetch_from_regions(turn: Turn[HealingJob], problems: dict[HealingItem, str]) -> None:

@@ -1,11 +1,11 @@
-"""Asks paired regions again for the bodies that were given up: a region may be away for days."""
+"""Asks backups and paired regions again for bodies that were given up: they may have been away."""
 
 import math
 from dataclasses import dataclass
 
-from replication.log import bodies, region_bodies
+from replication.log import bodies
 from replication.models import ItemKind
-from replication.repair.healing import fetch_and_rebalance
+from replication.repair.healing import fetch_and_rebalance, outside_copies
 from rs3gw.common import clock, process_state
 
 INTERVAL_SECONDS = 30.0
@@ -26,18 +26,18 @@ _search = process_state.resettable(_Search())
 
 
 def is_needed() -> bool:
-    return bool(region_bodies.partners()) and fetch_and_rebalance.lost_items().exists()
+    return outside_copies.may_exist() and fetch_and_rebalance.lost_items().exists()
 
 
 def queue_found() -> None:
-    """Queue the next lost bodies that a region has; nothing is written while none has any."""
+    """Queue the next lost bodies that one of them has; nothing is written while none has any."""
     if clock.monotonic() - _search.ended_at < INTERVAL_SECONDS or not is_needed():
         return
     for _ in range(PAGES_MAX):
         following = fetch_and_rebalance.lost_items().filter(pk__gt=_search.after)
         page = list(following.order_by("pk")[:PAGE_ITEMS])
         sizes = {item.sha256: item.size_bytes for item in page}
-        found = region_bodies.holders(list(sizes.items()))
+        found = outside_copies.find(list(sizes.items()))
         bodies.queue_for_healing(ItemKind.FETCH, [(name, sizes[name], 0) for name in found])
         _search.after = page[-1].pk if len(page) == PAGE_ITEMS else 0
         if not (found and _search.after):

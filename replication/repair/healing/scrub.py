@@ -15,13 +15,12 @@ from django.db.models import Count, Sum
 from django.db.models.functions import Length
 
 from replication.jobs.turns import POLL_SECONDS, Turn
-from replication.log import region_bodies
 from replication.log.bodies import queue_for_healing
 from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair import index_repair
 from replication.repair.anti_entropy import index_sums
 from replication.repair.core.healing_schedule import pause_seconds
-from replication.repair.healing import body_requests, fetch_and_rebalance
+from replication.repair.healing import body_requests, fetch_and_rebalance, outside_copies
 from rs3gw.common import clock
 from rs3gw.common.slots import Slot
 from rs3gw.storage import blobs, body_upkeep, commit, row_checks, rows, unused_bodies
@@ -222,7 +221,7 @@ def quarantine(sha256: str, reading: CheckResult) -> bool:
 def _has_remote_copy(sha256: str, reading: CheckResult) -> bool:
     wanted = [(sha256, _expected_size(sha256, reading))]
     answers = body_requests.fetch_inventories(body_requests.reachable_peers(), wanted)
-    return any(one.present for one in answers.values()) or bool(region_bodies.holders(wanted))
+    return any(one.present for one in answers.values()) or bool(outside_copies.find(wanted))
 
 
 def _expected_size(sha256: str, reading: CheckResult) -> int:

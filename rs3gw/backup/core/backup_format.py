@@ -42,6 +42,15 @@ class DamagedBackup(BackupError):
         self.damage = damage
 
 
+class DamagedFile(BackupError):
+    """A file at a destination is of no use, and waiting does not help."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(
+            f"{name} is missing or damaged. `rs3gw backup list` shows the backups that are there."
+        )
+
+
 class BackupDamaged(Exception):
     """A backup is damaged; the text says how."""
 

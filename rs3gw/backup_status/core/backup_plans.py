@@ -15,6 +15,8 @@ DEFAULT_NAME = "default"
 DAY_SECONDS = 86_400
 INTERVAL_SECONDS_MIN, INTERVAL_SECONDS_MAX = 60, 366 * DAY_SECONDS
 KEEP_MAX = 10_000
+KEPT_PERIODS = ("keep_days", "keep_weeks", "keep_months")
+LIMIT_MIN = 100_000
 DESTINATION_CHARS_MAX = 500
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,39}")
 _S3_PLACE = re.compile(r"s3://([A-Za-z0-9][A-Za-z0-9._-]{1,254})((?:/(?!\.\.?(?:/|$))[^/]+)*)/?")
@@ -37,6 +39,13 @@ class Contents(StrEnum):
     SETTINGS = "settings"
 
 
+class Scope(StrEnum):
+    """What one backup covers."""
+
+    REGION = "region"
+    NODE = "node"
+
+
 @dataclass(frozen=True, kw_only=True)
 class Plan:
     """What people choose.
@@ -44,7 +53,9 @@ class Plan:
     Attributes:
         destination: A folder on each node, or `s3://bucket/prefix` at `endpoint`.
         start_time: The time of day, in UTC, from which the intervals count.
-        keep: How many backups of each node stay.
+        keep: How many of the newest backups stay.
+        keep_days: For so many days, the first backup of each day stays too.
+        scope: Stored up to 807d75d1: none, and each node writes files.
     """
 
     destination: str = ""
@@ -55,6 +66,15 @@ class Plan:
     endpoint: str = ""
     signing_region: str = "us-east-1"
     access_key: str = ""
+    scope: Scope = Scope.NODE
+    keep_days: int = 0
+    keep_weeks: int = 0
+    keep_months: int = 0
+    limit_bytes_per_second: int = 0
+
+    @property
+    def is_regional(self) -> bool:
+        return self.scope == Scope.REGION
 
     @property
     def is_s3(self) -> bool:
@@ -63,11 +83,13 @@ class Plan:
     @property
     def target(self) -> tuple[str, ...]:
         """What goes where; a change of it needs a new backup."""
-        return self.destination, self.contents, self.endpoint, self.signing_region, self.access_key
+        where = self.destination, self.endpoint, self.signing_region, self.access_key
+        return self.contents, self.scope, *where
 
     def promise(self, at: float) -> Promise:
         """Return how long the backups of that moment stay if nobody interferes."""
-        return Promise(at=at, age_seconds=self.keep * self.interval_seconds)
+        periods = self.keep_days, self.keep_weeks, self.keep_months
+        return Promise(at=at, age_seconds=self.keep * self.interval_seconds, periods=periods)
 
     def next_start(self, after: float) -> float:
         hours, minutes = map(int, self.start_time.split(":"))
@@ -83,16 +105,40 @@ class Schedule(Plan):
     Attributes:
         promises: Those of the plans that it had before.
         released_at: When a command on a node last ended all promises.
+        node_id: The node that makes the region's backups while it is up.
     """
 
     id: str
     backup_secrets: str
     promises: tuple[Promise, ...] = ()
     released_at: float = 0.0
+    node_id: str = ""
 
     @property
     def plan(self) -> Plan:
         return Plan(**{name: getattr(self, name) for name in asdict(Plan())})
+
+
+@dataclass(frozen=True, kw_only=True)
+class Source:
+    """Backups of the region that one node can read.
+
+    Attributes:
+        id: The same on all nodes that use that destination and key.
+        serves_restore: The region was restored from them, so they may have its only copies.
+    """
+
+    id: str
+    node_id: str
+    schedule_id: str
+    plan: Plan
+    backup_secrets: str
+    backups: tuple[str, ...] = ()
+    serves_restore: bool = False
+
+    @property
+    def register_name(self) -> str:
+        return f"{self.id}/{self.node_id}"
 
 
 def check_name(name: str) -> None:
@@ -107,8 +153,9 @@ def changed(plan: Plan, fields: Mapping[str, Any]) -> Plan:
         raise BadPlan("contents", f"The contents are one of: {', '.join(Contents)}.")
     if not INTERVAL_SECONDS_MIN <= plan.interval_seconds <= INTERVAL_SECONDS_MAX:
         raise BadPlan("interval_seconds", "Give an interval from a minute to a year, such as 6h.")
-    if not 1 <= plan.keep <= KEEP_MAX:
-        raise BadPlan("keep", f"Keep 1 to {KEEP_MAX:,} backups.")
+    if plan.scope not in set(Scope):
+        raise BadPlan("scope", f"The scope is one of: {', '.join(Scope)}.")
+    _check_amounts(plan)
     try:
         start = typed_values.time_of_day(plan.start_time)
     except typed_values.Unreadable as error:
@@ -118,9 +165,21 @@ def changed(plan: Plan, fields: Mapping[str, Any]) -> Plan:
     return replace(
         with_valid_destination(plan),
         contents=Contents(plan.contents),
+        # The other contents are of use only to the node that has the files.
+        scope=Scope(plan.scope) if plan.contents == Contents.EVERYTHING else Scope.NODE,
         interval_seconds=int(plan.interval_seconds),
         start_time=f"{start:%H:%M}",
     )
+
+
+def _check_amounts(plan: Plan) -> None:
+    if not 1 <= plan.keep <= KEEP_MAX:
+        raise BadPlan("keep", f"Keep 1 to {KEEP_MAX:,} backups.")
+    for name in KEPT_PERIODS:
+        if not 0 <= getattr(plan, name) <= KEEP_MAX:
+            raise BadPlan(name, f"Give 0 to {KEEP_MAX:,} {name.removeprefix('keep_')}.")
+    if plan.limit_bytes_per_second and not LIMIT_MIN <= plan.limit_bytes_per_second < 2**53:
+        raise BadPlan("limit_bytes_per_second", "Give at least 100 kB/s, or 0 for no limit.")
 
 
 def with_valid_destination(plan: Plan) -> Plan:

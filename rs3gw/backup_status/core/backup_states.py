@@ -1,5 +1,6 @@
 """What a node reports of its backups, and when the next is due. Times are Unix seconds."""
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from enum import StrEnum
 
@@ -46,12 +47,13 @@ class Checked:
     started_at: float
     ended_at: float
     size_bytes: int
+    sent_bytes: int = 0
     notes: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """A node's latest attempt for one schedule.
+    """The latest attempt of a node, or of the region, for one schedule.
 
     Attributes:
         since: When it made its first attempt.
@@ -73,10 +75,19 @@ class Report:
     last: Checked | None = None
     whole_file: str = ""
     losses: Losses = field(default_factory=Losses)
+    node_id: str = ""
+    trial_passed_at: float = 0.0
 
     @property
     def is_running(self) -> bool:
         return self.state in (BackupState.WRITING, BackupState.CHECKING)
+
+
+def node_in_charge(schedule: Schedule, report: Report | None, up: Collection[str]) -> str:
+    """Return the node that makes the region's backup. It changes seldom: it may have the folder."""
+    last, is_running = (report.node_id, report.is_running) if report else ("", False)
+    by_preference = last if is_running else "", schedule.node_id, last, *sorted(up)
+    return next((node_id for node_id in by_preference if node_id in up), schedule.node_id)
 
 
 def is_ordered(report: Report, order: Order | None) -> bool:

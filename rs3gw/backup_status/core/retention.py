@@ -3,21 +3,38 @@
 import hashlib
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from itertools import compress
+from operator import gt
 
 PROMISES_MAX = 16
 LOST_NAMES_MAX = 100
 LOST_NAME_CHARS = 16
+# Days, weeks and months: what names one in UTC, and its seconds.
+_PERIODS = (("%F", 86_400), ("%G-%V", 7 * 86_400), ("%Y-%m", 31 * 86_400))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Promise:
-    """The backups that existed `at` one moment stay until each is `age_seconds` old."""
+    """The backups that existed `at` one moment stay until each is `age_seconds` old.
+
+    Attributes:
+        periods: For how many days, weeks and months the first backup of each stays. The first,
+            because no later backup can take its place.
+    """
 
     at: float
     age_seconds: int
+    periods: tuple[int, ...] = (0, 0, 0)
 
-    def covers(self, made_at: float, now: float) -> bool:
-        return now - self.age_seconds < made_at <= self.at
+    @property
+    def ages(self) -> tuple[int, ...]:
+        """In seconds: of every backup, and of the first of a day, of a week and of a month."""
+        pairs = zip(self.periods, _PERIODS, strict=True)
+        return self.age_seconds, *(count * seconds for count, (_, seconds) in pairs)
+
+    def covers(self, made_at: float, now: float, is_first: Iterable[bool] = ()) -> bool:
+        return now - max(compress(self.ages, (True, *is_first))) < made_at <= self.at
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,11 +55,15 @@ def with_promise(promises: Iterable[Promise], new: Promise) -> list[Promise]:
     kept = [
         one
         for one in promises
-        if one.covers(one.at, new.at) and (one.age_seconds > new.age_seconds or one.at > new.at)
+        if new.at - one.at < max(one.ages) and (any(map(gt, one.ages, new.ages)) or one.at > new.at)
     ]
     if len(kept) >= PROMISES_MAX:
         last = kept.pop()
-        new = Promise(at=max(last.at, new.at), age_seconds=max(last.age_seconds, new.age_seconds))
+        new = Promise(
+            at=max(last.at, new.at),
+            age_seconds=max(last.age_seconds, new.age_seconds),
+            periods=tuple(map(max, last.periods, new.periods)),
+        )
     return [*kept, new]
 
 
@@ -69,8 +90,13 @@ def expired(
 ) -> list[str]:
     """Return the backups to delete. `newest` stays whatever the clock said when it was made."""
     others = sorted(made_at.keys() - {newest}, key=made_at.__getitem__, reverse=True)
-    return [
-        name
-        for name in others[keep - 1 :]
-        if name not in spared and not any(one.covers(made_at[name], now) for one in promises)
+    firsts = [
+        {*{format(datetime.fromtimestamp(made_at[n], UTC), period): n for n in others}.values()}
+        for period, _ in _PERIODS
     ]
+
+    def is_promised(name: str) -> bool:
+        is_first = [name in names for names in firsts]
+        return any(one.covers(made_at[name], now, is_first) for one in promises)
+
+    return [name for name in others[keep - 1 :] if name not in spared and not is_promised(name)]

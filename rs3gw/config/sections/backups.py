@@ -5,7 +5,7 @@ from dataclasses import asdict
 from rs3gw.backup import scheduling
 from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core import backup_plans
-from rs3gw.backup_status.core.backup_plans import BadPlan, Plan
+from rs3gw.backup_status.core.backup_plans import BadPlan, Plan, Scope
 from rs3gw.config.core.document import BadField, Fields, SectionSchema
 from rs3gw.config.core.plan import Change
 from rs3gw.config.sections.section import KEY, SECRET, Section, to_json_value
@@ -25,9 +25,10 @@ def _validate_fields(name: str, fields: Fields) -> Fields:
 
 def _save(change: Change, author: str) -> None:
     fields = {**change.after, "secret_key": change.secret, "key": change.key}
-    # On a node, naming it would shorten the time of the existing backups.
-    if "keep" not in change.new_values():
-        del fields["keep"]
+    # On a node, naming `keep` would shorten the time of the existing backups. The default of
+    # `scope` depends on the members.
+    for name in {"keep", "scope"} - change.new_values().keys():
+        del fields[name]
     scheduling.save(change.name, fields, author=author)
 
 
@@ -35,7 +36,7 @@ BACKUPS = Section(
     kind=SectionSchema(
         section="backups",
         noun="backup schedule",
-        defaults={**_fields_of(Plan()), KEY: "", SECRET: ""},
+        defaults={**_fields_of(Plan(scope=Scope.REGION)), KEY: "", SECRET: ""},
         create_only=frozenset({KEY, SECRET}),
         check=_validate_fields,
     ),

@@ -93,6 +93,12 @@ def second_site(copies: RemoteCopies) -> Remedy | None:
 
 
 def backup() -> Remedy | None:
+    if name := node_backups.schedule_to_switch():
+        advice = (
+            "Each node writes a full file of its own. A backup of the region is one point in time, "
+            "and sends only what is new. Switch, unless a program copies those files by name."
+        )
+        return Remedy(advice, f"rs3gw backup schedule --name {name} --scope region")
     if node_backups.is_region_backed_up():
         return None
     if node_backups.statuses():

@@ -16,7 +16,7 @@ PATH = "/api/backups"
 RUNNING = ("writing", "checking")
 START_SECONDS_MAX = 180
 Backups = Mapping[str, Any]
-_FIELDS = {"every": "interval_seconds", "at": "start_time"}
+_FIELDS = {"every": "interval_seconds", "at": "start_time", "limit": "limit_bytes_per_second"}
 _NAME = option("--name", "The schedule, if there are several.", default="default")
 _CHOICE = (option("--name", "Only this schedule."), option("--node", "Only this node."))
 _NO_WAIT = flag("--no-wait", "Do not wait for the backups.")
@@ -27,7 +27,12 @@ _NO_WAIT = flag("--no-wait", "Do not wait for the backups.")
     click.Argument(["destination"], default=""),
     option("--every", "The interval, such as 6h; default 1d."),
     option("--at", "The time of day in UTC from which it counts; default 02:00."),
-    option("--keep", "Backups to keep of each node; default 7."),
+    option("--keep", "How many of the newest backups to keep; default 7."),
+    option("--keep-days", "Also keep one of each day, for so many days."),
+    option("--keep-weeks", "Also keep one of each week."),
+    option("--keep-months", "Also keep one of each month."),
+    option("--limit", "The bandwidth for sending, such as 20MB/s; 0 for no limit."),
+    option("--scope", "region (default), or node for a full file of each node."),
     option("--contents", "everything (default), index or settings."),
     click.Option(["--key-file"], type=click.File("rb"), help="Your own backup key."),
     _NAME,
@@ -40,7 +45,7 @@ _NO_WAIT = flag("--no-wait", "Do not wait for the backups.")
 def schedule(
     key_file: BinaryIO | None, secret_key_file: BinaryIO | None, *, no_wait: bool, **given: str
 ) -> None:
-    """Back up every node regularly, and now.
+    """Back up the region regularly, and now.
 
     DESTINATION is a folder, or s3://bucket/prefix. Run it again to change single options.
     Existing backups stay until their old time, unless you give --keep on a node.
@@ -94,7 +99,7 @@ def _show_outcome(backups: dict[str, Any], *, no_wait: bool) -> None:
         # With --json, this is the only time that a generated key is printed.
         invocation.show(backups, _lines)
     lacking = {
-        one["node_id"] for one in backups["nodes"] if one["state"] != "done" or one["problem"]
+        _subject(one)[1] for one in backups["nodes"] if one["state"] != "done" or one["problem"]
     }
     if lacking and not no_wait:
         raise RemoteError(
@@ -105,7 +110,7 @@ def _show_outcome(backups: dict[str, Any], *, no_wait: bool) -> None:
 
 def _wait(backups: dict[str, Any]) -> None:
     """Renew `nodes` until those that are up have finished, or nothing moves any more."""
-    chosen = {(one["schedule"], one["node_id"]) for one in backups["nodes"]}
+    chosen = set(map(_subject, backups["nodes"]))
     moved_at = clock.monotonic()
     if _open_states(backups) and terminal.is_terminal():
         click.echo("Waiting for the backups. They go on after Ctrl-C.", err=True)
@@ -115,9 +120,14 @@ def _wait(backups: dict[str, Any]) -> None:
             raise RemoteError("The backups make no progress. Check the workers: `rs3gw tasks`.")
         clock.sleep(invocation.POLL_SECONDS)
         found = invocation.api().send("GET", PATH)["nodes"]
-        nodes = [one for one in found if (one["schedule"], one["node_id"]) in chosen]
+        nodes = [one for one in found if _subject(one) in chosen]
         if nodes != backups["nodes"]:
             backups["nodes"], moved_at = nodes, clock.monotonic()
+
+
+def _subject(node: Mapping[str, Any]) -> tuple[str, str]:
+    """Return the schedule, and what it backs up: any node may be in charge of the region."""
+    return node["schedule"], "the region" if node.get("scope") == "region" else node["node_id"]
 
 
 def _open_states(backups: Backups) -> set[str]:
@@ -131,11 +141,21 @@ def _lines(backups: Backups) -> Iterator[str]:
         yield (
             f"{one['name']}: {one['contents']}, every "
             f"{format_exact_duration(one['interval_seconds'])} from {one['start_time']} UTC, to "
-            f"{one['destination']}; keeps {one['keep']}"
+            f"{one['destination']}; keeps {one['keep']}{''.join(_periods(one))}"
         )
         for node in backups["nodes"]:
             if node["schedule"] == one["name"]:
                 yield from _node_lines(node)
+
+
+def _periods(schedule: Mapping[str, Any]) -> Iterator[str]:
+    for field, word in (
+        ("keep_days", "daily"),
+        ("keep_weeks", "weekly"),
+        ("keep_months", "monthly"),
+    ):
+        if count := schedule.get(field):
+            yield f", {count} {word}"
 
 
 def _node_lines(node: Mapping[str, Any]) -> Iterator[str]:
@@ -154,6 +174,10 @@ def _node_lines(node: Mapping[str, Any]) -> Iterator[str]:
     yield f"  {node['node_id']}: {', '.join(facts)}. {last}"
     details = node["last_file"], node["problem"], *node["notes"]
     yield from (f"    {text}" for text in details if text)
+    if node.get("scope") == "region" and node["last_backup_at"]:
+        trial = cell("at", node["trial_passed_at"]) if node["trial_passed_at"] else "none yet"
+        sent = format_bytes(node["last_sent_bytes"])
+        yield f"    It covers the whole region; {sent} were new. Last trial restore: {trial}."
 
 
 COMMANDS = (schedule, status, now, stop, unschedule)

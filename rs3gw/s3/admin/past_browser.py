@@ -10,9 +10,11 @@ from django.http import HttpRequest, HttpResponseRedirect
 
 from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import delete_counts
+from rs3gw.backup_status import node_backups
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, respond
+from rs3gw.people.core.roles import ADMIN_ONLY
 from rs3gw.s3 import member_access
 from rs3gw.s3.admin.addresses import admin_url, require_of_staff, require_permission
 from rs3gw.s3.admin.browser import ITEMS_PER_PAGE, requested_prefix
@@ -57,6 +59,9 @@ def show_history(request: HttpRequest) -> Any:
         "lines": {
             name: handlers.get_handler(name).summary(bucket) for name in ("history", "object_lock")
         },
+        "backup_url": request.user.has_perm(ADMIN_ONLY)
+        and node_backups.has_sources()
+        and admin_url("restore-from-backup", bucket=bucket.name, prefix=prefix),
         "guard": delete_counts.bucket_limits(bucket),
         "holds": DeleteHold.objects.filter(bucket=bucket.name, state=HoldState.HELD)
         if request.user.is_staff

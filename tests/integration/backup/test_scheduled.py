@@ -2,27 +2,24 @@
 
 import errno
 import fcntl
-import io
 import json
 import os
-import shutil
 import subprocess
 import sys
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from django.contrib.auth import get_user_model
-from django.core.management import CommandError, call_command
+from django.core.management import CommandError
 from django.urls import reverse
 
 from cluster.core.node import LABEL_SETTINGS
 from cluster.errors import PeerUnreachable
 from cluster.models import Node
-from cluster.services import joining
-from replication.log.writes import bucket_writes, object_writes
 from replication.log.writes.register_writes import write_register
 from rs3gw.audit.models import AuditEntry
 from rs3gw.backup import lost_bodies, scheduling, tasks, unknown_report
@@ -33,84 +30,32 @@ from rs3gw.backup_status import backup_metrics, node_backups
 from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES
 from rs3gw.backup_status.core.backup_states import BackupState
 from rs3gw.common import clock, identity
-from rs3gw.common.environment import generated_key, join_grant, restored_settings
+from rs3gw.common.environment import generated_key, join_grant
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
-from rs3gw.console.machine_findings import machine_findings
 from rs3gw.people import current_login
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server import secret_key_change
-from rs3gw.storage import blobs, clock_shards, disk_reserve, selectors, unused_bodies
-from rs3gw.storage.disks import disk_list, disk_probes
+from rs3gw.storage import blobs, disk_reserve, unused_bodies
+from rs3gw.storage.disks import disk_list
 from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
+from tests.integration.backup import schedules
+from tests.integration.backup.schedules import (
+    KEY,
+    back_up,
+    collect,
+    command,
+    conditions,
+    delete,
+    status,
+    work,
+)
 from tests.integration.replication.regions.s3_endpoints.servers import client_of
 from tests.integration.storage.disks.disk_helpers import entry, put, put_many, read_all
-from tests.servers import free_port, python_path, wait_until
+from tests.servers import python_path
 
-KEY = "k" * 64
-
-
-@pytest.fixture
-def folder(transactional_db, settings, tmp_path):
-    """A node with two disks, and the folder for its backups."""
-    settings.RS3GW_BIND_ADDR = f"127.0.0.1:{free_port()}"
-    settings.RS3GW_BODY_DIRS = [str(tmp_path / name) for name in "ab"]
-    clock_shards.init_clock()
-    joining.start()
-    disk_probes.check_all()
-    bucket_writes.create_bucket(name="photos")
-    (tmp_path / "key").write_text(KEY)
-    yield tmp_path / "backups"
-    identity.path().unlink(missing_ok=True)
-    identity.load.cache_clear()
-    for name in ("backup-holds", "backup-folders"):
-        shutil.rmtree(settings.RS3GW_DATA_DIR / name, ignore_errors=True)
-    (settings.RS3GW_DATA_DIR / restored_settings.FILE_NAME).unlink(missing_ok=True)
-
-
-def schedule(destination, **fields):
-    # No regular backup becomes due during a test.
-    later = f"{(clock.utcnow().hour + 12) % 24}:00"
-    usual = {"destination": str(destination), "key": KEY, "start_time": later}
-    scheduling.save("default", usual | fields, author="")
-
-
-def status():
-    return node_backups.statuses()[0]
-
-
-def work():
-    def has_ended():
-        tasks.back_up()
-        return status().state in ("done", "failed", "stopped")
-
-    wait_until(has_ended, seconds=60, what="the backup")
-    return status()
-
-
-def back_up():
-    scheduling.order(is_stop=False)
-    return work()
-
-
-def command(folder, *words):
-    key = [] if words[0] == "list" else ["--key-file", folder.parent / "key"]
-    call_command("backup", *words, *key, stdout=(said := io.StringIO()))
-    return said.getvalue()
-
-
-def conditions():
-    return {one.id for one in machine_findings() if one.id.startswith("backup")}
-
-
-def delete(key):
-    object_writes.delete_object(bucket=selectors.find_bucket("photos"), key=key)
-
-
-def collect(sweeps=2):
-    for _ in range(sweeps):
-        unused_bodies.collect(now=clock.now() + 5, grace_seconds=0)
+schedule = partial(schedules.schedule, scope="node")
 
 
 @pytest.mark.long

@@ -68,6 +68,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "backup_order:",
     "backup_report:",
     "backup_schedule:",
+    "backup_source:",
     "used_code:",
     "checklist:",
     "drill-schedule:",

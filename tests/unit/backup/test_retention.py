@@ -1,6 +1,7 @@
 """Which backups expire."""
 
 import random
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -44,3 +45,17 @@ def test_backup_before_each_loss_is_spared_until_nothing_is_lost(count):
         losses = retention.losses_after(losses, lacking, previous=previous)
     assert losses.spared == ["a", "c"] and len(losses.bodies) == 1
     assert retention.losses_after(losses, [], previous="d") == Losses()
+
+
+def test_first_backup_of_each_day_week_and_month_stays_also_after_a_change():
+    made_at, start = {}, datetime(2027, 1, 1, tzinfo=UTC)
+    for moment in (start + timedelta(hours=12 * step) for step in range(200)):
+        name, now = f"{moment:%m-%d %H}", moment.timestamp()
+        made_at[name], rule = now, Promise(at=now, age_seconds=0, periods=(3, 2, 3))
+        for old in retention.expired(made_at, newest=name, keep=1, now=now, promises=[rule]):
+            del made_at[old]
+    days = ["02-01", "03-01", "03-29", "04-01", "04-05", "04-08", "04-09", "04-10"]
+    assert list(made_at) == [*(f"{day} 00" for day in days), "04-10 12"]
+
+    promises = retention.with_promise([rule], Promise(at=now + 1, age_seconds=60))
+    assert not retention.expired(made_at, newest=name, keep=1, now=now + 99, promises=promises)

@@ -1,4 +1,4 @@
-"""`rs3gw backup`: creates, checks, opens and restores backups of this node."""
+"""`rs3gw backup`: creates, checks, opens and restores backups."""
 
 import argparse
 import os
@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import asdict
+from datetime import datetime
 from itertools import islice
 from pathlib import Path
 from typing import IO, Any
@@ -24,11 +25,13 @@ from rs3gw.backup import (
 )
 from rs3gw.backup.backup_encryption import BackupKey, read_key
 from rs3gw.backup.core.backup_names import SUFFIX
-from rs3gw.backup.destinations import Destination, FolderDestination
+from rs3gw.backup.core.region_format import HEAD_SUFFIX
+from rs3gw.backup.destinations import Destination
+from rs3gw.backup.region import finding, first_node
+from rs3gw.backup.region.finding import Found, Location
 from rs3gw.backup.services import Summary
 from rs3gw.backup_status.core.backup_plans import Plan, with_valid_destination
-from rs3gw.common import node_confirmation
-from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
+from rs3gw.common import clock, node_confirmation, typed_values
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.management_command import ReportCommand, add_json_option, read_secret
 from rs3gw.common.units import format_bytes
@@ -39,6 +42,10 @@ UNCONFIRMED = (
     "once the original is gone. If there are none, and it replaces the original, run "
     "`rs3gw confirm`."
 )
+REGION_UNCONFIRMED = f"The node is unconfirmed. {node_confirmation.EFFECT}"
+FILE_HELP = (
+    "a name from `backup list`, a destination for its newest backup, or - for standard input"
+)
 KEYS_SHOWN = 20
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -46,7 +53,7 @@ STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 class Command(ReportCommand):
     help = (
         "Write the settings of this node, and optionally its objects, to one encrypted file; check "
-        "such a file; open it to look at it; or restore a node from it."
+        "such a file or a region's backup; open it to look at it; or restore from it."
     )
     requires_system_checks: list[str] = []
 
@@ -75,7 +82,13 @@ class Command(ReportCommand):
         secrets = actions.add_parser("secrets", help="write the secrets of the node to files")
         secrets.add_argument("--output", required=True, metavar="DIR")
         for action in (verify, open_action, restore, secrets):
-            action.add_argument("file", help="a file, s3://bucket/key, or - for the standard input")
+            action.add_argument("file", help=FILE_HELP)
+            action.add_argument("--at", type=_moment, help="the newest up to this time, in UTC")
+            action.add_argument("--region", default="", help="if the destination has several")
+        for action in (open_action, restore):
+            action.add_argument("--allow-damage", action="store_true", help="despite damaged packs")
+        for action in (restore, secrets):
+            action.add_argument("--first-node", action="store_true", help=argparse.SUPPRESS)
         for action in (listing, verify, open_action, restore, secrets):
             action.add_argument("--endpoint", default="", metavar="URL", help="for s3://")
             action.add_argument("--signing-region", default=Plan.signing_region)
@@ -87,7 +100,9 @@ class Command(ReportCommand):
             add_json_option(action)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        action = options["action"]
+        action, secret_file = options["action"], options.get("secret_key_file")
+        # Only once: it may be a pipe.
+        options["secret_key"] = read_secret(secret_file) if secret_file else ""
         if action == "list":
             self._list(options)
             return
@@ -98,6 +113,9 @@ class Command(ReportCommand):
         if action == "open":
             with suppress(KeyboardInterrupt):
                 self._serve(key, options)
+            return
+        if _is_of_region(options):
+            self._handle_region(*_find(key, options), options)
             return
         with _open_input(options) as file:
             if action == "verify":
@@ -111,17 +129,43 @@ class Command(ReportCommand):
                     self.progress(*_unreadable_objects())
                 self.progress(*region_settings.changes(), UNCONFIRMED)
             else:
-                secrets = services.read_secrets(file, key)
-                paths = services.write_secrets(secrets, Path(options["output"]))
-                self.show({"files": paths}, [f"RS3GW_{p.name.upper()}_FILE={p}" for p in paths])
+                self._write_secrets(services.read_secrets(file, key), options["output"])
+
+    def _handle_region(self, location: Location, found: Found, options: dict[str, Any]) -> None:
+        if options["action"] == "secrets":
+            facts = finding.describe(location, found)
+            self._write_secrets(found.manifest["secrets"], options["output"], backup=facts)
+        elif options["action"] == "restore":
+            summary, lines = first_node.restore(
+                location,
+                found,
+                is_replacing=options["replace"],
+                allows_damage=options["allow_damage"],
+            )
+            self._show_summary("The region is restored, with this as its only node", summary)
+            unreadable = () if found.of_region else _unreadable_objects()
+            self.progress(*lines, *unreadable, *region_settings.changes(), REGION_UNCONFIRMED)
+        elif found.of_region:
+            self._show_summary("The backup is intact", found.of_region.verify())
+        else:
+            with location.open(found.file) as file:
+                self._show_summary("The backup is intact", services.verify(file, location.key))
+
+    def _write_secrets(self, secrets: dict[str, str], folder: str, **more: object) -> None:
+        paths = services.write_secrets(secrets, Path(folder))
+        self.show({"files": paths, **more}, [f"RS3GW_{p.name.upper()}_FILE={p}" for p in paths])
 
     def _list(self, options: dict[str, Any]) -> None:
         place = options["file"].rstrip("/") or "/"
         sizes = sorted(_destination(place, options).sizes().items())
-        found = [(f"{place}/{name}", size) for name, size in sizes if name.endswith(SUFFIX)]
+        found = [
+            (f"{place}/{name}", size)
+            for name, size in sizes
+            if name.endswith((SUFFIX, HEAD_SUFFIX))
+        ]
         self.show(
             {"backups": [{"file": file, "size_bytes": size} for file, size in found]},
-            [f"{printable(file)}  {format_bytes(size)}" for file, size in found]
+            [f"{printable(file)}  {_kind_or_size(file, size)}" for file, size in found]
             or [f"There are no backups in {place}."],
         )
 
@@ -143,9 +187,7 @@ class Command(ReportCommand):
                 signal.signal(number, _handle_stop_signal)
         self.progress("Restoring the backup into a temporary folder.")
         where = {"port": options["port"], "parent": options["dir"]}
-        path = Path(options["file"])
-        source = path if options["file"] != "-" and os.path.isfile(path) else _open_input(options)  # noqa: PTH113
-        with serve_backup.serve_backup(source, key, **where) as (backup, server):
+        with serve_backup.serve_backup(_to_serve(key, options), key, **where) as (backup, server):
             self.show(asdict(backup), _usage_lines(backup))
             self.stdout.flush()
             if server.wait():
@@ -164,6 +206,7 @@ class Command(ReportCommand):
                 f"It is incomplete: {totals.damaged} bodies were damaged or missing, and are left "
                 "out. Other nodes or earlier backups may have them."
             )
+            lines += [f"  {printable(name)}" for name in manifest.get("lacking", ())]
         shown = {name: value for name, value in manifest.items() if name != "tables"}
         self.show({**shown, **totals.to_json()}, lines)
 
@@ -208,19 +251,67 @@ def _unreadable_objects() -> Iterator[str]:
         yield from sorted(f"  {bucket}/{printable(key)}" for bucket, key in names)
 
 
+def _kind_or_size(file: str, size_bytes: int) -> str:
+    return "the whole region" if file.endswith(HEAD_SUFFIX) else format_bytes(size_bytes)
+
+
+def _moment(text: str) -> datetime:
+    try:
+        return typed_values.moment(text, now=clock.utcnow())
+    except typed_values.Unreadable as error:
+        raise CommandError(f"--at: {error}") from None
+
+
+def _is_of_region(options: dict[str, Any]) -> bool:
+    """Return False for the file of one node, which may have any name."""
+    name = options["file"]
+    if name.endswith(HEAD_SUFFIX) or options.get("first_node") or options["at"]:
+        return True
+    if name.startswith("s3://") and not name.endswith(SUFFIX):
+        return bool(_destination(name.rstrip("/"), options).sizes())
+    return name != "-" and os.path.isdir(name)  # noqa: PTH112  (it never raises)
+
+
+def _find(key: BackupKey, options: dict[str, Any]) -> tuple[Location, Found]:
+    place, file = options["file"].rstrip("/"), ""
+    if place.endswith((SUFFIX, HEAD_SUFFIX)) or os.path.isfile(place):  # noqa: PTH113
+        place, file = os.path.split(place)
+    if file and options["at"]:
+        raise CommandError("With --at, give the folder or the bucket, and not one backup in it.")
+    plan, secret_key = _plan_and_secret(place, options)
+    location = Location(plan, _destination(place, options), key, secret_key)
+    if file:
+        return location, finding.by_name(location, file)
+    return location, finding.newest(location, options["at"], options["region"])
+
+
+def _to_serve(
+    key: BackupKey, options: dict[str, Any]
+) -> Path | IO[bytes] | serve_backup.Restorable:
+    if _is_of_region(options):
+        location, found = _find(key, options)
+        words = [*serve_backup.words_for(location.plan, found.file), "--first-node"]
+        words += ["--allow-damage"] * options["allow_damage"]
+        return serve_backup.Restorable(found.manifest, words, key, location.secret_key)
+    is_file = options["file"] != "-" and os.path.isfile(options["file"])  # noqa: PTH113
+    return Path(options["file"]) if is_file else _open_input(options)
+
+
 def _destination(place: str, options: dict[str, Any]) -> Destination:
+    allowed = scheduling.ALLOWED_IN_COMMANDS
+    return scheduling.destination_of(*_plan_and_secret(place, options), also_allowed=allowed)
+
+
+def _plan_and_secret(place: str, options: dict[str, Any]) -> tuple[Plan, str]:
     if not place.startswith("s3:/"):
-        return FolderDestination(place)
+        return Plan(destination=str(Path(place).absolute())), ""
     access_key = options["access_key"] or os.environ.get("AWS_ACCESS_KEY_ID", "")
-    file = options["secret_key_file"]
-    secret_key = read_secret(file) if file else os.environ.get("AWS_SECRET_ACCESS_KEY", "")
+    secret_key = options["secret_key"] or os.environ.get("AWS_SECRET_ACCESS_KEY", "")
     if not (options["endpoint"] and access_key and secret_key):
         raise CommandError("With s3://, give --endpoint, --access-key and --secret-key-file.")
     named = {name: options[name] for name in ("endpoint", "signing_region")}
     plan = with_valid_destination(Plan(destination=place, access_key=access_key, **named))
-    # Who runs a command on the machine may also set RS3GW_LOCAL_TARGETS.
-    allowed = (LOOPBACK, LINK_LOCAL_EXCEPT_METADATA)
-    return scheduling.destination_of(plan, secret_key, also_allowed=allowed)
+    return plan, secret_key
 
 
 def _open_input(options: dict[str, Any]) -> IO[bytes]:

@@ -1,0 +1,58 @@
+"""Stores bodies out of the region's backups, several at a time: a provider may be far away."""
+
+import threading
+from collections import deque
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
+
+from django.db import connections
+
+from replication.jobs.turns import Turn
+from replication.log import backup_bodies
+from replication.log.core.body_spans import Span
+from replication.log.errors import TransferInterrupted
+from replication.log.transfers import span_streams
+from replication.models import HealingJob
+from replication.repair.healing import body_requests
+from rs3gw.storage.disks.body_locations import Body
+from rs3gw.storage.errors import BodyMismatch, StorageError
+
+READERS = 4
+POLL_SECONDS = 0.5
+
+
+def fetch(turn: Turn[HealingJob], wanted: Sequence[Body]) -> dict[str, str]:
+    """Return the problem of each body that was tried, by its hash; "" if it is stored."""
+    found = backup_bodies.find([name for name, _ in wanted])
+    waiting = deque(body for body in wanted if body[0] in found)
+    pace, is_halted, problems = body_requests.pace_of(turn.job), threading.Event(), {}
+
+    def store(name: str, size_bytes: int) -> None:
+        chunks = backup_bodies.read(Span(name, size_bytes, 0, size_bytes))
+        try:
+            paced = pace.paced(chunks, is_halted.is_set)
+            span_streams.store_whole(name, paced, expected_bytes=size_bytes)
+            problems[name] = ""
+        except StorageError as error:
+            is_unread = isinstance(error, BodyMismatch)
+            problems[name] = "its backup cannot be read" if is_unread else error.message
+
+    def work() -> None:
+        try:
+            with suppress(IndexError, TransferInterrupted):
+                while not is_halted.is_set():
+                    store(*waiting.popleft())
+        finally:
+            connections.close_all()
+
+    with ThreadPoolExecutor(READERS, "backup-fetch") as readers:
+        running = [readers.submit(work) for _ in range(min(READERS, len(waiting)))]
+        try:
+            while wait(running, POLL_SECONDS).not_done and not turn.is_halted():
+                pass
+        finally:
+            is_halted.set()
+    for one in running:
+        one.result()
+    return problems

@@ -1,0 +1,148 @@
+"""The format of a region's backup: a small head, which names its blocks of rows and its packs."""
+
+import json
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Self
+
+import zstandard
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile, Totals
+from rs3gw.common import json_codec
+from rs3gw.storage.core.copy_wanted import is_removed
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
+from rs3gw.storage.core.objects import PartInfo
+
+MAGIC = b"rs3gw region backup 1\n"
+HEAD_SUFFIX = ".rs3gw-region"
+NONCE_BYTES = 12
+VERSIONS, BUCKETS = "storage.objectversion", "storage.bucket"
+_NAME = re.compile(rf"([0-9]{{8}}T[0-9]{{6}}Z)-([0-9a-f]{{8}})-([0-9a-f]{{8}})\{HEAD_SUFFIX}")
+# Large enough to find each row of a block in its base.
+_FAR_MATCHES = zstandard.ZstdCompressionParameters.from_level(3, window_log=24, hash_log=20)
+Row = Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class HeadName:
+    """The file name of a backup. Backups with the same two IDs share their packs."""
+
+    made_at: datetime
+    schedule_id: str
+    key_id: str
+
+    def __str__(self) -> str:
+        return f"{self.made_at:%Y%m%dT%H%M%SZ}-{self.schedule_id}-{self.key_id}{HEAD_SUFFIX}"
+
+    @classmethod
+    def among(cls, files: Iterable[str]) -> list[Self]:
+        """Return the backups among these files, the oldest first."""
+        names = []
+        for found in filter(None, map(_NAME.fullmatch, files)):
+            with suppress(ValueError):
+                names.append(cls(datetime.fromisoformat(found[1]), found[2], found[3]))
+        return sorted(names)
+
+
+def pack_folder(schedule_id: str, key_id: str) -> str:
+    return f"packs-{schedule_id}-{key_id}/"
+
+
+@dataclass(frozen=True, slots=True)
+class Twins:
+    """The same bytes as two bodies in different packs; each has one more byte in front."""
+
+    names: tuple[str, ...]
+    size_bytes: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Block:
+    """Some rows of a table, as a JSON array.
+
+    Attributes:
+        label: Says which rows, so that the next backup finds the block to compare with.
+        base: The rows as they once were, compressed.
+        changes: The rows as they are, compressed with the base as dictionary; None if equal.
+    """
+
+    table: str
+    label: str
+    sha256: str
+    base: Twins
+    changes: Twins | None = None
+
+    @property
+    def body_names(self) -> tuple[str, ...]:
+        return self.base.names + (self.changes.names if self.changes else ())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Index:
+    version_count: int = 0
+    columns: dict[str, list[str]] = field(default_factory=dict)
+    blocks: list[Block] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Head:
+    """One backup.
+
+    Attributes:
+        packs: All that it needs.
+        checked_through: The last of the older packs that it has checked.
+    """
+
+    manifest: dict[str, Any] = field(default_factory=dict)
+    totals: Totals = field(default_factory=Totals)
+    index: Index = field(default_factory=Index)
+    packs: list[str] = field(default_factory=list)
+    checked_through: str = ""
+
+
+def seal_head(head: Head, name: str, key: bytes, nonce: bytes) -> bytes:
+    plain = compress(json.dumps(json_codec.encode(head)).encode())
+    return MAGIC + nonce + AESGCM(key).encrypt(nonce, plain, name.encode())
+
+
+def open_head(stored: bytes, name: str, key: bytes) -> Head:
+    if not stored.startswith(MAGIC) and re.match(rb"rs3gw region backup [0-9]+\n", stored):
+        raise BackupError(f"{name} was made by a newer release. Use that release.")
+    sealed = stored.removeprefix(MAGIC)
+    try:
+        plain = AESGCM(key).decrypt(sealed[:NONCE_BYTES], sealed[NONCE_BYTES:], name.encode())
+    except (InvalidTag, ValueError):
+        raise DamagedFile(name) from None
+    return json_codec.decode(Head, json.loads(decompress(plain)))
+
+
+def compress(plain: bytes, base: bytes = b"") -> bytes:
+    if not base:
+        return zstandard.compress(plain, 1)
+    options = {"compression_params": _FAR_MATCHES, **_dictionary(base)}
+    return zstandard.ZstdCompressor(**options).compress(plain)
+
+
+def decompress(packed: bytes, base: bytes = b"") -> bytes:
+    return zstandard.ZstdDecompressor(**_dictionary(base)).decompress(packed)
+
+
+def _dictionary(base: bytes) -> dict[str, Any]:
+    raw = zstandard.DICT_TYPE_RAWCONTENT
+    return {"dict_data": zstandard.ZstdCompressionDict(base, raw)} if base else {}
+
+
+def bodies_of(version: Row) -> list[tuple[str, int]]:
+    """Return the hash and the stored size of each body that a row of `VERSIONS` needs."""
+    if version["state"] != "live" or is_removed(version["placing"]):
+        return []
+    parts = [(one.sha256, one.size_bytes) for one in map(PartInfo.from_json, version["parts"])]
+    named = parts or [(version["sha256"], version["size_bytes"])]
+    if version["headers"].get("encryption"):
+        named = [(name, encrypted_size(size_bytes)) for name, size_bytes in named]
+    return [(name, size_bytes) for name, size_bytes in named if name and size_bytes]

@@ -1,0 +1,123 @@
+"""One scheduled backup of a node as a file: writes it, reads it back, and deletes expired ones."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import closing, nullcontext, suppress
+
+from django.conf import settings
+
+from replication.models import JobKind
+from replication.repair.healing import body_checks
+from rs3gw.backup import body_inventory, chunk_reader, folder_mounts, services
+from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
+from rs3gw.backup.core.backup_names import Series
+from rs3gw.backup.destinations import Destination
+from rs3gw.backup.scheduled_run import Run
+from rs3gw.backup_status import node_backups
+from rs3gw.backup_status.core import retention
+from rs3gw.backup_status.core.backup_plans import Contents, Schedule
+from rs3gw.backup_status.core.backup_states import BackupState, Report
+from rs3gw.common import clock, identity
+from rs3gw.storage import backup_holds, unused_bodies
+
+
+class NodeRun(Run):
+    def __init__(self, schedule: Schedule, before: Report, order_id: str) -> None:
+        super().__init__(schedule, before, order_id)
+        self._series = Series(identity.load().node_id, schedule.contents, schedule.id)
+        self._interrupted_file = "" if before.state is BackupState.DONE else before.file
+        self._update(file=self._series.name_at(clock.utcnow()))
+
+    def _back_up(self, destination: Destination, key: str) -> None:
+        contents = self.schedule.contents
+        if self._series.includes(self._interrupted_file):
+            with suppress(BackupError):
+                destination.discard_unfinished(self._interrupted_file)
+        earlier = self._series.times_of(destination.sizes())
+        if self.report.file in earlier:
+            raise BackupError(f"{self.report.file} exists already. Check the node's clock.")
+        stream = services.BackupStream(
+            BackupKey(key, is_passphrase=False),
+            has_bodies=contents is Contents.EVERYTHING,
+            has_index=contents is Contents.INDEX,
+        )
+        with unused_bodies.pause_collection() if contents is Contents.INDEX else nullcontext():
+            self._write_and_check(destination, stream)
+            if contents is Contents.INDEX:
+                backup_holds.hold(self.schedule.id, stream.needed_files)
+        if not self.schedule.is_s3:
+            folder_mounts.record(self.schedule, self.report.file)
+        if contents is Contents.EVERYTHING:
+            self._record_losses(stream, earlier)
+        self._finish(destination, stream)
+
+    def _write_and_check(self, destination: Destination, stream: services.BackupStream) -> None:
+        name = self.report.file
+        self._begin(BackupState.WRITING, self._expected_bytes())
+        with closing(stream.chunks()) as chunks:
+            destination.write(name, self._counted(chunks), self.report.total_bytes)
+        self._begin(BackupState.CHECKING, self.report.done_bytes)
+        try:
+            _check(self._counted(destination.read(name)), stream)
+        except Exception:
+            # It must not count as one of those to keep.
+            with suppress(BackupError):
+                destination.delete(name)
+            raise
+
+    def _expected_bytes(self) -> int:
+        last = self.report.last
+        last_bytes = last.size_bytes if last and self._series.includes(last.file) else 0
+        if self.schedule.contents is not Contents.EVERYTHING:
+            return last_bytes
+        nodes = len(node_backups.node_ids())
+        copies: int = min(settings.RS3GW_REPLICATION_FACTOR or nodes, nodes)
+        region_bytes = body_checks.estimate_totals(JobKind.AUDIT)["total_bytes"]
+        return max(last_bytes, region_bytes * copies // nodes)
+
+    def _record_losses(self, stream: services.BackupStream, earlier: Iterable[str]) -> None:
+        report, previous = self.report, max(earlier, default="")
+        self._update(
+            whole_file=report.whole_file if stream.left_out else report.file,
+            losses=retention.losses_after(report.losses, stream.left_out, previous=previous),
+        )
+
+    def _finish(self, destination: Destination, stream: services.BackupStream) -> None:
+        size_bytes, damaged = self.report.total_bytes, len(stream.left_out)
+        notes = [*self._limits(stream), *self._delete_expired(destination)]
+        problem = (
+            f"It is incomplete. Files that are damaged or missing were left out: {damaged:,}. The "
+            "last backups that have them are kept. Get those objects out with `rs3gw backup open`, "
+            "or delete them, and back up again."
+        )
+        self._succeed(
+            destination, size_bytes, notes, problem if damaged else "", sent_bytes=size_bytes
+        )
+
+    def _limits(self, stream: services.BackupStream) -> Iterator[str]:
+        if self.schedule.contents is Contents.INDEX and (
+            count := body_inventory.count_in_data_directory(stream.needed_files)
+        ):
+            yield f"Large objects that would be lost with the data directory: {count:,}."
+
+    def _delete_expired(self, destination: Destination) -> list[str]:
+        """Return a note if that fails: a destination may forbid deletes on purpose."""
+        spared = [self.report.whole_file, *self.report.losses.spared]
+        try:
+            for name in self._expired(self._series.times_of(destination.sizes()), spared):
+                destination.delete(name)
+        except BackupError as error:
+            return [f"Older backups were not deleted. {error.message}"]
+        return []
+
+
+def _check(chunks: Iterator[bytes], written: services.BackupStream) -> None:
+    try:
+        found = services.verify(chunk_reader.as_file(chunks), written.key)
+    except BackupError as error:
+        reason = error.message
+        if isinstance(error, DamagedBackup):
+            reason = f"The backup is damaged: {error.damage}. Check the destination's disk."
+        raise BackupError(f"It was written, but could not be read back. {reason}") from None
+    if found != written.summary:
+        raise BackupError("The destination returns another backup than the one that was written.")

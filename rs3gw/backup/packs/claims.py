@@ -1,0 +1,111 @@
+"""Deletes packs that no backup needs, also while a node that is cut off makes a backup.
+
+A destination has no locks, so each side first writes and then looks. A backup writes a claim, and
+then avoids the retired packs. Whoever deletes first retires the packs, and then goes on only if
+nobody else has a claim. At least one of them sees the other.
+
+The claim of a dead node is deleted after some hours. Should the node be alive after all, it notices
+that and gives its backup up. So wrong clocks cost a backup, and never damage one.
+"""
+
+from collections.abc import Collection
+from contextlib import suppress
+
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile
+from rs3gw.backup.core.region_format import Head, HeadName
+from rs3gw.backup.destinations import UNFINISHED
+from rs3gw.backup.packs.store import PACK_SUFFIX, Store
+from rs3gw.common import clock
+
+CLAIM, RETIRED = ".claim", ".retired"
+RENEW_SECONDS = 3600
+STALE_SECONDS = 6 * 3600
+
+
+class Claim:
+    """Keeps others from deleting packs. An `owner` makes one backup at a time."""
+
+    def __init__(self, store: Store, owner: str) -> None:
+        self._store, self._destination, self._suffix = store, store.destination, f".{owner}{CLAIM}"
+        self._files: list[str] = []
+        self._renewed_at = 0.0
+        self.renew()
+
+    def renew(self) -> None:
+        """Call this often; it writes once an hour."""
+        if not self._files or clock.monotonic() - self._renewed_at >= RENEW_SECONDS:
+            self._renewed_at = clock.monotonic()
+            self._files.append(self._store.new_name(self._suffix))
+            self._destination.put(self._files[-1], b"\n")
+
+    def retired_packs(self) -> set[str]:
+        """Return the packs that a new backup must not use; call it before listing the packs."""
+        return {pack for packs in self._retired().values() for pack in packs}
+
+    def retire(self, packs: Collection[str]) -> None:
+        if packs:
+            self._destination.put(self._store.new_name(RETIRED), "\n".join(packs).encode())
+
+    def commit(self, name: HeadName, head: Head) -> None:
+        """Make a backup visible, if all its packs are there and will stay."""
+        self._require_whole(head)
+        self._store.write_head(name, head)
+        try:
+            self._require_whole(head)
+        except _Overtaken:
+            self._destination.delete(str(name))
+            raise
+
+    def delete_unused_packs(self) -> set[str]:
+        """Return the packs that were deleted: none while another backup runs."""
+        files = self._store.files("")
+        unused = self._unused({name for name in files if name.endswith((PACK_SUFFIX, UNFINISHED))})
+        if self._has_rivals() or not unused:
+            return set()
+        self.retire(unused - self.retired_packs())
+        if self._has_rivals():
+            return set()
+        # Another backup may have ended meanwhile.
+        unused = self._unused(unused)
+        for name in sorted(unused):
+            self._destination.delete(name)
+        retired, left = self._retired(), self._store.files().keys()
+        for name in [name for name, packs in retired.items() if left.isdisjoint(packs)]:
+            self._destination.delete(name)
+        return unused
+
+    def close(self) -> None:
+        """End this claim, and those that the owner's interrupted backups have left."""
+        with suppress(BackupError):
+            for name in self._store.files(self._suffix):
+                self._destination.delete(name)
+
+    def _require_whole(self, head: Head) -> None:
+        if gone := {*self._files, *head.packs} - self._store.files("").keys():
+            raise _Overtaken(f"{min(gone)} was deleted during the backup. It is made again.")
+
+    def _unused(self, files: set[str]) -> set[str]:
+        for name in self._store.heads():
+            if files:
+                files = files.difference(self._store.read_head(name).packs)
+        return files
+
+    def _retired(self) -> dict[str, list[str]]:
+        found = {}
+        for name in self._store.files(RETIRED):
+            # It is deleted after its packs.
+            with suppress(DamagedFile):
+                found[name] = b"".join(self._destination.read(name)).decode("latin-1").split()
+        return found
+
+    def _has_rivals(self) -> bool:
+        others = [name for name in self._store.files(CLAIM) if not name.endswith(self._suffix)]
+        if any(name > self._store.names_from(clock.now() - STALE_SECONDS) for name in others):
+            return True
+        for name in others:
+            self._destination.delete(name)
+        return False
+
+
+class _Overtaken(BackupError):
+    pass

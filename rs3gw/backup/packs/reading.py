@@ -1,0 +1,53 @@
+"""Reads bodies and blocks of rows out of packs."""
+
+import json
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+
+from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
+from rs3gw.backup.core.pack_format import PIECE_BYTES, Place
+from rs3gw.backup.core.region_format import Block, Index, Row, Twins, decompress
+from rs3gw.backup.packs.catalog import Catalog
+from rs3gw.backup.packs.store import Store
+
+# Given a hash and a size, returns a body as far as it can be read.
+ReadBody = Callable[[str, int], bytes]
+
+
+def read_range(
+    store: Store, copies: Sequence[Sequence[Place]], start: int, end: int
+) -> Iterator[bytes]:
+    """Yield a range of a body as far as it is intact. After damage, the next copy goes on."""
+    for places in copies:
+        if start >= end:
+            return
+        with suppress(DamagedFile):
+            for data in store.read_pieces(places[start // PIECE_BYTES : -(-end // PIECE_BYTES)]):
+                chunk = data[start % PIECE_BYTES :][: end - start]
+                start += len(chunk)
+                yield chunk
+
+
+def body_reader(store: Store, catalog: Catalog) -> ReadBody:
+    return lambda name, size: b"".join(read_range(store, catalog.copies(name), 0, size))
+
+
+def read_twins(read: ReadBody, twins: Twins) -> bytes:
+    for name in twins.names:
+        if len(data := read(name, twins.size_bytes)) == twins.size_bytes:
+            return data[1:]
+    raise DamagedBackup("both copies of a part of its index cannot be read")
+
+
+def read_block(read: ReadBody, block: Block) -> list[list[object]]:
+    text = decompress(read_twins(read, block.base))
+    if block.changes:
+        text = decompress(read_twins(read, block.changes), text)
+    return list(json.loads(text))
+
+
+def read_rows(read: ReadBody, index: Index, table: str) -> Iterator[Row]:
+    for block in index.blocks:
+        if block.table == table:
+            for values in read_block(read, block):
+                yield dict(zip(index.columns[table], values, strict=True))

@@ -1,0 +1,128 @@
+"""Finds the backups at a destination that a key opens, and chooses one by its time."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import IO, Any
+
+from rs3gw.backup import chunk_reader, services
+from rs3gw.backup.backup_encryption import BackupKey, WrongKey
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile
+from rs3gw.backup.core.backup_names import SUFFIX
+from rs3gw.backup.core.region_format import HeadName
+from rs3gw.backup.destinations import Destination
+from rs3gw.backup.packs.store import Store, key_id
+from rs3gw.backup.region.stored_backup import RegionBackup
+from rs3gw.backup_status.core.backup_plans import Plan
+from rs3gw.common.units import format_bytes
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Location:
+    """A destination, and all that it takes to read the backups there."""
+
+    plan: Plan
+    destination: Destination
+    key: BackupKey
+    secret_key: str = ""
+
+    def open(self, file: str) -> IO[bytes]:
+        return chunk_reader.as_file(self.destination.read(file))
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Found:
+    """A backup of a region, or without `of_region` the file of a node."""
+
+    file: str
+    manifest: Mapping[str, Any]
+    of_region: RegionBackup | None = None
+
+    @property
+    def made_at(self) -> datetime:
+        return datetime.fromisoformat(self.manifest["created_at"])
+
+
+def by_name(location: Location, file: str) -> Found:
+    for name in HeadName.among([file]):
+        if not _opens(location.key, name):
+            raise WrongKey(f"The key is wrong: {file} was made with another one.")
+        backup = RegionBackup(
+            Store(location.destination, location.key.secret, name.schedule_id), name
+        )
+        return Found(file, backup.head.manifest, backup)
+    with location.open(file) as stream:
+        return Found(file, services.read_manifest(stream, location.key))
+
+
+def newest(location: Location, at: datetime | None = None, region: str = "") -> Found:
+    """Return the newest backup up to a time. One with objects goes before any without."""
+    files, where = location.destination.sizes(), location.plan.destination
+    heads = HeadName.among(files)
+    opened, of_nodes = [n for n in heads if _opens(location.key, n)], list(node_files(location))
+    if not opened and not of_nodes:
+        if heads or any(file.endswith(SUFFIX) for file in files):
+            raise WrongKey(f"The key is wrong: it opens no backup in {where}.")
+        raise BackupError(f"There are no backups in {where}.")
+    last = {name.schedule_id: str(name) for name in opened if not at or name.made_at <= at}
+    try:
+        found = [by_name(location, file) for file in last.values()]
+    except DamagedFile as error:
+        raise BackupError(f"{error.message} Choose an earlier backup with --at.") from None
+    found += [one for one in of_nodes if not at or one.made_at <= at]
+    if not found:
+        first = min([name.made_at for name in opened] + [one.made_at for one in of_nodes])
+        raise BackupError(f"The oldest backup in {where} is from {first:%F %T} UTC.")
+    regions = sorted({one.manifest["region"] for one in found})
+    if region not in regions and (region or len(regions) > 1):
+        raise BackupError(f"{where} has backups of {', '.join(regions)}. Choose one with --region.")
+    chosen = (one for one in found if region in ("", one.manifest["region"]))
+    return max(chosen, key=lambda one: (one.manifest["has_bodies"], one.made_at))
+
+
+def describe(location: Location, found: Found) -> dict[str, Any]:
+    """Return what `rs3gw setup` needs of a backup, and tells the operator."""
+    return {
+        "file": f"{location.plan.destination}/{found.file}",
+        "region": found.manifest["region"],
+        "node_id": found.manifest["node_id"],
+        "body_bytes": found.of_region.head.totals.body_bytes if found.of_region else 0,
+        "description": " ".join(_sentences(location, found)),
+    }
+
+
+def _sentences(location: Location, found: Found) -> Iterator[str]:
+    manifest = found.manifest
+    yield f"Found a backup of {manifest['region']} from {found.made_at:%F %T} UTC."
+    if found.of_region is None:
+        yield f"It is the file of {manifest['node_id']}; the files beside it add their objects."
+        return
+    size = format_bytes(found.of_region.head.totals.body_bytes)
+    yield f"It has {size} of objects, from {', '.join(manifest['nodes'])}."
+    if manifest["absent_nodes"]:
+        yield f"It lacks any changes that only {', '.join(manifest['absent_nodes'])} had."
+    if found.of_region.head.totals.damaged:
+        yield "It is incomplete; --at chooses an earlier one."
+    if _has_newer_of_other_key(location, found):
+        yield "There are newer backups, but they need another key."
+
+
+def _has_newer_of_other_key(location: Location, found: Found) -> bool:
+    own = found.of_region and found.of_region.name
+    return own is not None and any(
+        name.schedule_id == own.schedule_id and name.key_id != own.key_id and name > own
+        for name in HeadName.among(location.destination.sizes())
+    )
+
+
+def node_files(location: Location) -> Iterator[Found]:
+    for file in location.destination.sizes():
+        if file.endswith(SUFFIX):
+            try:
+                yield by_name(location, file)
+            except WrongKey:
+                continue
+
+
+def _opens(key: BackupKey, name: HeadName) -> bool:
+    return name.key_id == key_id(key.secret, name.schedule_id)

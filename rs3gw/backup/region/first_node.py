@@ -1,0 +1,80 @@
+"""Brings a lost region back as one node, which others can then join."""
+
+from dataclasses import replace
+
+from django.conf import settings
+
+from cluster import selectors as cluster
+from cluster.core.node import Lifecycle
+from cluster.models import Node, SeedContact
+from cluster.services import removal
+from replication.log.writes.register_writes import write_register
+from rs3gw.backup import scheduling, services
+from rs3gw.backup.region import node_files, sources
+from rs3gw.backup.region.finding import Found, Location
+from rs3gw.backup.region.stored_backup import RegionBackup
+from rs3gw.backup_status.backup_registers import SCHEDULES, SOURCES
+from rs3gw.backup_status.core import retention
+from rs3gw.backup_status.core.backup_plans import DAY_SECONDS, Source
+from rs3gw.common import clock, identity, node_confirmation
+from rs3gw.common.environment import join_grant
+
+# For so long, a restored region deletes no backup that is newer than the one it came from.
+SECOND_THOUGHTS_SECONDS = 30 * DAY_SECONDS
+
+
+def restore(
+    location: Location, found: Found, *, is_replacing: bool, allows_damage: bool
+) -> tuple[services.Summary, list[str]]:
+    """Return the summary of the backup, and lines about objects that are not as they were."""
+    if backup := found.of_region:
+        source_id = sources.source_id(location.plan, backup.name.schedule_id, backup.name.key_id)
+        path = sources.catalog_path(source_id)
+        backup.restore(path, is_replacing=is_replacing, allows_damage=allows_damage)
+        _start_alone(found)
+        _read_bodies_from(location, backup, source_id)
+        return services.Summary.of(found.manifest, backup.head.totals), []
+    with location.open(found.file) as file:
+        summary = services.restore(file, location.key, is_replacing=is_replacing)
+    _start_alone(found)
+    return summary, node_files.add_bodies_of_other_nodes(location, found)
+
+
+def _start_alone(found: Found) -> None:
+    _remove_other_members()
+    for name in SOURCES.read_all():
+        write_register(SOURCES, name, None)
+    now = clock.now()
+    age_seconds = int(now - found.made_at.timestamp()) + SECOND_THOUGHTS_SECONDS
+    for name, schedule in SCHEDULES.read_all().items():
+        promise = retention.Promise(at=now, age_seconds=age_seconds)
+        promises = tuple(retention.with_promise(schedule.promises, promise))
+        own = identity.load().node_id
+        write_register(SCHEDULES, name, replace(schedule, promises=promises, node_id=own))
+
+
+def _remove_other_members() -> None:
+    """A former member that comes back is then refused, like any removed node."""
+    cluster.invalidate_cache()
+    others = list(Node.objects.filter(is_self=False).exclude(state=Lifecycle.LEFT))
+    if mark := node_confirmation.unconfirmed_mark():
+        node_confirmation.save(replace(mark, former_members=[row.address for row in others]))
+    for row in others:
+        removal.remove(row, removed_by="the restore of the region", is_forced=True)
+    Node.objects.filter(is_self=False).update(was_counted=False)
+    SeedContact.objects.all().delete()
+    if grant := join_grant.load(settings.RS3GW_DATA_DIR):
+        join_grant.save(settings.RS3GW_DATA_DIR, replace(grant, seed_nodes=()))
+    cluster.invalidate_cache()
+
+
+def _read_bodies_from(location: Location, backup: RegionBackup, source_id: str) -> None:
+    source = Source(
+        id=source_id,
+        node_id=identity.load().node_id,
+        schedule_id=backup.name.schedule_id,
+        plan=location.plan,
+        backup_secrets=scheduling.Secrets(location.key.secret, location.secret_key).sealed(),
+        serves_restore=True,
+    )
+    sources.offer(source, backup.store.heads())

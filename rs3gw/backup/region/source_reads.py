@@ -1,0 +1,155 @@
+"""Reads from the region's backups: at their destination, or through the member that can."""
+
+import logging
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Annotated, TypedDict
+
+import msgspec
+
+from cluster import selectors as cluster
+from cluster.core.node import NodeInfo
+from cluster.errors import PeerError
+from cluster.peer.serving import Caller, serve
+from cluster.rpc import Endpoint, bytes_of, call, json_of, query_of
+from replication.log import backup_bodies
+from replication.log.core.body_spans import Span
+from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.pack_format import PIECE_BYTES
+from rs3gw.backup.core.region_format import HeadName, Index
+from rs3gw.backup.packs import reading
+from rs3gw.backup.packs.catalog import open_catalog
+from rs3gw.backup.region import sources
+from rs3gw.backup_status import node_backups
+from rs3gw.backup_status.core.backup_plans import Source
+from rs3gw.common import identity
+from rs3gw.common.errors import SealError
+from rs3gw.common.json_codec import Count
+
+logger = logging.getLogger(__name__)
+ANSWER_BYTES_MAX = 4 * PIECE_BYTES
+TIMEOUT_SECONDS = 30.0
+Hash = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+
+
+class RangeQuery(TypedDict):
+    sha256: Hash
+    start: Count
+    end: Count
+
+
+class IndexQuery(TypedDict):
+    backup: str
+
+
+#: Answers which of these bodies are in the backups that this node can read.
+FIND = Endpoint(
+    "POST", "/_cluster/backups/find", request=json_of(list[Hash]), answer=json_of(list[str])
+)
+#: Answers up to 4 MiB of a body out of those backups, or nothing.
+READ = Endpoint(
+    "GET",
+    backup_bodies.PATH,
+    request=query_of(RangeQuery),
+    answer=bytes_of("application/octet-stream"),
+    timeout_seconds=TIMEOUT_SECONDS,
+)
+#: Answers which bodies have the index of a backup; none if this node cannot read it.
+INDEX = Endpoint(
+    "GET",
+    "/_cluster/backups/index",
+    request=query_of(IndexQuery),
+    answer=json_of(Index),
+    timeout_seconds=TIMEOUT_SECONDS,
+)
+
+
+def find(names: Sequence[str]) -> set[str]:
+    found = _find_here(names)
+    for node in _members_with_sources():
+        if rest := [name for name in names if name not in found]:
+            with suppress(PeerError):
+                found.update(call(node, FIND, rest))
+    return found
+
+
+def read(span: Span) -> Iterator[bytes]:
+    start, end = span.start, span.start + span.length
+    for chunk in _read_here(span.sha256, start, end):
+        start += len(chunk)
+        yield chunk
+    for node in _members_with_sources():
+        with suppress(PeerError):
+            while start < end and (
+                chunk := call(node, READ, RangeQuery(sha256=span.sha256, start=start, end=end))
+            ):
+                start += len(chunk)
+                yield chunk
+
+
+def read_index(backup: str) -> Index | None:
+    index = _index_here(backup)
+    for node in _members_with_sources():
+        with suppress(PeerError):
+            index = index if index.blocks else call(node, INDEX, IndexQuery(backup=backup))
+    return index if index.blocks else None
+
+
+@serve(FIND)
+def handle_find(_: Caller, names: list[str]) -> list[str]:
+    return sorted(_find_here(names))
+
+
+@serve(READ)
+def handle_read(_: Caller, query: RangeQuery) -> bytes:
+    end = min(query["end"], query["start"] // PIECE_BYTES * PIECE_BYTES + ANSWER_BYTES_MAX)
+    return b"".join(_read_here(query["sha256"], query["start"], end))
+
+
+@serve(INDEX)
+def handle_index(_: Caller, query: IndexQuery) -> Index:
+    return _index_here(query["backup"])
+
+
+def _find_here(names: Sequence[str]) -> set[str]:
+    found: set[str] = set()
+    for source in _own_sources():
+        with _logged_errors(), open_catalog(sources.catalog_path(source)) as catalog:
+            found.update(filter(catalog.copies, names))
+    return found
+
+
+def _read_here(sha256: str, start: int, end: int) -> Iterator[bytes]:
+    for source in _own_sources():
+        with _logged_errors():
+            with open_catalog(sources.catalog_path(source)) as catalog:
+                copies = catalog.copies(sha256)
+            for chunk in reading.read_range(sources.open_store(source), copies, start, end):
+                start += len(chunk)
+                yield chunk
+
+
+def _index_here(backup: str) -> Index:
+    for source in _own_sources():
+        for name in HeadName.among({backup}.intersection(source.backups)):
+            with _logged_errors():
+                return sources.open_store(source).read_head(name).index
+    return Index()
+
+
+def _own_sources() -> list[Source]:
+    return [one for one in node_backups.sources() if one.node_id == identity.load().node_id]
+
+
+def _members_with_sources() -> list[NodeInfo]:
+    node_ids = {one.node_id for one in node_backups.sources()}
+    return [node for node in cluster.routable() if node.node_id in node_ids and not node.is_self]
+
+
+@contextmanager
+def _logged_errors() -> Iterator[None]:
+    """The next source may work."""
+    try:
+        yield
+    except (BackupError, SealError) as error:
+        logger.warning("a backup cannot be read: %s", error.message)

@@ -1,0 +1,121 @@
+"""A region's backup at its destination, as commands read it."""
+
+import shutil
+import tempfile
+from collections.abc import Collection, Iterator
+from functools import partial
+from itertools import islice
+from pathlib import Path
+
+from django.conf import settings
+
+from rs3gw.backup import services
+from rs3gw.backup.core.backup_format import BackupError, Consumer, Totals
+from rs3gw.backup.core.region_format import BUCKETS, VERSIONS, HeadName, bodies_of
+from rs3gw.backup.packs import reading
+from rs3gw.backup.packs.catalog import Catalog, open_catalog
+from rs3gw.backup.packs.store import Store
+from rs3gw.common import clock, database
+from rs3gw.common.connection_errors import printable
+from rs3gw.common.units import format_bytes
+from rs3gw.storage import disk_reserve, rows, unused_bodies
+
+NAMES_SHOWN = 20
+# SQLite writes a transaction twice, first to its log.
+RESTORE_GROWTH = 2
+
+
+class RegionBackup:
+    def __init__(self, store: Store, name: HeadName) -> None:
+        self.store, self.name, self.head = store, name, store.read_head(name)
+
+    def verify(self) -> services.Summary:
+        """Read every pack, and look for each body that the index names."""
+        with (
+            tempfile.TemporaryDirectory() as folder,
+            open_catalog(Path(folder, "packs")) as catalog,
+        ):
+            sizes = self.store.files()
+            catalog.update(self.store, {n: sizes[n] for n in self.head.packs if n in sizes})
+            damaged = [pack for pack in self.head.packs if not self.store.is_intact(pack)]
+            self._refuse_damage(catalog, damaged)
+            summary = services.summarize(partial(self._read_index, catalog), Consumer())
+            if not self.head.totals.damaged and (lost := next(self._lost(catalog, ()), "")):
+                raise BackupError(f"No pack of the backup has {lost}. Use another backup.")
+        return summary
+
+    def restore(self, catalog_path: Path, *, is_replacing: bool, allows_damage: bool) -> None:
+        """Restore the index and the small bodies. The others stay in the backup."""
+        # A node that only shows a backup reads small bodies from there too.
+        has_small_bodies = not settings.RS3GW_STAY_UNCONFIRMED
+
+        def read(consumer: Consumer) -> Totals:
+            with open_catalog(catalog_path) as catalog:
+                self._require_space(has_small_bodies=has_small_bodies)
+                damaged = set(self.head.packs) - catalog.update(self.store, self.store.files())
+                self._refuse_damage(catalog, () if allows_damage else damaged)
+                totals = self._read_index(catalog, consumer)
+                if has_small_bodies:
+                    damaged = self._store_small_bodies(catalog)
+                    self._refuse_damage(catalog, () if allows_damage else damaged)
+            return totals
+
+        services.restore_from(read, is_replacing=is_replacing)
+
+    def _read_index(self, catalog: Catalog, consumer: Consumer) -> Totals:
+        index, read = self.head.index, reading.body_reader(self.store, catalog)
+        consumer.on_manifest(self.head.manifest)
+        for block in index.blocks:
+            found = reading.read_block(read, block)
+            consumer.on_rows(block.table, index.columns[block.table], found)
+        return self.head.totals
+
+    def _store_small_bodies(self, catalog: Catalog) -> set[str]:
+        """Return the packs in which some of them are damaged."""
+        size_max, now, damaged = self.head.manifest["small_body_max_bytes"], clock.utcnow(), set()
+        for pack in sorted(catalog.packs_with_bodies_up_to(size_max).intersection(self.head.packs)):
+            small = {
+                place.piece.digest.hex(): data
+                for place, data in self.store.read_pack(pack)
+                if place.piece.total == 1 and place.piece.size_bytes <= size_max
+            }
+            needed = list(filter(unused_bodies.is_referenced, small))
+            intact = [(name, small[name], now) for name in needed if small[name]]
+            database.execute_many(rows.INSERT_INLINE, intact)
+            if len(intact) < len(needed):
+                damaged.add(pack)
+        return damaged
+
+    def _require_space(self, *, has_small_bodies: bool) -> None:
+        manifest, folder = self.head.manifest, settings.RS3GW_DATA_DIR
+        size_bytes = manifest["index_bytes"] + has_small_bodies * manifest["small_body_bytes"]
+        disk = shutil.disk_usage(folder)
+        needed = RESTORE_GROWTH * size_bytes + disk_reserve.reserve_bytes(disk.total)
+        if "sqlite" in settings.DATABASES["default"]["ENGINE"] and disk.free < needed:
+            raise BackupError(
+                f"The index needs {format_bytes(needed)} in {folder}, where "
+                f"{format_bytes(disk.free)} are free. Make room, or use a larger disk."
+            )
+
+    def _refuse_damage(self, catalog: Catalog, packs: Collection[str]) -> None:
+        if not packs:
+            return
+        lines = [f"Packs of {self.name} that are missing or damaged: {len(packs):,}."]
+        lines += [f"  {name}" for name in sorted(packs)[:NAMES_SHOWN]]
+        lost = self._lost(catalog, set(packs))
+        try:
+            first = [f"  {name}" for name in islice(lost, NAMES_SHOWN)]
+            lines += [f"Versions that may be lost: {len(first) + sum(1 for _ in lost):,}.", *first]
+            lines.append("Put the packs back, or restore all the rest with --allow-damage.")
+        except BackupError as error:
+            lines.append(error.message)
+        raise BackupError("\n".join(lines))
+
+    def _lost(self, catalog: Catalog, damaged: Collection[str]) -> Iterator[str]:
+        rows_of = partial(
+            reading.read_rows, reading.body_reader(self.store, catalog), self.head.index
+        )
+        buckets = {row["id"]: row["name"] for row in rows_of(BUCKETS)}
+        for row in rows_of(VERSIONS):
+            if not all(catalog.copies(name, damaged) for name, _ in bodies_of(row)):
+                yield printable(f"{buckets[row['bucket_id']]}/{row['key']}")

@@ -1,0 +1,104 @@
+"""The backup of `rs3gw setup --restore`. `rs3gw backup` finds and restores it."""
+
+import json
+import tempfile
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any
+
+from rs3gw.common.text_files import decode_text
+from rs3gw.setup import node_processes
+from rs3gw.setup.core.choices import SetupError
+from rs3gw.setup.node_files import HIDDEN_FROM_SERVICES, NodeFiles
+
+SECRET_BYTES_MAX = 64 * 1024
+_OF_ENDPOINT = ("endpoint", "signing_region", "access_key")
+_OF_RESTORE = ("key_file", "at", "allow_damage", "secret_key_file", *_OF_ENDPOINT)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
+class FoundBackup:
+    """`secrets` are the region's, by file name. `options` and `variables` are for the restore."""
+
+    file: str
+    region: str
+    node_id: str
+    body_bytes: int
+    description: str
+    secrets: Mapping[str, str]
+    key: str
+    options: list[str]
+    variables: Mapping[str, str]
+
+    def install_secrets(self, files: NodeFiles, values: Mapping[str, str]) -> dict[str, str]:
+        """Write the secrets to their files, and return the settings that name those."""
+        wanted = dict(self.secrets)
+        if not values.keys() & {"RS3GW_SECRET_KEY", "RS3GW_SECRET_KEY_FILE"}:
+            del wanted["secret_key"]  # The restore puts it into the data directory.
+        for name, text in wanted.items():
+            files.write(files.secrets / name, text)
+        settings = {f"RS3GW_{name.upper()}_FILE": str(files.secrets / name) for name in wanted}
+        if "cluster_secret" in wanted:
+            return settings
+        # A standalone node has sealed its secrets without one.
+        return settings | {"RS3GW_CLUSTER_SECRET_FILE": "", "RS3GW_CLUSTER_ENABLED": "false"}
+
+    def restore(self, files: NodeFiles) -> None:
+        # The node's user may be unable to read the operator's file.
+        key_file = files.secrets / "key_of_restore"
+        try:
+            files.write(key_file, self.key)
+            words = ["backup", "restore", self.file, f"--key-file={key_file}", *self.options]
+            node_processes.run(files, files.draft, *words, **self.variables)
+        finally:
+            key_file.unlink(missing_ok=True)
+
+
+def check_flags(flags: Mapping[str, Any], files: NodeFiles, *, has_token: bool) -> None:
+    place = flags["restore"]
+    if place is None:
+        if given := [name for name in _OF_RESTORE if flags[name]]:
+            raise SetupError(f"--{given[0].replace('_', '-')} needs --restore DESTINATION.")
+    elif has_token:
+        raise SetupError("Restore the first node without a token. Further nodes join with one.")
+    elif not (place and flags["key_file"]):
+        raise SetupError("Give --restore the destination, and --key-file the backup key.")
+    elif files.is_service and not place.startswith("s3:") and _is_hidden(Path(place).resolve()):
+        raise SetupError(f"Services cannot see {place}. Mount or move it below /var/backups.")
+
+
+def find(flags: Mapping[str, Any]) -> FoundBackup:
+    """Look at the destination; nothing changes on this machine."""
+    key, secret_file = _read_secret(flags["key_file"]), flags["secret_key_file"]
+    variables = {"AWS_SECRET_ACCESS_KEY": _read_secret(secret_file)} if secret_file else {}
+    options = ["--first-node", *_options(flags, *_OF_ENDPOINT)]
+    with tempfile.TemporaryDirectory() as folder:
+        key_file = Path(folder, "backup.key")
+        key_file.write_text(key, "utf-8")
+        words = [flags["restore"], f"--key-file={key_file}", f"--output={folder}", "--json"]
+        words += [*options, *_options(flags, "at", "region")]
+        try:
+            found = json.loads(node_processes.output_of("backup", "secrets", *words, **variables))
+        except SetupError as error:
+            raise SetupError(error.message.replace(str(key_file), flags["key_file"].name)) from None
+        secrets = {path.name: path.read_text("utf-8") for path in map(Path, found["files"])}
+    options += ["--replace", *["--allow-damage"] * flags["allow_damage"]]
+    return FoundBackup(
+        **found["backup"], secrets=secrets, key=key, options=options, variables=variables
+    )
+
+
+def _is_hidden(folder: Path) -> bool:
+    return any(map(folder.is_relative_to, HIDDEN_FROM_SERVICES))
+
+
+def _options(flags: Mapping[str, Any], *names: str) -> list[str]:
+    return [f"--{name.replace('_', '-')}={flags[name]}" for name in names if flags[name]]
+
+
+def _read_secret(file: IO[bytes]) -> str:
+    try:
+        return decode_text(file.read(SECRET_BYTES_MAX)).strip()
+    except UnicodeDecodeError:
+        raise SetupError(f"{file.name} is no text file. Give the file with the key.") from None
