@@ -173,6 +173,9 @@ bench-growth: setup ## how each request's cost grows with ten times the versions
 bench-overview: setup ## how long the overview of a large node takes; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.overview_bench --write-docs
 
+bench-backup: setup apt .venv-3.14/.installed ## a backup of a million objects and 20 GiB beside rclone and restic, and its restore; writes into docs/reference/benchmarks.md
+	.venv-3.14/bin/python -m tests.bench.backup_bench --write-docs $(WORDS)
+
 bench-mirror: setup ## measure a mirror of 5,000 buckets and its fail-overs (BUCKETS=500 for fewer); writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.mirror_bench --write-docs $(if $(BUCKETS),--buckets $(BUCKETS))
 

@@ -291,7 +291,8 @@ def _refute(reported: MemberRecord) -> None:
     refutation = refute(own, reported)
     if refutation is None:
         return
-    if reported.facts.actor != row.actor and reported.facts.address != row.address:
+    is_other = reported.facts.actor != row.actor and reported.facts.address != row.address
+    if is_other and reported.status != Status.LEFT:
         logger.error(
             "another node at %s also has the name %s: rename one of them",
             reported.facts.address,

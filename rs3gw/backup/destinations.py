@@ -36,8 +36,12 @@ class Destination(Protocol):
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
         """Write a file, which appears whole or not at all."""
 
-    def put(self, name: str, data: bytes) -> None:
-        """Like `write`, for a file that is in memory. It may be in a new folder."""
+    def put(self, name: str, data: bytes, *, may_use_reserve: bool = False) -> None:
+        """Like `write`, for a file that is in memory. It may be in a new folder.
+
+        Args:
+            may_use_reserve: It is needed to make room on a disk that is nearly full.
+        """
 
     def read(self, name: str, start: int = 0, end: int | None = None) -> Iterator[bytes]:
         """Yield a file, or what it has of a range; raises `DamagedFile` if it is missing."""
@@ -75,30 +79,13 @@ class FolderDestination:
         return found
 
     def write(self, name: str, chunks: Iterable[bytes], expected_bytes: int) -> None:
-        partial, next_check = self._path / f"{name}{UNFINISHED}", 0
-        with self._explained():
-            file = os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
-            try:
-                with file:
-                    for chunk in self._throttle(chunks):
-                        if file.tell() >= next_check:
-                            self._require_space()
-                            next_check += SPACE_CHECK_BYTES
-                        file.write(chunk)
-                    file.flush()
-                    os.fsync(file.fileno())
-                    # The check must read the disk, not the cache.
-                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-                partial.replace(self._path / name)
-                sync_directory(partial.parent)
-            finally:
-                partial.unlink(missing_ok=True)
+        self._write(name, chunks, next_check=0)
 
-    def put(self, name: str, data: bytes) -> None:
+    def put(self, name: str, data: bytes, *, may_use_reserve: bool = False) -> None:
         with self._explained(), suppress(FileExistsError):
             (self._path / name).parent.mkdir(mode=0o700)
             sync_directory(self._path)
-        self.write(name, [data], len(data))
+        self._write(name, [data], next_check=math.inf if may_use_reserve else 0)
 
     def read(self, name: str, start: int = 0, end: int | None = None) -> Iterator[bytes]:
         left = math.inf if end is None else end - start
@@ -124,6 +111,26 @@ class FolderDestination:
     def shares_disk_with_index(self) -> bool:
         with self._explained():
             return self._path.stat().st_dev == Path(settings.RS3GW_DATA_DIR).stat().st_dev
+
+    def _write(self, name: str, chunks: Iterable[bytes], next_check: float) -> None:
+        partial = self._path / f"{name}{UNFINISHED}"
+        with self._explained():
+            file = os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
+            try:
+                with file:
+                    for chunk in self._throttle(chunks):
+                        if file.tell() >= next_check:
+                            self._require_space()
+                            next_check += SPACE_CHECK_BYTES
+                        file.write(chunk)
+                    file.flush()
+                    os.fsync(file.fileno())
+                    # The check must read the disk, not the cache.
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                partial.replace(self._path / name)
+                sync_directory(partial.parent)
+            finally:
+                partial.unlink(missing_ok=True)
 
     def _require_space(self) -> None:
         """Leave more free than the node needs, in case it writes to the same disk."""

@@ -8,7 +8,7 @@ from django.db import DatabaseError
 
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup.node_run import NodeRun
-from rs3gw.backup.region import sources
+from rs3gw.backup.region import backup_sources
 from rs3gw.backup.region.region_run import RegionRun
 from rs3gw.backup.scheduled_run import Run
 from rs3gw.backup_status import node_backups
@@ -33,7 +33,7 @@ def run_all() -> None:
     runs: dict[str, Run] = {}
     try:
         _supervise(runs)
-        sources.delete_unused_catalogs(SCHEDULES.read_all().values())
+        backup_sources.delete_unused_catalogs(SCHEDULES.read_all().values())
     finally:
         # Their reports still say that they run, so the next start makes them again.
         for run in runs.values():

@@ -104,7 +104,8 @@ class NodeRun(Run):
         """Return a note if that fails: a destination may forbid deletes on purpose."""
         spared = [self.report.whole_file, *self.report.losses.spared]
         try:
-            for name in self._expired(self._series.times_of(destination.sizes()), spared):
+            made_at = self._series.times_of(destination.sizes())
+            for name in self._expired(made_at, self.report.file, spared):
                 destination.delete(name)
         except BackupError as error:
             return [f"Older backups were not deleted. {error.message}"]

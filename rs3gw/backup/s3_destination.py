@@ -86,7 +86,7 @@ class S3Destination:
         with self._explained():
             upload_in_parts(self._client, self._location(name), parts)
 
-    def put(self, name: str, data: bytes) -> None:
+    def put(self, name: str, data: bytes, *, may_use_reserve: bool = False) -> None:
         with self._explained():
             self._send("put_object", **self._location(name), Body=data)
 

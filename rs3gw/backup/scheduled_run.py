@@ -143,7 +143,9 @@ class Run(threading.Thread, ABC):
             else:
                 yield chunk
 
-    def _expired(self, made_at: Mapping[str, float], spared: Collection[str]) -> list[str]:
+    def _expired(
+        self, made_at: Mapping[str, float], newest: str, spared: Collection[str]
+    ) -> list[str]:
         # The schedule may have changed during the backup.
         schedule = {one.id: one for one in SCHEDULES.read_all().values()}.get(self.schedule.id)
         if schedule is None:
@@ -152,7 +154,7 @@ class Run(threading.Thread, ABC):
         periods = replace(schedule.promise(now), age_seconds=0)
         return retention.expired(
             made_at,
-            newest=self.report.file,
+            newest=newest,
             keep=schedule.keep,
             now=now,
             promises=(periods, *backup_states.promises(schedule, order)),

@@ -20,6 +20,7 @@ from django.db.migrations.executor import MigrationExecutor
 from rs3gw.backup.core.backup_format import ROWS_BYTES, BackupDamaged, Writer
 
 CHUNK_ROWS = 1000
+LOAD_CACHE_KIB = 256 * 1024
 Model = type[models.Model]
 _PLAIN_FIELDS = (
     (models.IntegerField | models.ForeignKey, int),
@@ -213,6 +214,9 @@ class Loader:
     def clear(self) -> None:
         """Empty all tables of this node, also those that are not in the backup."""
         with connection.cursor() as cursor:
+            if connection.vendor == "sqlite":
+                # Otherwise each new row of a large index writes a page to the log.
+                cursor.execute(f"PRAGMA cache_size = -{LOAD_CACHE_KIB}")
             for model in self._apps.get_models(include_auto_created=True):
                 if model._meta.managed:
                     cursor.execute(f"DELETE FROM {_quote_name(model._meta.db_table)}")  # noqa: S608

@@ -49,8 +49,8 @@ def warnings(choices: Choices) -> Iterator[str]:
 
 def after_restore(body_bytes: int, free_bytes: int) -> Iterator[str]:
     yield (
-        "If the old nodes are gone for good, run `rs3gw confirm`. Then add nodes with "
-        "`rs3gw join-token create`."
+        "If the old nodes are gone for good, confirm this one, and let others join:\n"
+        "  rs3gw confirm\n  rs3gw join-token create"
     )
     if body_bytes:
         yield "Keep the backup where it is: the region reads from it until it has all objects."

@@ -101,7 +101,7 @@ def collect_if_disk_full(*, now: float) -> int:
     if not folders:
         return 0
     grace_seconds = min(FULL_DISK_GRACE_SECONDS, settings.RS3GW_BLOB_GRACE_SECONDS)
-    with try_collector_lock() as has_lock:
+    with try_collector_lock(heeds_region=False) as has_lock:
         deleted = 0
         for folder in folders if has_lock else ():
             with _skip_if_disk_fails(folder):
@@ -127,7 +127,7 @@ def _skip_if_disk_fails(folder: Folder) -> AbstractContextManager[None]:
 
 def create_lock_file() -> None:
     """Create it at the start, so that the first sweep of an idle node writes nothing."""
-    with suppress(OSError), _collector_flock(fcntl.LOCK_EX | fcntl.LOCK_NB):
+    with suppress(OSError), try_collector_lock(heeds_region=False):
         # Without a free inode, no trash could be made, and so no file deleted.
         data_folder().make_directory(data_folder().trash_path(""))
 
@@ -141,9 +141,9 @@ def pause_collection() -> AbstractContextManager[bool]:
     return _collector_flock(fcntl.LOCK_SH)
 
 
-def try_collector_lock() -> AbstractContextManager[bool]:
+def try_collector_lock(*, heeds_region: bool = True) -> AbstractContextManager[bool]:
     """Take the lock for deleting bodies without waiting; its value is whether that worked."""
-    if backup_holds.is_region_backup_running():
+    if heeds_region and backup_holds.is_region_backup_running():
         return nullcontext(enter_result=False)
     return _collector_flock(fcntl.LOCK_EX | fcntl.LOCK_NB)
 

@@ -1,7 +1,6 @@
 """A region of three is backed up under load, lost, and brought back as the guide says."""
 
 import os
-import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -11,7 +10,7 @@ from itertools import count
 import pytest
 
 from tests.probe.cluster import wait_until
-from tests.probe.machines import Machine, commands_in
+from tests.probe.machines import SERVE, Machine, commands_in
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1500)]
 SECONDS = 240
@@ -96,73 +95,83 @@ def ring(s3, prefix):
     return {key: hash(s3.get_object(Bucket="busy", Key=key)["Body"].read()) for key in keys}
 
 
-def test_region_comes_back_as_at_one_moment_on_two_and_then_four_nodes(new_machine, tmp_path):
-    first, folder, key_file = new_machine(), tmp_path / "backups", tmp_path / "backup.key"
-    first.start_region("--name a --write-mode quorum --set RS3GW_REPLICATION_FACTOR=2")
-    first.wait_until_ready()
-    others = {name: new_machine(first) for name in "bc"}
-    add_nodes(first, others)
+def files_on(machines):
+    return {path.name for one in machines for path in one.folder.glob("data/blobs/*/*")}
 
-    def s3(machine):
-        return machine.s3(first.printed_key)
 
+def s3(machine):
+    return machine.s3(machine.printed_key)
+
+
+def kill_during_first_backup(old, folder, key):
     def backup():
-        [only] = others["c"].api("GET", "/api/backups")["nodes"]
+        [only] = old["c"].api("GET", "/api/backups")["nodes"]
         return only
 
-    fill(s3(first))
-    versions, states, must_stop = all_versions(s3(first)), {"b": [{}], "c": [{}]}, threading.Event()
-    key_file.write_text(os.urandom(32).hex())
-    slow = {
-        "destination": str(folder),
-        "key": key_file.read_text(),
-        "limit_bytes_per_second": 10**5,
-    }
-    first.api("POST", "/api/backups/schedule", slow)
-    wait_until(
-        lambda: any(folder.glob("*/*.pack")) and backup()["state"] == "writing", SECONDS, "a pack"
-    )
-    first.kill()
-    others["c"].api("POST", "/api/backups/schedule", {"limit_bytes_per_second": 0})
-    wait_until(lambda: backup()["trial_passed_at"], SECONDS, "b takes the backup over")
-    assert (backup()["node_id"], backup()["problem"]) == ("b", "")
+    later = f"{datetime.now(UTC) + timedelta(hours=12):%H:%M}"
+    plan = {"destination": str(folder), "key": key, "start_time": later}
+    old["a"].api("POST", "/api/backups/schedule", plan | {"limit_bytes_per_second": 100_000})
+    wait_until(lambda: any(folder.glob("*/*.pack")), SECONDS, "the first pack")
+    old["a"].kill()
+    old["c"].api("POST", "/api/backups/schedule", {"limit_bytes_per_second": 0})
+    wait_until(lambda: backup()["trial_passed_at"], SECONDS, "another node takes over")
+    assert backup()["problem"] == "" and backup()["node_id"] != "a"
+
+
+def back_up_under_load(old):
+    """Return the states of each writer's keys since the backup was ordered."""
+    states, must_stop = {"b": [{}], "c": [{}]}, threading.Event()
     with ThreadPoolExecutor() as pool, ExitStack() as stack:
         stack.callback(must_stop.set)
-        writers = [pool.submit(write_ring, s3(others[n]), n, states[n], must_stop) for n in states]
+        writers = [pool.submit(write_ring, s3(old[n]), n, states[n], must_stop) for n in states]
         wait_until(lambda: min(map(len, states.values())) > 10, SECONDS, "the writers write")
         acknowledged = {name: len(some) - 1 for name, some in states.items()}
-        others["c"].shell("rs3gw backup now")
+        old["c"].shell("rs3gw backup now")
     assert [one.exception() for one in writers] == [None, None]
-    others["b"].kill()
+    return {name: some[acknowledged[name] :] for name, some in states.items()}
+
+
+def restore_despite_a_kill(machine, script):
+    machine.start(script)
+    wait_until((machine.folder / "data/unconfirmed.json").exists, SECONDS, "the restore begins")
+    machine.kill()
+    machine.start(SERVE if (machine.folder / "rs3gw.env").exists() else script)
+    machine.wait_until_ready()
+
+
+def test_region_comes_back_as_at_one_moment_on_two_and_then_four_nodes(new_machine, tmp_path):
+    first, folder, key = new_machine(), tmp_path / "backups", os.urandom(32).hex()
+    first.start_region("--name a --write-mode quorum")
+    first.wait_until_ready()
+    add_nodes(first, old := {name: new_machine(first) for name in "bc"})
+    old["a"] = first
+    fill(s3(first))
+    versions, files = all_versions(s3(first)), files_on(old.values())
+    kill_during_first_backup(old, folder, key)
+    states = back_up_under_load(old)
+    maker = old["c"].api("GET", "/api/backups")["nodes"][0]["node_id"]
+    old[maker].kill()
 
     [(_, restore), (_, confirm)] = commands_in("backups.md", "Bring a lost region back")
-    restore = restore.replace("/var/backups/rs3gw", str(folder)).replace(
-        "backup.key", str(key_file)
-    )
-    restored = new_machine(first)
-    restored.start(restore)
-    wait_until(lambda: (restored.folder / "data/unconfirmed.json").exists(), SECONDS, "it begins")
-    restored.kill()
-    if (restored.folder / "rs3gw.env").exists():
-        restore = "rs3gw serve"
-    restored.start(restore)
-    restored.wait_until_ready()
+    new = [restored := new_machine(first)]
+    (restored.folder / "backup.key").write_text(key)
+    restore_despite_a_kill(restored, restore.replace("/var/backups/rs3gw", str(folder)))
 
     assert "Found a backup of us-east-1" in restored.log
-    assert all_versions(s3(restored)) == versions
+    assert all_versions(s3(restored)) == versions and not files_on(new)
     rings = {name: ring(s3(restored), name) for name in states}
-    assert all(rings[name] in states[name][acknowledged[name] :] for name in states)
+    assert all(rings[name] in states[name] for name in states)
     assert "still runs" in restored.shell("! rs3gw confirm --yes 2>&1")
-    others["c"].kill()
+    old["b"].kill(), old["c"].kill()
     restored.shell(confirm.replace("confirm", "confirm --yes"))
-    for names in ("a", "cd"):
+    for names in ("a", "xy"):
         add_nodes(restored, joined := {name: new_machine(first) for name in names})
-        client = s3(joined[names[-1]])
+        new += joined.values()
+        client = s3(new[-1])
         assert all_versions(client) == versions
         assert {name: ring(client, name) for name in states} == rings
         client.put_object(Bucket="busy", Key=names, Body=b"written after the restore")
-    assert "quorum" in joined["d"].shell("rs3gw --json status")
-
-    restored.shell("rs3gw backup now")
-    shutil.rmtree(folder)
+    assert "quorum" in (new[-1].folder / "data/cluster.json").read_text()
+    wait_until(lambda: files <= files_on(new), SECONDS, "healing fetches all files")
+    folder.rename(tmp_path / "gone")
     assert all_versions(client) == versions

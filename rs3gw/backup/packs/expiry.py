@@ -1,26 +1,36 @@
 """Deletes the heads that have expired, and the packs of a key that no backup has any more."""
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from rs3gw.backup.core.region_format import HeadName, pack_folder
-from rs3gw.backup.packs.store import Store
+from rs3gw.backup.packs.pack_claims import usable_packs
+from rs3gw.backup.packs.pack_store import Store
 
-# Given when each backup was made and which must stay, returns those to delete.
-Retention = Callable[[Mapping[str, float], Collection[str]], Iterable[str]]
+# Given when each backup was made, the newest, and those that must stay, returns those to delete.
+Retention = Callable[[Mapping[str, float], str, Collection[str]], Iterable[str]]
 
 
 def delete_expired(store: Store, own: HeadName, expired: Retention) -> None:
     """Delete only backups from before the own one, or two nodes could delete each other's."""
     destination, names = store.destination, store.heads(of_any_key=True)
-    complete = (name for name, head in store.intact_heads() if not head.totals.damaged)
-    whole = next(([name] for name in complete if name <= own), None)
-    # Those of an earlier key cannot be read, so any of them may be the last complete one.
-    spared = whole or [name for name in names if name.key_id != store.key_id]
+    spared = list(_last_complete(store, [name for name in names if name <= own]))
     made_at = {str(name): name.made_at.timestamp() for name in names if name <= own}
-    for name in HeadName.among(expired(made_at, list(map(str, spared)))):
+    for name in HeadName.among(expired(made_at, str(own), list(map(str, spared)))):
         names.remove(name)
         if name.key_id not in {store.key_id, *(other.key_id for other in names)}:
             # Before the head: after a crash, only that leads to them.
             for file in destination.sizes(pack_folder(name.schedule_id, name.key_id)):
                 destination.delete(file)
         destination.delete(str(name))
+
+
+def _last_complete(store: Store, names: list[HeadName]) -> Iterator[HeadName]:
+    """Yield the complete backups, from the newest down to one whose packs are all usable."""
+    usable = usable_packs(store)
+    for name, head in store.intact_heads():
+        if name in names and not head.totals.damaged:
+            yield name
+            if usable.issuperset(head.packs):
+                return
+    # Those of an earlier key cannot be read, so any of them may be the one.
+    yield from (name for name in names if name.key_id != store.key_id)

@@ -9,11 +9,11 @@ from dataclasses import replace
 
 from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
 from rs3gw.backup.core.region_format import Block, Head, HeadName, Twins, compress, decompress
-from rs3gw.backup.packs import reading
-from rs3gw.backup.packs.catalog import Catalog
-from rs3gw.backup.packs.claims import Claim
+from rs3gw.backup.packs import pack_reads
+from rs3gw.backup.packs.pack_catalog import Catalog
+from rs3gw.backup.packs.pack_claims import Claim, retired_packs
+from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup.packs.packer import Packer
-from rs3gw.backup.packs.store import Store
 
 # Of a pack that is used less, the rest is copied, so that the pack can expire.
 USED_SHARE_MIN = 0.5
@@ -44,7 +44,7 @@ class PackSet:
         self._store, self._catalog, self._between = store, catalog, between
         self._claim = stack.enter_context(closing(Claim(store, owner)))
         self._packers = [stack.enter_context(closing(Packer(store, catalog))) for _ in range(2)]
-        self._avoided = self._claim.retired_packs()
+        self._avoided = retired_packs(store)
         self._previous = next((head for _, head in store.intact_heads()), Head())
         self._sizes = store.files()
         self._used_bytes: Counter[str] = Counter()
@@ -143,7 +143,9 @@ class PackSet:
         if before.sha256 == sha256:
             return before if all(map(self.use_body, before.body_names)) else None
         with suppress(DamagedBackup):
-            base = reading.read_twins(reading.body_reader(self._store, self._catalog), before.base)
+            base = pack_reads.read_twins(
+                pack_reads.body_reader(self._store, self._catalog), before.base
+            )
             changes = compress(decompress(packed), decompress(base))
             is_small = len(changes) <= CHANGES_SHARE_MAX * len(packed)
             if is_small and all(map(self.use_body, before.base.names)):

@@ -14,8 +14,8 @@ from rs3gw.backup.core.pack_format import (
     Place,
     in_pieces,
 )
-from rs3gw.backup.packs.catalog import Catalog
-from rs3gw.backup.packs.store import Store
+from rs3gw.backup.packs.pack_catalog import Catalog
+from rs3gw.backup.packs.pack_store import Store
 
 WRITERS = 3
 

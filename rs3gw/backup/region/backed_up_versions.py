@@ -15,7 +15,7 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 _COLUMNS = [name.strip(' "') for name in rows.ENTRY_COLUMNS.split(",")]
-# Backups of earlier releases lack these.
+# Stored before 807d75d1: a row may lack these.
 _DEFAULTS: Row = {"origin_region": "", "settles": {}, "placing": HERE}
 
 

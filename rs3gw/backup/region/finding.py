@@ -11,7 +11,7 @@ from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.backup_names import SUFFIX
 from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.destinations import Destination
-from rs3gw.backup.packs.store import Store, key_id
+from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region.stored_backup import RegionBackup
 from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common.units import format_bytes
@@ -103,13 +103,12 @@ def _sentences(location: Location, found: Found) -> Iterator[str]:
         yield f"It lacks any changes that only {', '.join(manifest['absent_nodes'])} had."
     if found.of_region.head.totals.damaged:
         yield "It is incomplete; --at chooses an earlier one."
-    if _has_newer_of_other_key(location, found):
+    if _has_newer_of_other_key(location, found.of_region.name):
         yield "There are newer backups, but they need another key."
 
 
-def _has_newer_of_other_key(location: Location, found: Found) -> bool:
-    own = found.of_region and found.of_region.name
-    return own is not None and any(
+def _has_newer_of_other_key(location: Location, own: HeadName) -> bool:
+    return any(
         name.schedule_id == own.schedule_id and name.key_id != own.key_id and name > own
         for name in HeadName.among(location.destination.sizes())
     )

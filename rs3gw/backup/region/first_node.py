@@ -10,7 +10,7 @@ from cluster.models import Node, SeedContact
 from cluster.services import removal
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup import scheduling, services
-from rs3gw.backup.region import node_files, sources
+from rs3gw.backup.region import backup_sources, file_merging
 from rs3gw.backup.region.finding import Found, Location
 from rs3gw.backup.region.stored_backup import RegionBackup
 from rs3gw.backup_status.backup_registers import SCHEDULES, SOURCES
@@ -28,8 +28,10 @@ def restore(
 ) -> tuple[services.Summary, list[str]]:
     """Return the summary of the backup, and lines about objects that are not as they were."""
     if backup := found.of_region:
-        source_id = sources.source_id(location.plan, backup.name.schedule_id, backup.name.key_id)
-        path = sources.catalog_path(source_id)
+        source_id = backup_sources.source_id(
+            location.plan, backup.name.schedule_id, backup.name.key_id
+        )
+        path = backup_sources.catalog_path(source_id)
         backup.restore(path, is_replacing=is_replacing, allows_damage=allows_damage)
         _start_alone(found)
         _read_bodies_from(location, backup, source_id)
@@ -37,7 +39,7 @@ def restore(
     with location.open(found.file) as file:
         summary = services.restore(file, location.key, is_replacing=is_replacing)
     _start_alone(found)
-    return summary, node_files.add_bodies_of_other_nodes(location, found)
+    return summary, file_merging.add_bodies_of_other_nodes(location, found)
 
 
 def _start_alone(found: Found) -> None:
@@ -77,4 +79,4 @@ def _read_bodies_from(location: Location, backup: RegionBackup, source_id: str) 
         backup_secrets=scheduling.Secrets(location.key.secret, location.secret_key).sealed(),
         serves_restore=True,
     )
-    sources.offer(source, backup.store.heads())
+    backup_sources.offer(source, backup.store.heads())

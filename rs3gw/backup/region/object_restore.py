@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from replication.jobs.turns import Turn
+from replication.log import write_holds
 from replication.log.core.body_spans import Span
 from replication.log.errors import ControlError, TransferInterrupted
 from replication.log.transfers import span_streams
@@ -11,7 +12,7 @@ from replication.models import CopyJob, CopyKind
 from replication.repair.healing import body_requests
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
 from rs3gw.backup.core.region_format import BUCKETS, VERSIONS, HeadName, Index, Row
-from rs3gw.backup.packs import reading
+from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.region import backed_up_versions, source_reads
 from rs3gw.backup_status import node_backups
 from rs3gw.common.errors import Rs3gwError
@@ -35,6 +36,7 @@ def backups() -> list[HeadName]:
 
 def start(bucket: Bucket, *, path: str, backup: str, overwrite: bool, author: str) -> CopyJob:
     """Start the job; an empty `path` is the whole bucket, and an empty `backup` the newest."""
+    write_holds.check_accepts_writes(bucket)
     current_login.require_own_person("restore from a backup")
     wanted = backup.rpartition("/")[2]
     name = next((name for name in map(str, backups()) if wanted in ("", name)), None)
@@ -60,7 +62,9 @@ def work(turn: Turn[CopyJob], bucket: Bucket) -> None:
 
 def _restore_all(turn: Turn[CopyJob], bucket: Bucket, index: Index) -> None:
     job = turn.job
-    then = next((r for r in reading.read_rows(_read, index, BUCKETS) if _is_same(r, bucket)), None)
+    then = next(
+        (r for r in pack_reads.read_rows(_read, index, BUCKETS) if _is_same(r, bucket)), None
+    )
     if then is None:
         turn.finish(f"The backup has no bucket {bucket.name} that {bucket.owner} owns.")
         return
@@ -89,7 +93,7 @@ def _is_within(key: str, path: str) -> bool:
 def _versions_after(index: Index, cursor: str) -> Iterator[tuple[str, Row]]:
     first_block, last_id = map(int, (cursor or "0 0").split())
     for number, block in enumerate(index.blocks[first_block:], first_block):
-        for row in reading.read_rows(_read, replace(index, blocks=[block]), VERSIONS):
+        for row in pack_reads.read_rows(_read, replace(index, blocks=[block]), VERSIONS):
             if row["id"] > last_id:
                 yield f"{number} {row['id']}", row
 

@@ -4,6 +4,7 @@ import hashlib
 import logging
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
+from itertools import islice
 from typing import Any
 
 from replication.log import bodies
@@ -13,10 +14,11 @@ from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.region_format import Head, HeadName, Index
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.packs import expiry
-from rs3gw.backup.packs.catalog import open_catalog
+from rs3gw.backup.packs.pack_catalog import open_catalog
+from rs3gw.backup.packs.pack_claims import Claim
 from rs3gw.backup.packs.pack_set import PackSet
-from rs3gw.backup.packs.store import Store
-from rs3gw.backup.region import sources, trial_restore
+from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.region import backup_sources, trial_restore
 from rs3gw.backup.region.index_snapshot import IndexSnapshot, empty_snapshot
 from rs3gw.backup.scheduled_run import Run
 from rs3gw.backup_status import node_backups
@@ -24,7 +26,6 @@ from rs3gw.backup_status.core.backup_plans import DAY_SECONDS
 from rs3gw.backup_status.core.backup_states import BackupState
 from rs3gw.common import clock, identity
 from rs3gw.common.connection_errors import printable
-from rs3gw.storage import unused_bodies
 from rs3gw.storage.errors import StorageError
 
 logger = logging.getLogger(__name__)
@@ -38,38 +39,47 @@ _SMALL, _LARGE, _FAILED_ONCE, _LACKING = "small", "large", "failed once", "lacki
 
 class RegionRun(Run):
     def _back_up(self, destination: Destination, key: str) -> None:
-        store, source = Store(destination, key, self.schedule.id), sources.of(self.schedule)
-        path, actor = sources.catalog_path(source), identity.load().actor
+        store, source = Store(destination, key, self.schedule.id), backup_sources.of(self.schedule)
+        path, actor = backup_sources.catalog_path(source), identity.load().actor
         with ExitStack() as stack:
             catalog = stack.enter_context(open_catalog(path))
             owner = hashlib.sha256(f"{key} {actor}".encode()).hexdigest()[:16]
+            if self.report.problem:
+                self._make_room(store, owner)
             packs = PackSet(store, catalog, stack, owner=owner, between=self._go_on)
             self._begin(BackupState.CHECKING)
             packs.check_older_packs(self.schedule.interval_seconds / CHECK_ALL_SECONDS, self._count)
-            sources.offer(source, store.heads())
+            backup_sources.offer(source, store.heads())
             with empty_snapshot(path.with_suffix(".index")) as snapshot:
                 name, head = self._write(store, packs, snapshot)
             size_bytes, sent_bytes = packs.commit(name, head)
             if not self.schedule.is_s3:
                 folder_mounts.record(self.schedule, str(name))
             notes = [*self._notes(packs, head), *self._delete_expired(store, packs, name, head)]
-        sources.offer(source, store.heads(), is_complete=not head.totals.damaged)
+        backup_sources.offer(source, store.heads(), is_complete=not head.totals.damaged)
         self._succeed(destination, size_bytes, notes, _problem(head), sent_bytes=sent_bytes)
         if not 0 <= clock.now() - self.report.trial_passed_at < TRIAL_SECONDS:
             self._try_restore(name)
 
+    def _make_room(self, store: Store, owner: str) -> None:
+        """The last attempt may have found the destination full. What it has written stays."""
+        with suppress(BackupError), closing(Claim(store, owner)) as claim:
+            for name, head in islice(store.intact_heads(), 1):
+                if _has_heard_most(head):
+                    expiry.delete_expired(store, name, self._expired)
+                claim.delete_unused_packs(before=name.made_at.timestamp())
+
     def _write(self, store: Store, packs: PackSet, index: IndexSnapshot) -> tuple[HeadName, Head]:
         self._begin(BackupState.WRITING)
-        # The other members pause while the report says that this backup runs.
-        with unused_bodies.pause_collection():
-            absent = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, self._pause)
-            name = self._new_name(store)
-            manifest = _manifest(name, absent)
-            with closing(index.take()) as sizes:
-                for size_bytes in sizes:
-                    self._count(size_bytes)
-            packs.add_blocks(index.blocks())
-            self._send_new_bodies(packs, index)
+        # No member deletes bodies while the report says that this backup runs.
+        absent = missing_events.catch_up_with_members(CATCH_UP_SECONDS_MAX, self._pause)
+        name = self._new_name(store)
+        manifest = _manifest(name, absent)
+        with closing(index.take()) as sizes:
+            for size_bytes in sizes:
+                self._count(size_bytes)
+        packs.add_blocks(index.blocks())
+        self._send_new_bodies(packs, index)
         manifest |= index.room_needed()
         manifest["lacking"] = index.objects_of(_LACKING, LACKING_NAMED_MAX)
         outline = Index(version_count=index.version_count, columns=index.columns)
@@ -118,7 +128,7 @@ class RegionRun(Run):
         self, store: Store, packs: PackSet, name: HeadName, head: Head
     ) -> Iterator[str]:
         """Yield a note if that fails: a destination may forbid deletes on purpose."""
-        if 2 * len(head.manifest["absent_nodes"]) > len(head.manifest["nodes"]):
+        if not _has_heard_most(head):
             yield "Older backups were not deleted, because most nodes did not answer."
             return
         try:
@@ -144,6 +154,10 @@ def _manifest(name: HeadName, absent: list[str]) -> dict[str, Any]:
         "nodes": node_backups.node_ids(),
         "absent_nodes": absent,
     }
+
+
+def _has_heard_most(head: Head) -> bool:
+    return 2 * len(head.manifest["absent_nodes"]) <= len(head.manifest["nodes"])
 
 
 def _problem(head: Head) -> str:

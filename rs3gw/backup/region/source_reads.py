@@ -17,9 +17,9 @@ from replication.log.core.body_spans import Span
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.core.pack_format import PIECE_BYTES
 from rs3gw.backup.core.region_format import HeadName, Index
-from rs3gw.backup.packs import reading
-from rs3gw.backup.packs.catalog import open_catalog
-from rs3gw.backup.region import sources
+from rs3gw.backup.packs import pack_reads
+from rs3gw.backup.packs.pack_catalog import open_catalog
+from rs3gw.backup.region import backup_sources
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.core.backup_plans import Source
 from rs3gw.common import identity
@@ -69,7 +69,8 @@ def find(names: Sequence[str]) -> set[str]:
     for node in _members_with_sources():
         if rest := [name for name in names if name not in found]:
             with suppress(PeerError):
-                found.update(call(node, FIND, rest))
+                answer = call(node, FIND, rest)
+                found.update(answer)
     return found
 
 
@@ -114,7 +115,7 @@ def handle_index(_: Caller, query: IndexQuery) -> Index:
 def _find_here(names: Sequence[str]) -> set[str]:
     found: set[str] = set()
     for source in _own_sources():
-        with _logged_errors(), open_catalog(sources.catalog_path(source)) as catalog:
+        with _logged_errors(), open_catalog(backup_sources.catalog_path(source)) as catalog:
             found.update(filter(catalog.copies, names))
     return found
 
@@ -122,9 +123,11 @@ def _find_here(names: Sequence[str]) -> set[str]:
 def _read_here(sha256: str, start: int, end: int) -> Iterator[bytes]:
     for source in _own_sources():
         with _logged_errors():
-            with open_catalog(sources.catalog_path(source)) as catalog:
+            with open_catalog(backup_sources.catalog_path(source)) as catalog:
                 copies = catalog.copies(sha256)
-            for chunk in reading.read_range(sources.open_store(source), copies, start, end):
+            for chunk in pack_reads.read_range(
+                backup_sources.open_store(source), copies, start, end
+            ):
                 start += len(chunk)
                 yield chunk
 
@@ -133,7 +136,7 @@ def _index_here(backup: str) -> Index:
     for source in _own_sources():
         for name in HeadName.among({backup}.intersection(source.backups)):
             with _logged_errors():
-                return sources.open_store(source).read_head(name).index
+                return backup_sources.open_store(source).read_head(name).index
     return Index()
 
 

@@ -8,13 +8,14 @@ from itertools import islice
 from pathlib import Path
 
 from django.conf import settings
+from django.db import connection
 
 from rs3gw.backup import services
 from rs3gw.backup.core.backup_format import BackupError, Consumer, Totals
 from rs3gw.backup.core.region_format import BUCKETS, VERSIONS, HeadName, bodies_of
-from rs3gw.backup.packs import reading
-from rs3gw.backup.packs.catalog import Catalog, open_catalog
-from rs3gw.backup.packs.store import Store
+from rs3gw.backup.packs import pack_reads
+from rs3gw.backup.packs.pack_catalog import Catalog, open_catalog
+from rs3gw.backup.packs.pack_store import Store
 from rs3gw.common import clock, database
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.units import format_bytes
@@ -63,10 +64,10 @@ class RegionBackup:
         services.restore_from(read, is_replacing=is_replacing)
 
     def _read_index(self, catalog: Catalog, consumer: Consumer) -> Totals:
-        index, read = self.head.index, reading.body_reader(self.store, catalog)
+        index, read = self.head.index, pack_reads.body_reader(self.store, catalog)
         consumer.on_manifest(self.head.manifest)
         for block in index.blocks:
-            found = reading.read_block(read, block)
+            found = pack_reads.read_block(read, block)
             consumer.on_rows(block.table, index.columns[block.table], found)
         return self.head.totals
 
@@ -91,7 +92,7 @@ class RegionBackup:
         size_bytes = manifest["index_bytes"] + has_small_bodies * manifest["small_body_bytes"]
         disk = shutil.disk_usage(folder)
         needed = RESTORE_GROWTH * size_bytes + disk_reserve.reserve_bytes(disk.total)
-        if "sqlite" in settings.DATABASES["default"]["ENGINE"] and disk.free < needed:
+        if connection.vendor == "sqlite" and disk.free < needed:
             raise BackupError(
                 f"The index needs {format_bytes(needed)} in {folder}, where "
                 f"{format_bytes(disk.free)} are free. Make room, or use a larger disk."
@@ -113,7 +114,7 @@ class RegionBackup:
 
     def _lost(self, catalog: Catalog, damaged: Collection[str]) -> Iterator[str]:
         rows_of = partial(
-            reading.read_rows, reading.body_reader(self.store, catalog), self.head.index
+            pack_reads.read_rows, pack_reads.body_reader(self.store, catalog), self.head.index
         )
         buckets = {row["id"]: row["name"] for row in rows_of(BUCKETS)}
         for row in rows_of(VERSIONS):

@@ -230,15 +230,31 @@ def test_stop_ends_a_backup_that_waits_for_its_bandwidth(folder, monkeypatch):
     schedule(folder, limit_bytes_per_second=100_000)
     real = FolderDestination.put
 
-    def stop_at_the_large_pack(self, name, data):
+    def stop_at_the_large_pack(self, name, data, **options):
         if len(data) > LARGE:
             scheduling.order(is_stop=True)
             connections.close_all()
-        real(self, name, data)
+        real(self, name, data, **options)
 
     monkeypatch.setattr(FolderDestination, "put", stop_at_the_large_pack)
     assert work().state == "stopped"
     assert {path.suffix for path in folder.rglob("*.*")} <= {".pack"}
+
+
+@pytest.mark.long
+def test_full_destination_is_named_and_a_lower_keep_makes_room(folder, monkeypatch):
+    put_some(cat=LARGE), schedule(folder), work()
+    expiring, usage = packs(folder)[-1], shutil.disk_usage
+    wait_until(lambda: clock.now() > expiring.stat().st_mtime + 1, seconds=5, what="a second")
+    put_some(cat=LARGE), back_up()
+
+    def full_until_it_is_gone(path):
+        return usage(path)._replace(free=9) if path == folder and expiring.exists() else usage(path)
+
+    monkeypatch.setattr(shutil, "disk_usage", full_until_it_is_gone)
+    assert f"{folder} cannot be used: Its disk is nearly full" in back_up().problem
+    schedule(folder, keep=1)
+    assert back_up().problem == ""
 
 
 def test_collector_waits_while_the_region_is_backed_up(folder):

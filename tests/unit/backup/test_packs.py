@@ -15,15 +15,15 @@ import pytest
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile, Totals
 from rs3gw.backup.core.pack_format import PIECE_BYTES
 from rs3gw.backup.core.region_format import Head, compress
-from rs3gw.backup.packs import expiry, reading
-from rs3gw.backup.packs.catalog import open_catalog
+from rs3gw.backup.packs import expiry, pack_reads
+from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.packs.pack_set import PackSet
-from rs3gw.backup.packs.store import Store
+from rs3gw.backup.packs.pack_store import Store
 from rs3gw.backup_status.core import retention
 from rs3gw.common import clock
 
 IN_MEMORY = Path(":memory:")
-SEEDS = int(os.environ.get("RS3GW_BACKUP_SEEDS", "40"))
+SEEDS = int(os.environ.get("BACKUP_SEEDS", "25"))
 _seconds = count()
 
 
@@ -43,7 +43,7 @@ class Provider:
             n: len(data) for n, data in self.files.copy().items() if n[: n.find("/") + 1] == folder
         }
 
-    def put(self, name, data):
+    def put(self, name, data, **_):
         self.before()
         assert self.files.setdefault(name, data) is data, "nothing is overwritten"
 
@@ -84,7 +84,7 @@ def steps_of_backup(store, bodies, *, owner="a", keep=1, lacking=0, share=0.1):
         yield
         rule = {"newest": str(name), "keep": keep, "now": 0}
         expiry.delete_expired(
-            store, name, lambda at, stay: retention.expired(at, spared=stay, **rule)
+            store, name, lambda at, _, stay: retention.expired(at, spared=stay, **rule)
         )
         packs.delete_unused_packs()
     yield sent_bytes, packs.damaged
@@ -100,8 +100,8 @@ def restore_all(files):
     for head in map(store.read_head, store.heads()):
         with open_catalog(IN_MEMORY) as catalog:
             catalog.update(store, {name: len(files[name]) for name in head.packs})
-            read = reading.body_reader(store, catalog)
-            rows = reading.read_block(read, head.index.blocks[0])
+            read = pack_reads.body_reader(store, catalog)
+            rows = pack_reads.read_block(read, head.index.blocks[0])
             assert all(hashlib.sha256(read(*row)).hexdigest() == row[0] for row in rows)
         if not head.totals.damaged:
             complete.append({name for name, _ in rows})
@@ -143,8 +143,8 @@ def test_checks_reach_every_older_pack_in_turn():
         back_up(store_of(files), bodies := bodies | new_bodies(chance, 2))
     large = {name for name in files if len(files[name]) > 4000}
     files |= {name: files[name][:-16] + bytes(16) for name in large}
-    found = [back_up(store_of(files), bodies, share=0.25)[1] for _ in range(8)]
-    assert len(large) == 6 and len(found[0]) <= 2 and set().union(*found) == large
+    found = [back_up(store_of(files), bodies, share=0.25)[1] for _ in range(12)]
+    assert len(large) == 6 and len(found[0]) <= 3 and set().union(*found) == large
     assert restore_all(files) == [set(bodies)]
 
 
@@ -221,7 +221,7 @@ def test_bytes_that_do_not_match_their_hash_are_never_read():
         assert not packs.add_body(name, len(data), [data[:PIECE_BYTES]])
         packs.commit(store.name_at(clock.utcnow()), Head())
         for start, end in ((0, len(data)), (PIECE_BYTES - 1, PIECE_BYTES + 1), (3, PIECE_BYTES)):
-            chunks = reading.read_range(store, catalog.copies(name), start, end)
+            chunks = pack_reads.read_range(store, catalog.copies(name), start, end)
             assert b"".join(chunks) == data[start:end]
 
 

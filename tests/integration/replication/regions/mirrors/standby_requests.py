@@ -77,6 +77,8 @@ OF_EARLIER = [
     ("POST", f"{PAGE}/job/?name=delete:files", {"control": "resume"}),
 ]
 OF_STAFF = [
+    ("POST", "/api/backups/restore-objects", {"bucket": "files"}),
+    ("POST", f"{PAGE}/restore-from-backup/?bucket=files", {}),
     ("POST", "/api/config/apply", {"configuration": {"buckets": {"by-file": {}}}}),
     ("POST", "/admin/storage/bucket/add/", {"name": "by-staff", "owner": "alice"}),
     ("POST", "/api/imports/", {"bucket": "files", "region": "cloud", "source_bucket": "files"}),

@@ -11,7 +11,7 @@ from django.conf import settings
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup import scheduling
 from rs3gw.backup.core.region_format import HeadName
-from rs3gw.backup.packs.store import Store, key_id
+from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup_status.backup_registers import SOURCES
 from rs3gw.backup_status.core.backup_plans import Plan, Schedule, Source
 from rs3gw.common import identity, process_state

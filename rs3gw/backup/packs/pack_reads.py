@@ -7,8 +7,8 @@ from contextlib import suppress
 from rs3gw.backup.core.backup_format import DamagedBackup, DamagedFile
 from rs3gw.backup.core.pack_format import PIECE_BYTES, Place
 from rs3gw.backup.core.region_format import Block, Index, Row, Twins, decompress
-from rs3gw.backup.packs.catalog import Catalog
-from rs3gw.backup.packs.store import Store
+from rs3gw.backup.packs.pack_catalog import Catalog
+from rs3gw.backup.packs.pack_store import Store
 
 # Given a hash and a size, returns a body as far as it can be read.
 ReadBody = Callable[[str, int], bytes]

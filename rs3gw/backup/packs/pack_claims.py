@@ -5,7 +5,7 @@ then avoids the retired packs. Whoever deletes first retires the packs, and then
 nobody else has a claim. At least one of them sees the other.
 
 The claim of a dead node is deleted after some hours. Should the node be alive after all, it notices
-that and gives its backup up. So wrong clocks cost a backup, and never damage one.
+that, and gives its backup up if any of its packs was retired. So wrong clocks damage no backup.
 """
 
 from collections.abc import Collection
@@ -14,12 +14,31 @@ from contextlib import suppress
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName
 from rs3gw.backup.destinations import UNFINISHED
-from rs3gw.backup.packs.store import PACK_SUFFIX, Store
+from rs3gw.backup.packs.pack_store import PACK_SUFFIX, Store
 from rs3gw.common import clock
 
 CLAIM, RETIRED = ".claim", ".retired"
 RENEW_SECONDS = 3600
 STALE_SECONDS = 6 * 3600
+
+
+def retired_packs(store: Store) -> set[str]:
+    """Return the packs that a new backup must not use; call it before listing the packs."""
+    return {pack for packs in _retired(store).values() for pack in packs}
+
+
+def usable_packs(store: Store) -> set[str]:
+    retired = retired_packs(store)
+    return store.files().keys() - retired
+
+
+def _retired(store: Store) -> dict[str, list[str]]:
+    found = {}
+    for name in store.files(RETIRED):
+        # It is deleted after its packs.
+        with suppress(DamagedFile):
+            found[name] = b"".join(store.destination.read(name)).decode("latin-1").split()
+    return found
 
 
 class Claim:
@@ -36,15 +55,13 @@ class Claim:
         if not self._files or clock.monotonic() - self._renewed_at >= RENEW_SECONDS:
             self._renewed_at = clock.monotonic()
             self._files.append(self._store.new_name(self._suffix))
-            self._destination.put(self._files[-1], b"\n")
-
-    def retired_packs(self) -> set[str]:
-        """Return the packs that a new backup must not use; call it before listing the packs."""
-        return {pack for packs in self._retired().values() for pack in packs}
+            self._destination.put(self._files[-1], b"\n", may_use_reserve=True)
 
     def retire(self, packs: Collection[str]) -> None:
         if packs:
-            self._destination.put(self._store.new_name(RETIRED), "\n".join(packs).encode())
+            self._destination.put(
+                self._store.new_name(RETIRED), "\n".join(packs).encode(), may_use_reserve=True
+            )
 
     def commit(self, name: HeadName, head: Head) -> None:
         """Make a backup visible, if all its packs are there and will stay."""
@@ -56,20 +73,22 @@ class Claim:
             self._destination.delete(str(name))
             raise
 
-    def delete_unused_packs(self) -> set[str]:
+    def delete_unused_packs(self, before: float | None = None) -> set[str]:
         """Return the packs that were deleted: none while another backup runs."""
-        files = self._store.files("")
+        files = list(self._store.files(""))
+        if before is not None:
+            files = [name for name in files if name < self._store.names_from(before)]
         unused = self._unused({name for name in files if name.endswith((PACK_SUFFIX, UNFINISHED))})
         if self._has_rivals() or not unused:
             return set()
-        self.retire(unused - self.retired_packs())
+        self.retire(unused - retired_packs(self._store))
         if self._has_rivals():
             return set()
         # Another backup may have ended meanwhile.
         unused = self._unused(unused)
         for name in sorted(unused):
             self._destination.delete(name)
-        retired, left = self._retired(), self._store.files().keys()
+        retired, left = _retired(self._store), self._store.files().keys()
         for name in [name for name, packs in retired.items() if left.isdisjoint(packs)]:
             self._destination.delete(name)
         return unused
@@ -81,7 +100,9 @@ class Claim:
                 self._destination.delete(name)
 
     def _require_whole(self, head: Head) -> None:
-        if gone := {*self._files, *head.packs} - self._store.files("").keys():
+        there = self._store.files("").keys()
+        usable = there if there >= set(self._files) else usable_packs(self._store)
+        if gone := set(head.packs) - usable:
             raise _Overtaken(f"{min(gone)} was deleted during the backup. It is made again.")
 
     def _unused(self, files: set[str]) -> set[str]:
@@ -89,14 +110,6 @@ class Claim:
             if files:
                 files = files.difference(self._store.read_head(name).packs)
         return files
-
-    def _retired(self) -> dict[str, list[str]]:
-        found = {}
-        for name in self._store.files(RETIRED):
-            # It is deleted after its packs.
-            with suppress(DamagedFile):
-                found[name] = b"".join(self._destination.read(name)).decode("latin-1").split()
-        return found
 
     def _has_rivals(self) -> bool:
         others = [name for name in self._store.files(CLAIM) if not name.endswith(self._suffix)]

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.pack_format import PIECE_BYTES, Piece, Place, whole_copies
-from rs3gw.backup.packs.store import Store
+from rs3gw.backup.packs.pack_store import Store
 
 READERS = 16
 LOCK_SECONDS_MAX = 30.0
