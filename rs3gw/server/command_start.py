@@ -6,6 +6,7 @@ import os
 import signal
 import sys
 from functools import partial
+from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
@@ -13,7 +14,7 @@ from rs3gw.common import terminal
 from rs3gw.common.environment import folder_node, offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import catalog, help_page, routing
-from rs3gw.server import minio_command
+from rs3gw.server import dataclass_cache, minio_command
 from rs3gw.server.devcluster import demo_node
 
 if TYPE_CHECKING:
@@ -38,6 +39,18 @@ def run_on_machine(args: list[str]) -> None:
         _run_management_command(args)
 
 
+def fill_dataclass_cache() -> None:
+    """Load the code of a node, without any node's settings. `docker/build.sh` calls this."""
+    import django
+
+    offline_commands.drop_settings(["help"])
+    os.environ["DJANGO_SETTINGS_MODULE"] = "rs3gw.settings"
+    dataclass_cache.install()
+    django.setup()
+    _load_urls()
+    import_module("rs3gw.server.management.commands.serve")
+
+
 def _prepare_django(args: list[str], *, is_demo_shell: bool) -> None:
     # The settings depend on the command.
     sys.argv[1:] = args
@@ -52,8 +65,17 @@ def _prepare_django(args: list[str], *, is_demo_shell: bool) -> None:
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
     gc.disable()
+    dataclass_cache.install()
     # REST framework imports this if it can, and psycopg with it: 9 MiB for fields that we lack.
     sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
+
+
+def _load_urls() -> None:
+    """Import the admin and the API. The garbage collector scans them neither now nor at exit."""
+    gc.disable()
+    import_module("rs3gw.urls")
+    gc.freeze()
+    gc.enable()
 
 
 def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
@@ -70,6 +92,7 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
     try:
         django.setup()
         data_owner.switch_user()
+        _load_urls()
         identity.load()
     except Rs3gwError as error:
         raise refusal(f"{error.message}\nTo manage a remote node, use --url.") from None
