@@ -1,6 +1,6 @@
 """Django app of people."""
 
-from django.apps import AppConfig
+from django.apps import AppConfig, apps
 from django.db.models.signals import m2m_changed, post_migrate, post_save
 
 
@@ -14,7 +14,9 @@ class PeopleConfig(AppConfig):
 
         from rs3gw.people import services, sources
 
-        post_migrate.connect(services.sync_role_permissions, dispatch_uid="people-roles")
+        # Django sends the signal for each app with models, and creates its permissions then.
+        last = [app for app in apps.get_app_configs() if app.models_module][-1]
+        post_migrate.connect(services.sync_role_permissions, sender=last)
         post_save.connect(sources.forget_people, sender=User)
         post_save.connect(sources.forget_people, sender=self.get_model("Person"))
         m2m_changed.connect(sources.forget_people, sender=User.groups.through)

@@ -7,12 +7,13 @@ tenth of the memory that they take once imported.
 import contextlib
 import marshal
 import sys
-import zlib
 from collections.abc import Iterable, Iterator
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from importlib.util import spec_from_file_location
 from pathlib import Path
 from types import CodeType
+
+import zstandard
 
 # No request runs them.
 SKIPPED_FOLDERS = frozenset({"management", "migrations", "devcluster", "__pycache__"})
@@ -21,10 +22,12 @@ SKIPPED_FOLDERS = frozenset({"management", "migrations", "devcluster", "__pycach
 class _KeptModule(SourceFileLoader):
     def __init__(self, name: str, path: str) -> None:
         super().__init__(name, path)
-        self._compressed = zlib.compress(marshal.dumps(super().get_code(name)), 1)
+        compressed = zstandard.compress(marshal.dumps(super().get_code(name)), 1)
+        # A copy, because zstandard's result occupies as much memory as its input.
+        self._compressed = bytes(memoryview(compressed))
 
     def get_code(self, fullname: str) -> CodeType:
-        code: CodeType = marshal.loads(zlib.decompress(self._compressed))  # noqa: S302  (our own)
+        code: CodeType = marshal.loads(zstandard.decompress(self._compressed))  # noqa: S302  (our own)
         return code
 
 

@@ -2,9 +2,7 @@
 
 from typing import Any
 
-import botocore.session
 import requests
-from botocore.config import Config
 
 from rs3gw.server.devcluster.state import Node, State
 
@@ -40,6 +38,10 @@ def s3_client(
     timeout_seconds: float = TIMEOUT_SECONDS,
 ) -> Any:
     """Return an S3 client for a node. It ignores the user's AWS profile, and does not retry."""
+    # Only the demo needs them, and they are a third of the start of `devcluster`.
+    import botocore.session
+    from botocore.config import Config
+
     session = botocore.session.Session(session_vars={"profile": (None, None, None, None)})
     config = Config(
         retries={"total_max_attempts": 1},

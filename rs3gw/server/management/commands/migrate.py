@@ -3,6 +3,7 @@
 from typing import Any
 
 from django.apps import apps
+from django.core.checks import Tags
 from django.core.management.commands import migrate
 from django.core.management.sql import emit_post_migrate_signal
 from django.db import connection
@@ -10,7 +11,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from rs3gw.common import clock
-from rs3gw.common.management_command import NodeCommand
+from rs3gw.common.management_command import NodeCommand, ReportCommand
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.models import S3User
 from rs3gw.server import database_checks
@@ -20,6 +21,8 @@ _OTHER_OPTIONS = ("app_label", "fake", "plan", "check_unapplied", "prune")
 
 
 class Command(NodeCommand, migrate.Command):
+    requires_system_checks = [*ReportCommand.requires_system_checks, Tags.database, Tags.models]
+
     def execute(self, *args: Any, **options: Any) -> Any:
         # Before Django's system checks, which use the database too.
         database_checks.check()
