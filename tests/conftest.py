@@ -1,6 +1,7 @@
 """What all tests share."""
 
 import gc
+import os
 import shutil
 
 import pytest
@@ -8,6 +9,7 @@ from hypothesis import HealthCheck, settings
 
 from tests import background_calls
 from tests.environment import DATA_DIR
+from tests.guard.sitecustomize import QUICK_PASSWORDS
 
 # How long an example takes says how busy the machine is, not whether the code is right.
 settings.register_profile(
@@ -37,6 +39,7 @@ def _quick_passwords():
     from django.contrib.auth.hashers import PBKDF2PasswordHasher
 
     PBKDF2PasswordHasher.iterations = 1
+    os.environ[QUICK_PASSWORDS] = "1"
 
 
 @pytest.fixture(autouse=True, scope="session")

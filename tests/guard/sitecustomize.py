@@ -14,6 +14,8 @@ from pathlib import Path
 # The environment of a guarded run: the network namespace that it began in, and the file where
 # refused calls are written down.
 NAMESPACE, REFUSED = "TESTS_NETWORK_NAMESPACE", "TESTS_REFUSED_CALLS"
+# Set where `quick_passwords.py` applies too: a process can have only one module of this name.
+QUICK_PASSWORDS = "TESTS_QUICK_PASSWORDS"
 ROOT = Path(__file__).resolve().parents[2]
 INTERNET_FAMILIES = frozenset({2, 10})
 
@@ -125,3 +127,5 @@ def guard_this_process():
 
 if NAMESPACE in os.environ:
     guard_this_process()
+if QUICK_PASSWORDS in os.environ:
+    exec(Path(__file__).with_name("quick_passwords.py").read_bytes(), {"__name__": __name__})

@@ -279,7 +279,7 @@ class DevCluster:
         )
 
     def request(self, node, method, path, body=None):
-        """Send a request as the admin, with a token: each check of a password is slow."""
+        """Send a request as the admin, with a token."""
         if node["node_id"] not in self._known:
             # `devcluster` has logged in already, and kept its tokens.
             started = {found["node_id"]: found for found in state.load(self.directory)["nodes"]}
