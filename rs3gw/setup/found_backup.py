@@ -44,12 +44,13 @@ class FoundBackup:
         # A standalone node has sealed its secrets without one.
         return settings | {"RS3GW_CLUSTER_SECRET_FILE": "", "RS3GW_CLUSTER_ENABLED": "false"}
 
-    def restore(self, files: NodeFiles) -> None:
+    def restore(self, files: NodeFiles, *, is_replacing: bool) -> None:
         # The node's user may be unable to read the operator's file.
         key_file = files.secrets / "key_of_restore"
         try:
             files.write(key_file, self.key)
             words = ["backup", "restore", self.file, f"--key-file={key_file}", *self.options]
+            words += ["--replace"] * is_replacing
             node_processes.run(files, files.draft, *words, **self.variables)
         finally:
             key_file.unlink(missing_ok=True)
@@ -83,7 +84,7 @@ def find(flags: Mapping[str, Any]) -> FoundBackup:
         except SetupError as error:
             raise SetupError(error.message.replace(str(key_file), flags["key_file"].name)) from None
         secrets = {path.name: path.read_text("utf-8") for path in map(Path, found["files"])}
-    options += ["--replace", *["--allow-damage"] * flags["allow_damage"]]
+    options += ["--allow-damage"] * flags["allow_damage"]
     return FoundBackup(
         **found["backup"], secrets=secrets, key=key, options=options, variables=variables
     )

@@ -79,7 +79,7 @@ def restore(files: NodeFiles, choices: Choices, backup: FoundBackup) -> Outcome:
     values = _write_draft(files, choices, wanted | {"RS3GW_CLUSTER_SEED_NODES": ""})
     mark = _data_dir(files, values) / RESTORE_MARK
     mark.touch(0o644)
-    backup.restore(files)
+    backup.restore(files, is_replacing=bool(stored_name(mark.parent)))
     _adopt_draft(files)
     mark.unlink()
     return Outcome.RESTORED

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from django.conf import settings
+from django.db import connection
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle
@@ -10,6 +11,7 @@ from cluster.models import Node, SeedContact
 from cluster.services import removal
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup import scheduling, services
+from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.region import backup_sources, file_merging
 from rs3gw.backup.region.finding import Found, Location
 from rs3gw.backup.region.stored_backup import RegionBackup
@@ -27,6 +29,8 @@ def restore(
     location: Location, found: Found, *, is_replacing: bool, allows_damage: bool
 ) -> tuple[services.Summary, list[str]]:
     """Return the summary of the backup, and lines about objects that are not as they were."""
+    if not is_replacing:
+        _require_unused_database()
     if backup := found.of_region:
         source_id = backup_sources.source_id(
             location.plan, backup.name.schedule_id, backup.name.key_id
@@ -40,6 +44,17 @@ def restore(
         summary = services.restore(file, location.key, is_replacing=is_replacing)
     _start_alone(found)
     return summary, file_merging.add_bodies_of_other_nodes(location, found)
+
+
+def _require_unused_database() -> None:
+    """A PostgreSQL database outlives the data directory, and may be newer than the backup."""
+    is_outside = connection.vendor != "sqlite"
+    has_tables = is_outside and Node._meta.db_table in connection.introspection.table_names()
+    if has_tables and Node.objects.exists():
+        raise BackupError(
+            f"The database {connection.settings_dict['NAME']} has the data of a node, which the "
+            "restore would replace. Give RS3GW_DATABASE_URL an empty database."
+        )
 
 
 def _start_alone(found: Found) -> None:

@@ -85,6 +85,8 @@ def test_restored_node_reads_from_the_backup_until_it_has_healed(folder):
     for key in objects:
         delete(key)
     put("later"), collect()
+    with pytest.raises(CommandError, match=r"Use --replace|an empty database"):
+        command(folder, "restore", folder)
 
     assert "region is restored" in command(folder, "restore", folder, "--replace")
 
