@@ -24,6 +24,7 @@ from replication.regions.core.copy_comparison import (
     item_to_json,
 )
 from replication.regions.gate import destination_buckets, lock_and_history_checks
+from replication.repair.anti_entropy import member_gaps
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock
 from rs3gw.common.releases import Level, fallback_for
@@ -136,7 +137,8 @@ def _unreadable_items(bucket: Bucket, items: Sequence[Item], asker: _Requester) 
     ids = [pk for pk, key, version_id in found if (key, version_id) in wanted]
     entries = rows.intact_entries(rows.read_rows(ids)) if ids else []
     visible = [entry for entry in entries if asker.shares_bucket or asker.wrote(entry)]
-    return set(map(local_versions.item_from_entry, unreadable_bodies.find_and_queue(visible)))
+    unreadable = unreadable_bodies.find_and_queue(visible) + member_gaps.fill(bucket.name, visible)
+    return set(map(local_versions.item_from_entry, unreadable))
 
 
 def is_shared_with(region: str, bucket: Bucket, incarnation: str) -> bool:

@@ -21,6 +21,7 @@ from replication.regions.copying.local_versions import Selection
 from replication.regions.copying.unsendable_gaps import BODIES
 from replication.regions.region_endpoints import BUCKET_DIGESTS, BucketDigests, EqualBuckets
 from replication.regions.sending import region_routes
+from replication.repair.anti_entropy import member_gaps
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock, database
 from rs3gw.storage.core.copy_wanted import is_removed
@@ -110,16 +111,18 @@ def handle_digests(caller: Caller, request: BucketDigests) -> EqualBuckets:
     equal = [one for one in named if ours.get(one.name) == theirs[one.name]]
     if request.get("bodies"):
         deadline = clock.monotonic() + BODY_CHECK_SECONDS
-        equal = [one for one in equal if _has_all_bodies(one, deadline)]
+        equal = [one for one in equal if _is_readable(one, deadline)]
     return {"equal": [one.name for one in equal]}
 
 
-def _has_all_bodies(bucket: Bucket, deadline: float) -> bool:
+def _is_readable(bucket: Bucket, deadline: float) -> bool:
     """Also return False when the time is up: the bucket is then compared key by key."""
     after = ""
     while clock.monotonic() < deadline:
         page = local_versions.read_page(bucket.pk, after, BODY_CHECK_ROWS)
         if unreadable_bodies.find_and_queue(page.entries):
+            return False
+        if member_gaps.fill(bucket.name, page.entries):
             return False
         if not (after := page.until):
             return True

@@ -39,7 +39,8 @@ ADVICE = {
     ),
     UNREADABLE_THERE: (
         "{region} has lost the data of some objects, such as {key} of {bucket}. Wait for the "
-        "repair, which its overview shows."
+        "repair, which its overview shows. If it shows none, one of its nodes lacks them: run "
+        "`rs3gw compare --repair` there."
     ),
     RULE_PAUSED: "{region} lacks {key} of {bucket}, whose rule is paused. Resume the rule.",
 }

@@ -1,8 +1,13 @@
 """No status claims a copy that the other region has not counted, and no fail-over relies on one."""
 
+from types import SimpleNamespace
+
 import pytest
 from django.db import connection
 
+from cluster.errors import PeerUnreachable
+from replication.log.core.batch_encoding import decode_batch
+from replication.log.member_endpoints import MERGE_ENTRIES
 from replication.log.sending import large_transfers
 from replication.models import CopyJob, Lane
 from replication.models.register import Register
@@ -10,6 +15,7 @@ from replication.regions.copying import compare_and_copy, unsendable_gaps
 from replication.regions.failover import report_exchange, supervision
 from replication.regions.tasks import fetch_statements
 from replication.repair import writer_ids
+from replication.repair.anti_entropy import index_queries, member_gaps
 from rs3gw.storage import blobs
 from rs3gw.storage.models import ObjectVersion
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
@@ -228,3 +234,27 @@ def test_cancelled_failover_stops_its_comparison(mirrored):
     eu.api("POST", "failover/cancel")
     advance(us, eu)
     assert not us.has_open_job("resync")
+
+
+@pytest.mark.parametrize("member", ["takes it", "drops it", "has a later one", "is down"])
+def test_planned_fail_over_looks_at_each_node_of_the_standby(mirrored, monkeypatch, member):
+    sent = set()
+
+    def answer(_, endpoint, request, **__):
+        if member == "is down":
+            raise PeerUnreachable("It is down.")
+        if endpoint is MERGE_ENTRIES:
+            return sent.update(event.key for event in decode_batch(request).events)
+        if sent and member == "takes it":
+            return index_queries.run_query(index_queries.IndexQuery(**request))
+        return {"items": [("a", "null", 512, 1, "live", "")] if member == "has a later one" else []}
+
+    others = [SimpleNamespace(is_self=False)]
+    monkeypatch.setattr(member_gaps, "cluster", SimpleNamespace(routable=others.copy))
+    monkeypatch.setattr(member_gaps, "call", answer)
+
+    decision = fail_over(*mirrored)["decision"]
+
+    assert sent == (set() if member == "is down" else {"a"})
+    assert decision["phase"] == ("cancelled" if member == "drops it" else "done")
+    assert ("a of books" in decision["note"]) is (member == "drops it")

@@ -1,0 +1,62 @@
+"""Checks that every running member has some versions, when one node answers for its region."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from cluster import selectors as cluster
+from cluster.core.node import NodeInfo
+from cluster.errors import PeerError
+from cluster.rpc import call
+from replication.log.member_endpoints import DIGEST, MERGE_ENTRIES
+from replication.log.receiving import copy_on_join
+from replication.repair.anti_entropy import index_queries
+from replication.repair.anti_entropy.index_comparison import DOTS_PER_BATCH
+from replication.repair.anti_entropy.index_queries import IndexQuery
+from rs3gw.storage.core.objects import Entry
+
+TIMEOUT_SECONDS = 5.0
+_ALL_TIMES = 2**62
+
+
+def fill(bucket: str, entries: Sequence[Entry]) -> list[Entry]:
+    """Send the members the versions that they lack; return those that one of them still lacks.
+
+    Counting without sending would take a change that is on its way for a gap.
+    """
+    versions = [entry for entry in entries if not entry.is_tombstone]
+    left = []
+    for node in (node for node in cluster.routable() if not node.is_self):
+        # A member that does not answer counts as down.
+        with suppress(PeerError):
+            for start in range(0, len(versions), DOTS_PER_BATCH):
+                left += _fill_at(node, bucket, versions[start : start + DOTS_PER_BATCH])
+    return left
+
+
+def _fill_at(node: NodeInfo, bucket: str, entries: Sequence[Entry]) -> list[Entry]:
+    question = {"through": _ALL_TIMES, "bucket": bucket, "keys": [one.key for one in entries]}
+
+    def read_dots() -> dict[tuple[int, int], tuple[str, str]]:
+        items = call(node, DIGEST, question, timeout_seconds=TIMEOUT_SECONDS)["items"]
+        return {(actor, seq): (key, version_id) for key, version_id, actor, seq, *_ in items}
+
+    there = read_dots()
+    lacking = {(one.actor, one.seq): one for one in entries if (one.actor, one.seq) not in there}
+    if not lacking:
+        return []
+    batch = copy_on_join.encode_entries_by_dot(list(lacking))
+    with suppress(PeerError):
+        call(node, MERGE_ENTRIES, batch, timeout_seconds=TIMEOUT_SECONDS)
+    there = read_dots()
+
+    def is_there(entry: Entry) -> bool:
+        """A later write or delete of the version will do."""
+        return any(
+            place == (entry.key, entry.version_id) and not entry.context.covers(*dot)
+            for dot, place in there.items()
+        )
+
+    # What was replaced here meanwhile was not sent.
+    here = index_queries.run_query(IndexQuery.from_json(question))["items"]
+    kept = {(actor, seq) for _, _, actor, seq, *_ in here} - there.keys()
+    return [one for dot, one in lacking.items() if dot in kept and not is_there(one)]
