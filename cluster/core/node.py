@@ -20,6 +20,7 @@ LABEL_SET = "yes"
 # Value of LABEL_COUNTED for a member that joins again with the disk that it had.
 SAME_DISK = "same disk"
 LABEL_SECRETS = "rs3gw.secrets"
+LABEL_LEFT_AT = "rs3gw.left_at"
 LABEL_TLS = "rs3gw.tls"
 LABEL_SETTINGS = "rs3gw.settings"
 LABEL_COMMIT = "rs3gw.commit"

@@ -32,6 +32,7 @@ from cluster.services import (
     reachability,
     readmission,
     secret_rotation,
+    shutting_out,
 )
 from cluster.services.joining import (
     advance_startup,
@@ -161,6 +162,7 @@ def gossip_tick(now: float, rng: random.Random) -> None:
             join()
         return
     leaving.resume(memory)
+    shutting_out.follow_leaves()
     secret_rotation.run_rotation_step()
     if before.own.lifecycle in NOT_ACTIVE_YET:
         advance_startup()

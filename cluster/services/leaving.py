@@ -91,7 +91,9 @@ def _leave(progress: LeaveProgress) -> list[str]:
         hand_over(progress)
     peers = selectors.read_fresh_snapshot().peers
     progress.report(LAST_STEP, 0, len(peers), is_urgent=True)
-    member_table.update_own_state(Lifecycle.LEFT, is_member=False, reason="asked to leave")
+    member_table.update_own_state(
+        Lifecycle.LEFT, is_member=False, reason="asked to leave", labels=shutting_out.leave_labels()
+    )
     notified = _send_own_record(peers)
     if not notified and any(peer.liveness == Liveness.ALIVE for peer in peers):
         member_table.update_own_state(

@@ -25,6 +25,7 @@ from cluster.core.membership import (
 from cluster.core.node import (
     LABEL_AWAITS,
     LABEL_COUNTED,
+    LABEL_LEFT_AT,
     LABEL_SET,
     LABEL_STOPPING,
     Lifecycle,
@@ -279,6 +280,8 @@ def retained_labels(row: Node, lifecycle: Lifecycle, *, is_member: bool) -> dict
     wanted = [LABEL_STOPPING] if is_member else [LABEL_STOPPING, LABEL_COUNTED]
     if lifecycle == Lifecycle.JOINING:
         wanted.append(LABEL_AWAITS)
+    if lifecycle == Lifecycle.LEFT:
+        wanted.append(LABEL_LEFT_AT)
     return {name: row.metadata[name] for name in wanted if name in row.metadata}
 
 

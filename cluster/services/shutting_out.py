@@ -1,4 +1,4 @@
-"""Makes the secrets worthless that a removed node still holds, with RS3GW_CLUSTER_TLS=auto.
+"""Makes the secrets worthless that a former member still holds, with RS3GW_CLUSTER_TLS=auto.
 
 A certificate counts only with a secret, so this takes the place of revoking it. Pairing keys follow
 in `replication.regions.connections.key_replacement`.
@@ -9,7 +9,7 @@ import contextlib
 from django.conf import settings
 
 from cluster import certificates, conf, selectors, signing_keys
-from cluster.core.node import Lifecycle
+from cluster.core.node import LABEL_LEFT_AT, Lifecycle
 from cluster.core.signing_secrets import ClusterSecret
 from cluster.core.token_states import TokenState
 from cluster.models import JoinToken
@@ -17,11 +17,14 @@ from cluster.services import join_tokens, secret_rotation
 from cluster.services.broadcast import send_gossip_section
 from cluster.services.errors import ClusterConflict
 from rs3gw.common import clock
+from rs3gw.common.commit_detection import cached_while_quiet
 
 # Begins the `made_by` of such a secret. No login has spaces.
 AUTHOR = "the removal of "
 # It takes about three minutes if all members and regions answer.
 LATE_AFTER_MS = 600_000
+# By then all members know of a leave, so none sends the new secret to the node that has left.
+AFTER_LEAVE_MS = 60_000
 _UNUSED = (TokenState.OPEN, TokenState.WAITING, TokenState.APPROVED)
 
 
@@ -35,14 +38,43 @@ def replace_secret(node_id: str) -> None:
         secret_rotation.create_secret(author=AUTHOR + node_id)
 
 
-def announce(node_id: str) -> None:
+def announce(node_id: str, *, left_at_ms: int | None = None) -> None:
     """Send the new secret to the members, and revoke the join tokens whose keys the node has."""
     if not is_enabled():
         return
-    for row in JoinToken.objects.filter(state__in=_UNUSED, expires_at__gt=clock.utcnow()):
+    tokens = JoinToken.objects.filter(state__in=_UNUSED, expires_at__gt=clock.utcnow())
+    if left_at_ms is not None:
+        tokens = tokens.filter(created_at__lte=clock.from_ms(left_at_ms))
+    for row in tokens:
         with contextlib.suppress(ClusterConflict):
             join_tokens.revoke(row.token_id, author=AUTHOR + node_id)
     send_gossip_section(secret_rotation.SECTION, secret_rotation.export())
+
+
+def leave_labels() -> dict[str, str]:
+    """Return the labels with which a node that leaves asks the members to shut it out."""
+    return {LABEL_LEFT_AT: str(clock.now_ms())} if is_enabled() else {}
+
+
+def follow_leaves() -> None:
+    """Shut out the nodes that have left, if this is the first running member."""
+    snapshot = selectors.snapshot()
+    active = [node for node in snapshot.routable if node.lifecycle == Lifecycle.ACTIVE]
+    labels = [(str(row.metadata.get(LABEL_LEFT_AT, "")), n) for n, row in snapshot.rows.items()]
+    due = [
+        (int(at_ms), node_id)
+        for at_ms, node_id in labels
+        if at_ms.isdecimal() and _newest_secret_ms() < int(at_ms) + AFTER_LEAVE_MS <= clock.now_ms()
+    ]
+    if due and active and active[0].is_self:
+        left_at_ms, node_id = max(due)
+        replace_secret(node_id)
+        announce(node_id, left_at_ms=left_at_ms)
+
+
+@cached_while_quiet
+def _newest_secret_ms() -> int:
+    return max((one.made_at_ms for one in signing_keys.stored_secrets()), default=0)
 
 
 def exposed_until_ms() -> int | None:

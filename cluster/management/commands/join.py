@@ -7,6 +7,7 @@ from django.conf import settings
 from django.core.management.base import CommandError
 
 from cluster import selectors
+from cluster.core.node import LABEL_LEFT_AT
 from cluster.services import joining, shutting_out, token_join
 from rs3gw.common import node_confirmation
 from rs3gw.common.management_command import ReportCommand
@@ -45,13 +46,17 @@ class Command(ReportCommand):
                 "member with `rs3gw join-token create`."
             )
         was_removed = selectors.own_removal_record() is not None
+        has_left = LABEL_LEFT_AT in selectors.read_fresh_snapshot().own.metadata
         node = joining.join()
         self.stdout.write(
             f"{node.node_id} is {node.state}. The worker connects it to the other nodes."
         )
-        if was_removed and shutting_out.is_enabled():
+        if (was_removed or has_left) and shutting_out.is_enabled():
+            cause = (
+                "Its removal has replaced" if was_removed else "After a minute, a leave replaces"
+            )
             self.stdout.write(
-                "Its removal has replaced the region's secret. Run `rs3gw cluster-secret export` "
+                f"{cause} the region's secret. Run `rs3gw cluster-secret export` "
                 "on a member,\nand give its output to `rs3gw cluster-secret take` here."
             )
         if not node_confirmation.is_confirmed():

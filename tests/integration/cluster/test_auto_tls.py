@@ -6,9 +6,18 @@ import pytest
 
 from cluster import auto_certificate, certificates, conf, connections, selectors, tasks
 from cluster.certificate_proofs import OWN_FINGERPRINT
+from cluster.core.membership import Status
+from cluster.core.node import Lifecycle
 from cluster.errors import PeerError
 from cluster.models import ClusterSecret, JoinToken, Node
-from cluster.services import join_tokens, joining, leaving, member_table, secret_rotation
+from cluster.services import (
+    join_tokens,
+    joining,
+    leaving,
+    member_table,
+    secret_rotation,
+    shutting_out,
+)
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
 from rs3gw.common import clock
 from rs3gw.console.machine_findings import machine_findings
@@ -180,4 +189,50 @@ def test_removed_node_learns_it_and_cannot_return_with_what_it_holds(client, set
 def test_secret_stays_where_removed_nodes_may_rejoin(settings):
     settings.RS3GW_REJOIN_REMOVED = True
     remove_member()
+    assert not ClusterSecret.objects.exists()
+
+
+def let_member_leave():
+    """Give node-2 the record with which this node leaves."""
+    leaving.leave()
+    labels = member_table.own_row().metadata
+    joining.start()
+    left = record("node-2", 2, status=Status.LEFT, lifecycle=Lifecycle.LEFT, metadata=labels)
+    member_table.merge_peer_records([left])
+
+
+def follow_leaves_after(seconds, monkeypatch):
+    then_ms = clock.now_ms() + 1000 * seconds
+    monkeypatch.setattr(clock, "now_ms", lambda: then_ms)
+    selectors.read_fresh_snapshot()
+    shutting_out.follow_leaves()
+
+
+def test_node_that_has_left_is_shut_out_once_after_a_minute(client, settings, monkeypatch):
+    join_tokens.create(lifetime_seconds=3600, author="before")
+    earlier = JoinToken.objects.get().pk
+    follow_leaves_after(1, monkeypatch)
+    let_member_leave()
+    join_tokens.create(lifetime_seconds=3600, author="after")
+    JoinToken.objects.exclude(pk=earlier).update(created_at=clock.from_ms(clock.now_ms() + 1))
+    follow_leaves_after(59, monkeypatch)
+    assert not ClusterSecret.objects.exists()
+
+    for _ in range(2):
+        follow_leaves_after(1, monkeypatch)
+
+    assert ClusterSecret.objects.exclude(made_by="").count() == 1
+    assert [one.state for one in JoinToken.objects.order_by("created_at")] == ["revoked", "open"]
+    headers = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET).headers("GET", PING)
+    answer = client.get(PING, headers=headers, **{OWN_FINGERPRINT: "any"})
+    assert answer.json()["code"] == "SecretReplaced"
+
+
+@pytest.mark.parametrize("is_back", [True, False])
+def test_secret_stays_if_a_node_that_left_is_back_or_may_rejoin(settings, monkeypatch, is_back):
+    settings.RS3GW_REJOIN_REMOVED = not is_back
+    let_member_leave()
+    if is_back:
+        add_member("auto", incarnation=3)
+    follow_leaves_after(61, monkeypatch)
     assert not ClusterSecret.objects.exists()
