@@ -4,6 +4,7 @@ from django.urls import include, path
 
 from cluster.peer.serving import routes
 from rs3gw.alerts import mirror_channels
+from rs3gw.backup import earlier_bytes
 from rs3gw.backup.region import source_reads
 from rs3gw.monitoring import member_findings, task_list
 from rs3gw.notifications import queue_sync
@@ -22,6 +23,7 @@ urlpatterns = [
                 class_reports.serve_report,
                 issued_sessions.serve_sessions,
                 mirror_channels.handle_offer,
+                earlier_bytes.handle_request,
                 source_reads.handle_find,
                 source_reads.handle_read,
                 source_reads.handle_index,

@@ -33,7 +33,7 @@ def find(needed_files: bytes) -> Iterator[str]:
         ]
         for peer in list(peers):
             try:
-                absent = list(_absent_at(peer, absent))
+                absent = list(absent_at(peer, absent))
             except PeerError:
                 peers.remove(peer)
         have_all_answered = others <= {peer.node_id for peer in peers}
@@ -43,7 +43,7 @@ def find(needed_files: bytes) -> Iterator[str]:
                 yield name
 
 
-def _absent_at(peer: NodeInfo, wanted: list[Body]) -> Iterator[Body]:
+def absent_at(peer: NodeInfo, wanted: list[Body]) -> Iterator[Body]:
     for start in range(0, len(wanted), body_requests.HELD_MAX):
         batch = wanted[start : start + body_requests.HELD_MAX]
         present = set(call(peer, HELD_BODIES, OfferedBodies(bodies=batch))["present"])

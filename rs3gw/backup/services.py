@@ -21,6 +21,7 @@ from rs3gw.backup import (
     disk_restore,
     lost_bodies,
     region_settings,
+    restored_versions,
     stored_secrets,
     tables,
     unknown_report,
@@ -345,7 +346,10 @@ def _is_in_s3_body_store(sha256: str) -> bool:
 
 
 def restore(file: IO[bytes], key: BackupKey, *, is_replacing: bool) -> Summary:
-    return restore_from(partial(_read_records, file, key), is_replacing=is_replacing)
+    summary = restore_from(partial(_read_records, file, key), is_replacing=is_replacing)
+    if has_index(summary.manifest):
+        restored_versions.remember()
+    return summary
 
 
 def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
@@ -374,6 +378,7 @@ def restore_from(reader: Reader, *, is_replacing: bool) -> Summary:
         raise BackupError(f"The backup is inconsistent: {error}") from None
     if is_older:
         _upgrade(node_id)
+    restored_versions.forget()
     region_settings.adopt()
     identity.adopt_proposed()
     data_location.record()

@@ -3,6 +3,7 @@
 import math
 
 from cluster import selectors as cluster
+from rs3gw.backup import restored_versions
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core.backup_plans import Contents
@@ -19,11 +20,17 @@ from rs3gw.storage import backup_holds
 def back_up(**_: object) -> NextRun:
     """Make and check the scheduled backups of this node, and delete expired ones."""
     schedules, now = SCHEDULES.read_all().values(), clock.now()
-    backup_holds.release_except([one.id for one in schedules if one.contents is Contents.INDEX])
+    holders = [one.id for one in schedules if one.contents is Contents.INDEX]
+    if is_restored := restored_versions.path().exists():
+        from rs3gw.backup import earlier_bytes
+
+        earlier_bytes.take_turn()
+        holders.append(restored_versions.HOLDER)
+    backup_holds.release_except(holders)
     first = min((node_backups.due_here_at(one, now) for one in schedules), default=math.inf)
     # A node that is still joining would replace good backups with half-empty ones.
     if first <= now and not cluster.write_refusal_reason() and not cluster.is_copying():
         from rs3gw.backup import due_backups
 
         due_backups.run_all()
-    return NextRun(max(0.0, first - now))
+    return NextRun(0.0 if is_restored else max(0.0, first - now))

@@ -285,7 +285,7 @@ def _collect_inline(*, now: float, grace_seconds: float) -> int:
             .values_list("sha256", flat=True)[:BATCH_ROWS]
         )
         for sha256 in batch:
-            if not is_referenced(sha256):
+            if not is_referenced(sha256) and not backup_holds.is_held(sha256):
                 database.execute(_DELETE_INLINE, (sha256, cutoff, *(sha256,) * 4))
                 deleted += 1
         if len(batch) < BATCH_ROWS:

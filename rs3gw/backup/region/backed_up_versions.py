@@ -30,7 +30,9 @@ def to_entry(row: Row) -> Entry:
     return replace(entry, headers=replace(entry.headers, tier="", kept={}, original={}))
 
 
-def write_again(bucket: Bucket, entry: Entry) -> None:
+def write_again(
+    bucket: Bucket, entry: Entry, condition: object_writes.Condition | None = None
+) -> None:
     """Write a new version with the same bodies, which this node must have."""
     if "key" in (encryption := entry.headers.encryption):
         # Raises if the key of that time is gone.
@@ -39,4 +41,6 @@ def write_again(bucket: Bucket, entry: Entry) -> None:
     headers = admin_actions.headers_of_copy(bucket, entry, None, bucket, entry.key)
     # A write that times out is stored here, and the other nodes get it later.
     with suppress(WriteIndeterminate):
-        object_writes.copy_object(bucket=bucket, key=entry.key, source=entry, headers=headers)
+        object_writes.copy_object(
+            bucket=bucket, key=entry.key, source=entry, headers=headers, condition=condition
+        )

@@ -4,6 +4,7 @@ import pytest
 
 from cluster.services import joining
 from replication.log.writes import bucket_writes
+from rs3gw.backup import restored_versions
 from rs3gw.backup.region import trial_restore
 from rs3gw.common import identity
 from rs3gw.common.environment import restored_settings
@@ -26,6 +27,7 @@ def folder(transactional_db, settings, tmp_path):
     yield tmp_path / "backups"
     identity.path().unlink(missing_ok=True)
     identity.load.cache_clear()
+    restored_versions.forget()
     for name in ("backup-holds", "backup-folders", "backup-catalogs"):
         shutil.rmtree(settings.RS3GW_DATA_DIR / name, ignore_errors=True)
     (settings.RS3GW_DATA_DIR / restored_settings.FILE_NAME).unlink(missing_ok=True)
