@@ -172,6 +172,8 @@ class FolderDestination:
                 f"`ReadWritePaths={self._path}` below `[Service]`, and restart both. In a "
                 "container, mount a volume there."
             )
+        if error.errno == errno.EACCES and os.access(self._path, os.W_OK):
+            return f"Give the files in it to the node: `chown -R {os.getuid()} {self._path}`."
         if error.errno in (errno.EACCES, errno.EPERM, errno.ENOENT):
             return (
                 f"Mount it, or create it for the node: `install -d -o {os.getuid()} -m 700 "

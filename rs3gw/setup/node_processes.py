@@ -35,7 +35,8 @@ def run(files: NodeFiles, settings: Path, *words: str, typed: str = "", **variab
 
 def output_of(*words: str, **variables: str) -> str:
     """Run a command that needs no node, as this user."""
-    environment = _environment() | variables
+    # Without any setting, it would become the service's user.
+    environment = _environment() | variables | {"RS3GW_DATA_DIR": os.devnull}
     return _run(management_command_line(*words), env=environment, stdout=subprocess.PIPE)
 
 

@@ -139,6 +139,17 @@ def restore_despite_a_kill(machine, script):
     machine.wait_until_ready()
 
 
+def lose_and_restore_objects(machines, versions, wanted):
+    """The last node has made no backup, so it reads them through the first."""
+    client = s3(machines[-1])
+    for path in [path for one in machines for path in one.folder.glob("data/blobs/*/*")]:
+        path.unlink(missing_ok=True)
+    assert all_versions(client) == versions
+    client.delete_object(Bucket="busy", Key=min(wanted))
+    machines[-1].api("POST", "/api/backups/restore-objects", {"bucket": "busy", "path": "b"})
+    wait_until(lambda: ring(client, "b") == wanted, SECONDS, "the object is back")
+
+
 def test_region_comes_back_as_at_one_moment_on_two_and_then_four_nodes(new_machine, tmp_path):
     first, folder, key = new_machine(), tmp_path / "backups", os.urandom(32).hex()
     first.start_region("--name a --write-mode quorum")
@@ -173,5 +184,5 @@ def test_region_comes_back_as_at_one_moment_on_two_and_then_four_nodes(new_machi
         client.put_object(Bucket="busy", Key=names, Body=b"written after the restore")
     assert "quorum" in (new[-1].folder / "data/cluster.json").read_text()
     wait_until(lambda: files <= files_on(new), SECONDS, "healing fetches all files")
-    folder.rename(tmp_path / "gone")
-    assert all_versions(client) == versions
+    lose_and_restore_objects(new, versions, rings["b"])
+    wait_until(lambda: all_versions(client) and files <= files_on(new), SECONDS, "reads heal them")

@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Annotated, TypedDict
 
 import msgspec
@@ -11,7 +12,7 @@ from cluster import selectors as cluster
 from cluster.core.node import NodeInfo
 from cluster.errors import PeerError
 from cluster.peer.serving import Caller, serve
-from cluster.rpc import Endpoint, bytes_of, call, json_of, query_of
+from cluster.rpc import JSON_OBJECT, Endpoint, bytes_of, call, json_of, query_of
 from replication.log import backup_bodies
 from replication.log.core.body_spans import Span
 from rs3gw.backup.core.backup_format import BackupError
@@ -22,7 +23,7 @@ from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.region import backup_sources
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.core.backup_plans import Source
-from rs3gw.common import identity
+from rs3gw.common import identity, json_codec
 from rs3gw.common.errors import SealError
 from rs3gw.common.json_codec import Count
 
@@ -59,7 +60,7 @@ INDEX = Endpoint(
     "GET",
     "/_cluster/backups/index",
     request=query_of(IndexQuery),
-    answer=json_of(Index),
+    answer=JSON_OBJECT.converted(partial(json_codec.decode, Index), json_codec.encode),
     timeout_seconds=TIMEOUT_SECONDS,
 )
 
