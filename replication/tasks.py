@@ -138,7 +138,7 @@ def compare(*, by_schedule: bool = False, **_: object) -> NextRun:
         comparison_jobs.start_scheduled(random.Random())
         return AGAIN
     comparison_jobs.run_open_jobs()
-    return AGAIN if comparison_jobs.open_comparisons().exists() else IDLE
+    return AGAIN if comparison_jobs.has_open_comparisons() else IDLE
 
 
 @background_task("replication.tasks.sum_index", Every(10.0, "sum-index"), runs_unconfirmed=True)

@@ -8,6 +8,7 @@ import logging
 from collections.abc import Mapping, Sequence
 
 from django.db import transaction
+from django.db.models import QuerySet
 
 from cluster import selectors
 from cluster.core.membership import TEXT_CHARS_MAX
@@ -15,7 +16,7 @@ from cluster.core.node import Liveness, NodeInfo
 from cluster.models import Node, PeerView
 from rs3gw.common import clock, identity
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.prepared_query import prepared
+from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 
 logger = logging.getLogger(__name__)
 SECTION = "views"
@@ -111,7 +112,12 @@ def merge_gossip_section(observer: str, section: object) -> None:
 
 @cached_while_quiet
 def _stored_views(observer: str) -> dict[str, PeerView]:
-    return {row.node_id: row for row in PeerView.objects.filter(observer=observer)}
+    return {row.node_id: row for row in _views_of(observer)}
+
+
+@prepared_for_arguments
+def _views_of(observer: str) -> QuerySet[PeerView]:
+    return PeerView.objects.filter(observer=observer)
 
 
 def _parse_views(observer: str, section: object) -> list[PeerView]:

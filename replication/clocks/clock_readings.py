@@ -3,19 +3,23 @@
 from dataclasses import asdict, fields, replace
 
 from django.conf import settings
-from django.db.models import Max
 
 from replication.clocks.core import clock_history
 from replication.clocks.core.clock_history import Reading
 from replication.models import ClockReading
-from replication.models.register import Register
-from rs3gw.common import clock
+from rs3gw.common import clock, database
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import clock_shards, commit
-from rs3gw.storage.models import ClockShard
 from rs3gw.storage.rows import observe_clock
 
 READINGS_MAX = 50
 TOLERANCE_MS_MIN = 2000
+# A repair stores registers without advancing the shards.
+_NEWEST = (
+    "SELECT MAX(hlc) FROM storage_clockshard UNION ALL SELECT MAX(hlc) FROM replication_register"
+)
+_FIELDS = [field.name for field in fields(Reading)]
+_stored_rows = prepared(ClockReading.objects.order_by("pk").values_list(*_FIELDS))
 
 
 def tolerance_ms() -> int:
@@ -23,10 +27,8 @@ def tolerance_ms() -> int:
 
 
 def read_now() -> Reading:
-    # A repair stores registers without advancing the shards.
-    tables = (ClockShard.objects, Register.objects)
     return Reading(
-        newest_hlc=max(rows.aggregate(newest=Max("hlc", default=0))["newest"] for rows in tables),
+        newest_hlc=max(newest or 0 for (newest,) in database.fetch_all(_NEWEST, ())),
         boot_id=clock.boot_id(),
         uptime_ms=clock.uptime_ms(),
         wall_ms=clock.now_ms(),
@@ -35,8 +37,7 @@ def read_now() -> Reading:
 
 def stored() -> list[Reading]:
     """Return the readings since the last correction, the oldest first."""
-    names = [field.name for field in fields(Reading)]
-    return [Reading(**row) for row in ClockReading.objects.order_by("pk").values(*names)]
+    return [Reading(**dict(zip(_FIELDS, row, strict=True))) for row in _stored_rows()]
 
 
 def ahead_ms() -> int:

@@ -33,6 +33,7 @@ BY_ARRIVAL = ("pk",)
 _WRITE_COLUMNS = ("value", "actor", "seq", "hlc", "author")
 _HLC = "SELECT hlc FROM replication_register WHERE scope = %s AND name = %s"
 _VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
+_NEWEST_REVISION = "SELECT MAX(id) FROM replication_registerrevision"
 _LAST_DELETE = (
     "SELECT MAX(v.hlc) FROM replication_register r JOIN replication_registerrevision v "
     "ON v.register_id = r.id WHERE r.scope = %s AND r.name = %s AND v.is_deleted"
@@ -265,7 +266,7 @@ def kind_of(scope: str) -> Kind[Any]:
 
 def newest_revision_id() -> int:
     """Return a number that grows with each write of any register on this node."""
-    return int(RegisterRevision.objects.aggregate(last=Max("pk"))["last"] or 0)
+    return int(database.fetch_all(_NEWEST_REVISION, ())[0][0] or 0)
 
 
 def fingerprint(*kinds: Kind[Any]) -> object:

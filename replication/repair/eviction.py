@@ -252,7 +252,7 @@ def _apply_skipped_ranges(sender: NodeInfo, skipped: dict[str, list[list[int]]])
         for actor, low, high in skipped.get(destination, [])
         if int(actor) & ~member_progress.SHARD_MASK == sender.actor
     ]
-    known = selectors.frontiers()
+    known = selectors.frontiers() if ranges else {}
     missing = [one for one in ranges if known.get(one[0], 0) < one[2]]
     if missing:
         commit.run(lambda: _close_gaps(missing))

@@ -18,17 +18,18 @@ from replication.log.status import selectors
 from replication.repair.eviction import close_gap
 from rs3gw.common import identity, ids
 from rs3gw.common.identity import Identity
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import clock_shards, commit
 from rs3gw.storage.models import ClockShard
 
 logger = logging.getLogger(__name__)
 REQUEST_TIMEOUT_SECONDS = 2.0
+_own_numbers = prepared(ClockShard.objects.values_list("actor", "seq"))
 
 
 def has_lost_own_changes(highest: Mapping[int, int]) -> bool:
     """Return whether a peer has more of this node's changes than this node itself."""
-    own = ClockShard.objects.values_list("actor", "seq")
-    return any(highest.get(actor, 0) > seq for actor, seq in own)
+    return any(highest.get(actor, 0) > seq for actor, seq in _own_numbers())
 
 
 def has_frontier_regressed(reported: Mapping[int, int]) -> bool:

@@ -15,12 +15,13 @@ from typing import Any, Generic, TypeVar
 
 from django.apps import apps
 from django.db import DatabaseError, transaction
-from django.db.models import Model
+from django.db.models import Model, QuerySet
 
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import published_values, status_socket
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared_for_arguments
 
 logger = logging.getLogger(__name__)
 M = TypeVar("M", bound=Model)
@@ -78,7 +79,7 @@ class LiveColumns(Generic[M]):
         self._time_column = time_column
         self._columns = (time_column, *other_columns)
         self._subject = subject
-        self._find = cached_while_quiet(self._read_row)
+        self._find = cached_while_quiet(prepared_for_arguments(self._rows))
 
     def remember(self, stored: M, **values: object) -> None:
         """Keep newer values of a row, which must be as it was read from the database."""
@@ -87,7 +88,7 @@ class LiveColumns(Generic[M]):
 
     def save(self, key: Mapping[str, Any], values: Mapping[str, object]) -> bool:
         """Create or update a row, in memory if only live columns change; return True if written."""
-        stored = self._find(**key)
+        stored = next(iter(self._find(**key)), None)
         others = values.keys() - self._columns
         if stored is not None and all(_is_same(getattr(stored, n), values[n]) for n in others):
             if live := {name: values[name] for name in values.keys() - others}:
@@ -95,7 +96,9 @@ class LiveColumns(Generic[M]):
             return False
         is_complete = stored is None or self._time_column in values
         latest = {} if stored is None or is_complete else self.latest(stored)
-        self._model._default_manager.update_or_create({**latest, **values}, **key)
+        fields = {**latest, **values}
+        if stored is None or not self._rows(**key).update(**fields):
+            self._model._default_manager.update_or_create(fields, **key)
         return True
 
     def latest(self, stored: M, *, asks_others: bool = True) -> dict[str, Any]:
@@ -121,8 +124,8 @@ class LiveColumns(Generic[M]):
         names = self._model._meta.pk.name, self._time_column
         return {name: _to_json(getattr(stored, name)) for name in names}
 
-    def _read_row(self, **key: object) -> M | None:
-        return self._model._default_manager.filter(**key).first()
+    def _rows(self, **key: object) -> QuerySet[M]:
+        return self._model._default_manager.filter(**key)
 
 
 def write_all() -> None:

@@ -29,6 +29,7 @@ from replication.regions.core.shares import PERSON_SCOPE, Share
 from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.people import members, services, sources
 from rs3gw.people.core import login_merging
@@ -45,6 +46,7 @@ RECOVERY_CODES = "recovery_codes"
 ROLES = (Role.VIEWER, Role.OPERATOR)
 admit_person: Slot[[str, Any], Any] = Slot()
 Value = Mapping[str, Any]
+_shared_people = prepared(Person.objects.exclude(shared_name="").select_related("user"))
 
 
 class PersonValue(TypedDict):
@@ -93,7 +95,7 @@ def publish_changes() -> list[ReplicationEvent]:
 
 
 def _pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
-    for person in Person.objects.exclude(shared_name="").select_related("user"):
+    for person in _shared_people():
         if person.user is None or person.user.username != person.shared_name:
             yield partial(_publish_removal, person)
     shared: dict[str, Value] = dict(PEOPLE.read_all())

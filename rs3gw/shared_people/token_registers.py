@@ -24,6 +24,7 @@ from replication.regions.agreed import pairing_keys
 from replication.regions.core.shares import TOKEN_SCOPE, Share
 from rs3gw.common import clock
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.prepared_query import prepared
 from rs3gw.people import services, sources
 from rs3gw.people.core.roles import Role
 from rs3gw.people.models import ApiToken, EndedSource, Person
@@ -31,6 +32,11 @@ from rs3gw.people.models import ApiToken, EndedSource, Person
 Value = Mapping[str, Any]
 _TEXT_CHARS_MAX = {"person": 64, "username": 150, "name": 100}
 _YEAR_9000_MS = 221_845_392_000_000
+_unpublished_ends = prepared(EndedSource.objects.filter(is_published=False))
+_shared_people = prepared(Person.objects.filter(shared_name__gt=""))
+_tokens_of_shared_people = prepared(
+    ApiToken.objects.filter(user__person__shared_name__gt="").select_related("user__person")
+)
 
 
 class TokenValue(TypedDict):
@@ -54,15 +60,14 @@ def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
     """Yield the steps that publish this node's tokens, and create those that it lacks."""
     if not should_replicate_tokens():
         return
-    for ended in EndedSource.objects.filter(is_published=False):
+    for ended in _unpublished_ends():
         yield partial(write_register, TOKENS, ended.source, None)
     shared = TOKENS.read_all()
     for digest, known in list(shared.items()):
         if sources.has_ended(known.get("sources", ())):
             del shared[digest]
             yield partial(write_register, TOKENS, digest, None)
-    tokens = ApiToken.objects.filter(user__person__shared_name__gt="")
-    for token in tokens.select_related("user__person"):
+    for token in _tokens_of_shared_people():
         stored, value = shared.pop(token.digest, None), _to_register_value(token)
         is_unmarked = stored is not None and value["is_shared"] and not stored.get("is_shared")
         if (
@@ -74,7 +79,7 @@ def pending_changes() -> Iterator[Callable[[], ReplicationEvent | None]]:
             yield partial(_apply, token.digest, stored)
         elif stored is None or is_unmarked or stored["person"] != value["person"]:
             yield partial(_publish, token.digest, value)
-    people = {person.origin: person for person in Person.objects.filter(shared_name__gt="")}
+    people = {person.origin: person for person in _shared_people()}
     for digest, stored in shared.items():
         if _may_own_token(people.get(stored["person"]), stored):
             yield partial(_apply, digest, stored)

@@ -26,7 +26,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from rs3gw.common import clock, database, identity, process_state
-from rs3gw.common.prepared_query import prepared
+from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_arguments
 from rs3gw.storage import short_transactions
 from rs3gw.storage.clock_shards import shard_count
 from rs3gw.storage.models import ClockShard
@@ -42,6 +42,11 @@ _LANES_WITH_NEW_EVENTS = (
     "JOIN storage_clockshard c ON c.shard = l.shard AND c.position > l.cursor "
     "WHERE l.state = 'running' AND (l.destination_kind <> 'member' OR (%s AND NOT EXISTS "
     "(SELECT 1 FROM replication_eviction e WHERE e.node_id = %s AND e.ended_at IS NULL)))"
+)
+_FREE_LANES_BEHIND = (
+    "SELECT l.id, l.shard, l.cursor, c.actor FROM replication_lane l "
+    "JOIN storage_clockshard c ON c.shard = l.shard AND c.position > l.cursor "
+    "WHERE l.destination_kind = 'member' AND l.destination = %s AND l.lease_until IS NULL"
 )
 _WAITING = (
     "SELECT EXISTS (SELECT 1 FROM replication_delivery WHERE state = 'retry') OR EXISTS "
@@ -59,7 +64,8 @@ _IS_AVAILABLE = (
     "next_attempt_at > %s) AND (lease_until IS NULL OR lease_until <= %s OR lease_until > %s)"
 )
 all_lanes = prepared(Lane.objects.all())
-_first_retry = prepared(Delivery.objects.filter(state=DeliveryState.RETRY).values_list("pk")[:1])
+_leases = prepared(Lane.objects.exclude(lease_token="").only("lease_token"))
+_has_retries = prepared_exists(Delivery.objects.filter(state=DeliveryState.RETRY))
 _regions_of_rules = prepared(
     ReplicationRegion.objects.filter(
         Exists(BucketReplicationConfig.objects.filter(region=OuterRef("pk"), is_enabled=True))
@@ -165,7 +171,7 @@ def has_region_lanes() -> bool:
 def due_lane_ids() -> list[int]:
     """Return the lanes with new events or due retries that no worker has leased."""
     due = waiting_lane_ids(range(shard_count()))
-    if not _first_retry():
+    if not _has_retries():
         return due
     now = clock.utcnow()
     retrying = Lane.objects.filter(
@@ -210,7 +216,12 @@ def take_lease(lane_id: int, now: datetime) -> Lane | None:
     if not _update_where(f"id = %s AND {_IS_AVAILABLE}", [lane_id, *times], lease):
         _in_use.discard(token)
         return None
-    return Lane.objects.get(pk=lane_id)
+    return next(iter(_lanes_with_id(lane_id)), None)
+
+
+@prepared_for_arguments
+def _lanes_with_id(lane_id: int) -> QuerySet[Lane]:
+    return Lane.objects.filter(pk=lane_id)
 
 
 def update_leased(lane: Lane, **fields: object) -> bool:
@@ -266,7 +277,7 @@ def free_abandoned_lanes() -> None:
     its lease.
     """
     _free_leases_of_other_processes()
-    for lane in all_lanes():
+    for lane in _leases():
         if lane.lease_token.startswith(_PROCESS) and lane.lease_token not in _in_use:
             update_leased(lane, lease_token="", lease_until=None)
 
@@ -283,22 +294,17 @@ def confirm_frontiers(node_id: str, frontiers: Mapping[int, int]) -> None:
 
     These events count as delivered, whoever brought them.
     """
-    lanes = Lane.objects.filter(
-        destination_kind=DestinationKind.MEMBER, destination=node_id, lease_until__isnull=True
-    )
-    clocks = {shard.shard: shard for shard in ClockShard.objects.all()}
-    for lane in lanes:
-        shard = clocks.get(lane.shard)
-        frontier = frontiers.get(shard.actor, 0) if shard else 0
-        if shard is None or lane.cursor >= shard.position or not frontier:
+    for lane_id, shard, cursor, actor in database.fetch_all(_FREE_LANES_BEHIND, (node_id,)):
+        if not (frontier := frontiers.get(actor, 0)):
             continue
-        confirmed = event_log.confirmed_position(lane.shard, lane.cursor, shard.actor, frontier)
-        if confirmed > lane.cursor:
-            Lane.objects.filter(pk=lane.pk, cursor=lane.cursor).update(
-                cursor=confirmed,
-                events_delivered=F("events_delivered") + confirmed - lane.cursor,
-                last_success_at=clock.utcnow(),
-            )
+        confirmed = event_log.confirmed_position(shard, cursor, actor, frontier)
+        if confirmed > cursor:
+            fields = {
+                "cursor": confirmed,
+                "events_delivered": Increment(confirmed - cursor),
+                "last_success_at": clock.utcnow(),
+            }
+            _update_where('id = %s AND "cursor" = %s', [lane_id, cursor], fields)
 
 
 def unfinished_member_lanes() -> dict[Lane, int]:

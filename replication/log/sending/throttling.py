@@ -16,6 +16,7 @@ from contextvars import ContextVar
 from typing import TypeVar
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from cluster.rpc import peer_threads
 from replication.core.bandwidth_schedule import BadLimit, Limit, parse_schedule
@@ -45,7 +46,7 @@ from replication.models import (
 )
 from rs3gw.common import clock, process_state, stopping
 from rs3gw.common.cache import Expiring
-from rs3gw.common.prepared_query import prepared
+from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 
 REFRESH_SECONDS = 1.0
 logger = logging.getLogger(__name__)
@@ -109,10 +110,15 @@ def tightest_limit(region: str) -> ActiveLimit | None:
 
 def tightest_rule_limit(region: str) -> ActiveLimit | None:
     """Return the limit of the only rule that leads to a region, None if there are several."""
-    enabled = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
-    rules = list(enabled.select_related("region")[:2])
+    rules = _first_two_rules(region)
     bounds = rule_limits(rules[0].to_rule()) if len(rules) == 1 else ()
     return min(bounds, key=lambda bound: bound.bytes_per_second, default=None)
+
+
+@prepared_for_arguments
+def _first_two_rules(region: str) -> QuerySet[BucketReplicationConfig]:
+    enabled = BucketReplicationConfig.in_effect.filter(region__name=region, is_enabled=True)
+    return enabled.select_related("region")[:2]
 
 
 def rule_limits(rule: Rule | None) -> tuple[ActiveLimit, ...]:

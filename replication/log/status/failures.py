@@ -39,11 +39,21 @@ from replication.models import (
     UpkeepCount,
 )
 from rs3gw.common import clock
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import ConflictRecord, ConflictState
 
 GROUPS_MAX = 200
 BUCKETS_MAX = 20
 WAITING = "waiting"
+_REFUSED = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=PER_BUCKET_CAUSES)
+_refusals = prepared(
+    _REFUSED.values_list("lane__destination", "event__bucket", "cause").annotate(Min("reason"))
+)
+_refused_by_lane = prepared(_REFUSED.values_list("lane_id").annotate(Count("pk")))
+_stopped_lanes = prepared(
+    Lane.objects.filter(state=LaneState.RESYNC).values_list("destination").annotate(Count("pk"))
+)
+_blocked_links = prepared(PeerLink.objects.exclude(state=LinkState.CLOSED).exclude(cause=""))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -135,15 +145,12 @@ def counts_by_bucket(rows: QuerySet[Delivery]) -> list[tuple[str, int]]:
 
 def refusal_reasons() -> dict[tuple[str, str, str], str]:
     """Return a message of the events that regions refuse, by region, bucket and cause."""
-    rows = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=PER_BUCKET_CAUSES)
-    groups = rows.values_list("lane__destination", "event__bucket", "cause").annotate(Min("reason"))
-    return {(region, bucket, cause): reason for region, bucket, cause, reason in groups}
+    return {(region, bucket, cause): reason for region, bucket, cause, reason in _refusals()}
 
 
 def refused_counts() -> dict[int, int]:
     """Return how many events of each lane are parked for a cause that concerns one bucket."""
-    rows = Delivery.objects.filter(state=DeliveryState.PARKED, cause__in=PER_BUCKET_CAUSES)
-    return dict(rows.values_list("lane_id").annotate(Count("pk")))
+    return dict(_refused_by_lane())
 
 
 def _group_by_destination(groups: Sequence[Any]) -> list[Failure]:
@@ -313,8 +320,7 @@ def divergent_peer() -> str:
 
 def lanes_needing_resync() -> dict[str, int]:
     """Return how many lanes to each region have stopped until a new copy is made."""
-    rows = Lane.objects.filter(state=LaneState.RESYNC).values("destination")
-    return dict(rows.annotate(count=Count("pk")).values_list("destination", "count"))
+    return dict(_stopped_lanes())
 
 
 def tombstone_retention_reason() -> str:
@@ -341,7 +347,7 @@ class BlockedLink:
 def blocked_links() -> dict[tuple[str, str], BlockedLink]:
     """Return the links over which nothing is sent now, by kind and name of the destination."""
     fatal = {cause.value for cause in FATAL}
-    rows = PeerLink.objects.exclude(state=LinkState.CLOSED).exclude(cause="")
+    rows = _blocked_links()
     return {
         (row.kind, row.destination): BlockedLink(
             why=explain(row.cause, row.reason),

@@ -26,6 +26,7 @@ from rs3gw.common import clock, process_state, shared_state
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
+from rs3gw.common.prepared_query import prepared
 
 logger = logging.getLogger(__name__)
 OWN_FRESH_SECONDS = 10.0
@@ -35,6 +36,10 @@ CHANGED_SECONDS = 5.0
 UNCHANGED_SECONDS = 30.0
 REPORT_TTL = timedelta(minutes=3)
 _LIVE = LiveColumns(ToldLinks, "told_at", subject=["kind", "name"])
+_disabled_regions = prepared(
+    ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True)
+)
+_stored_reports = cached_while_quiet(prepared(ToldLinks.objects.all()))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,7 +93,7 @@ _lane_statuses = cached_while_quiet(
 
 @cached_while_quiet
 def _paused_regions() -> set[str]:
-    return set(ReplicationRegion.objects.filter(is_enabled=False).values_list("name", flat=True))
+    return set(_disabled_regions())
 
 
 _own = Expiring(_read_local_links, OWN_FRESH_SECONDS)
@@ -155,11 +160,6 @@ def save(
 def delete_reports(*, before: datetime) -> None:
     old = [row.pk for row in _LIVE.all_current(_stored_reports()) if row.told_at < before]
     ToldLinks.objects.filter(pk__in=old).delete()
-
-
-@cached_while_quiet
-def _stored_reports() -> list[ToldLinks]:
-    return list(ToldLinks.objects.all())
 
 
 def recent_reports() -> list[LinkReport]:

@@ -29,6 +29,7 @@ from replication.log.status.rpo_targets import MissedTarget
 from replication.models import DestinationKind, Lane, LinkSample, NodeSample, Span
 from rs3gw.common import clock, commit_detection, process_state
 from rs3gw.common.live_columns import LiveColumns
+from rs3gw.common.prepared_query import prepared
 
 RETENTION = {Span.MINUTE: timedelta(days=1), Span.QUARTER: timedelta(days=31)}
 Link = tuple[str, str]
@@ -48,6 +49,7 @@ _last_totals: dict[Link, tuple[float, int]] = process_state.resettable({})
 _quiet_marks: set[object] = process_state.resettable(set())
 _LIVE = LiveColumns(NodeSample, "quiet_until", subject=["span"])
 _MINUTE = timedelta(minutes=1)
+_newest_sample = prepared(NodeSample.objects.filter(span=Span.MINUTE).order_by("-at")[:1])
 
 
 def write_samples(now: datetime | None = None) -> bool:
@@ -70,7 +72,7 @@ def write_samples(now: datetime | None = None) -> bool:
 
 @commit_detection.cached_while_quiet
 def _last_stored() -> NodeSample | None:
-    return NodeSample.objects.filter(span=Span.MINUTE).order_by("-at").first()
+    return next(iter(_newest_sample()), None)
 
 
 def _is_stored(at: datetime) -> bool:

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from django.db.models import OuterRef, Subquery
+from django.db.models import OuterRef, QuerySet, Subquery
 
 from cluster import selectors as cluster_selectors
 from cluster.core.node import Lifecycle, NodeInfo
@@ -29,7 +29,7 @@ from replication.models import (
 )
 from rs3gw.common import clock, database, identity, process_state
 from rs3gw.common.live_columns import LiveColumns
-from rs3gw.common.prepared_query import prepared
+from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import ClockShard
 
@@ -119,12 +119,17 @@ def _cleanup_blocked_reason(common: CommonProgress, snapshot: cluster_selectors.
 
 
 def _reported_progress(node: NodeInfo) -> MemberProgress | None:
-    row = MemberFrontier.objects.filter(node_id=node.node_id, actor=node.actor).first()
+    row = next(iter(_reports_of_disk(node.node_id, node.actor)), None)
     if row is None:
         return None
     frontiers, settled = _parse_frontiers(row.frontiers), _parse_frontiers(row.settled)
     writers = frozenset(a for a in frontiers if a & ~SHARD_MASK == node.actor)
     return MemberProgress(writers=writers, frontiers=frontiers, settled=settled)
+
+
+@prepared_for_arguments
+def _reports_of_disk(node_id: str, actor: int) -> QuerySet[MemberFrontier]:
+    return MemberFrontier.objects.filter(node_id=node_id, actor=actor)
 
 
 def _parse_frontiers(value: object) -> dict[int, int]:

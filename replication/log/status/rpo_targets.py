@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 
-from django.db.models import Min
+from django.db.models import Min, QuerySet
 
 from replication.log import bucket_owners
 from replication.log.status import rule_backlog
@@ -16,6 +16,7 @@ from replication.models import (
     DestinationKind,
     RefusedBucket,
 )
+from rs3gw.common.prepared_query import prepared_for_arguments
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +66,11 @@ def _oldest_failed(buckets: Collection[str]) -> dict[tuple[str, str], datetime]:
 
 def strictest_by_region() -> dict[str, int]:
     """Return the strictest target of the rules to each region, in seconds."""
+    return dict(_least_targets())
+
+
+@prepared_for_arguments
+def _least_targets() -> QuerySet[BucketReplicationConfig, tuple[str, int]]:
     wanted = BucketReplicationConfig.in_effect.filter(is_enabled=True, rpo_seconds__gt=0)
     by_region = wanted.values("region__name").annotate(least=Min("rpo_seconds"))
-    return dict(by_region.values_list("region__name", "least"))
+    return by_region.values_list("region__name", "least")

@@ -11,7 +11,19 @@ from datetime import datetime
 from functools import cache
 
 from django.conf import settings
-from django.db.models import Case, Count, Exists, Min, OuterRef, Q, Subquery, Sum, Value, When
+from django.db.models import (
+    Case,
+    Count,
+    Exists,
+    Min,
+    OuterRef,
+    Q,
+    QuerySet,
+    Subquery,
+    Sum,
+    Value,
+    When,
+)
 from django.db.models.lookups import Exact
 
 from replication.core.rules import OnExit, Rule, choose_removal_rule, choose_rule
@@ -20,11 +32,13 @@ from replication.log.status import rule_index
 from replication.log.status.rule_index import RegionRules
 from replication.models import BucketReplicationConfig, Lane, ReplicationEventRecord, RulePause
 from rs3gw.common import clock
+from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 
 EVALUATED_EVENTS_MAX = 1000
 # With more rules, only the special ones are spelled out in SQL.
 LISTED_RULES_MAX = 20
 SHARED_SETTINGS = ""
+_pauses = prepared(RulePause.objects.values_list("lane", "rule__name", "position"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,16 +165,19 @@ def _candidate_events_filter(rule: Rule) -> Q:
 def backlog_by_rule(bucket: str = "") -> dict[str, RuleBacklog]:
     """Return each rule's backlog on this node, without changes that have already failed."""
     paused_at: dict[int, dict[str, int]] = defaultdict(dict)
-    for lane_id, name, position in RulePause.objects.values_list("lane", "rule__name", "position"):
+    for lane_id, name, position in _pauses():
         paused_at[lane_id][name] = position
-    later = ReplicationEventRecord.objects.filter(
-        shard=OuterRef("shard"), position__gt=OuterRef("cursor")
-    )
     counter = cache(BacklogCounter)
     unsent: dict[str, RuleBacklog] = defaultdict(RuleBacklog)
-    for lane in Lane.objects.filter(
-        Exists(later) | Q(pk__in=list(paused_at)), destination_kind="region"
-    ):
+    for lane in _region_lanes_behind(*paused_at):
         for name, of_lane in counter(bucket).by_rule(lane, paused_at[lane.pk]).items():
             unsent[name] += of_lane
     return unsent
+
+
+@prepared_for_arguments
+def _region_lanes_behind(*paused_ids: int) -> QuerySet[Lane]:
+    later = ReplicationEventRecord.objects.filter(
+        shard=OuterRef("shard"), position__gt=OuterRef("cursor")
+    )
+    return Lane.objects.filter(Exists(later) | Q(pk__in=paused_ids), destination_kind="region")

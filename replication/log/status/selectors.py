@@ -12,7 +12,7 @@ from functools import cache
 from itertools import groupby
 from typing import Any
 
-from django.db.models import Count, Max, Min, OuterRef, Q, Subquery, Sum
+from django.db.models import Count, Max, Min, OuterRef, Q, QuerySet, Subquery, Sum
 
 from replication.core.failure_causes import PER_BUCKET_CAUSES
 from replication.core.rules import Rule, sort_by_priority
@@ -31,14 +31,22 @@ from replication.models import (
     JobState,
     Lane,
     ReplicationEventRecord,
+    ReplicationRegion,
 )
 from rs3gw.common import clock, database
-from rs3gw.common.prepared_query import prepared
+from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_arguments
 from rs3gw.storage.models import ClockShard, ConflictCount
 
 _applied_numbers = prepared(AppliedActor.objects.values_list("actor", "frontier"))
 _applied_ranges = prepared(AppliedActor.objects.values_list("actor", "frontier", "islands"))
 _own_numbers = prepared(ClockShard.objects.values_list("actor", "seq"))
+_lanes = prepared(Lane.objects.all())
+_open_imports = prepared(
+    CopyJob.objects.filter(kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED])
+)
+has_open_deliveries = prepared_exists(
+    Delivery.objects.filter(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
+)
 # The cursors of a shard divide the waiting events into pieces, which are summed up separately.
 _PIECES = (
     "WITH ends AS (SELECT DISTINCT shard, cursor FROM replication_lane), "
@@ -91,17 +99,21 @@ class _UnreadEvents:
 
 def _unread_by_lane() -> dict[int, _UnreadEvents]:
     """Return the events after the cursor of each lane, by lane id."""
+    return {
+        pk: _UnreadEvents(shard, cursor, 0 if first is None else last - first + 1, oldest_at)
+        for pk, shard, cursor, first, last, oldest_at in _unread_ranges()
+    }
+
+
+@prepared_for_arguments
+def _unread_ranges() -> QuerySet[Lane, tuple[Any, ...]]:
     shard_log = ReplicationEventRecord.objects.filter(shard=OuterRef("shard"))
     behind = shard_log.filter(position__gt=OuterRef("cursor")).order_by("position")
-    lanes = Lane.objects.annotate(
+    return Lane.objects.annotate(
         first=Subquery(behind.values("position")[:1]),
         last=Subquery(shard_log.order_by("-position").values("position")[:1]),
         oldest_at=Subquery(behind.values("created_at")[:1]),
     ).values_list("pk", "shard", "cursor", "first", "last", "oldest_at")
-    return {
-        pk: _UnreadEvents(shard, cursor, 0 if first is None else last - first + 1, oldest_at)
-        for pk, shard, cursor, first, last, oldest_at in lanes
-    }
 
 
 def _events_to_read(lanes: Iterable[_UnreadEvents]) -> int:
@@ -125,12 +137,26 @@ def _unread_bytes() -> dict[tuple[int, int], int]:
 
 def importing_buckets(region: str = "") -> frozenset[str]:
     """Return the buckets that are being imported from this S3 server, or from any."""
-    jobs = CopyJob.objects.filter(
-        kind=CopyKind.IMPORT, state__in=[JobState.RUNNING, JobState.PAUSED]
-    )
-    if region:
-        jobs = jobs.filter(region=region)
+    jobs = [job for job in _open_imports() if region in ("", job.region)]
     return frozenset(job.bucket for job in jobs if not job_owners.bucket_status(job).is_lost)
+
+
+def find_copy_job(name: str) -> CopyJob | None:
+    return next(iter(_copy_jobs_named(name)), None)
+
+
+@prepared_for_arguments
+def _copy_jobs_named(name: str) -> QuerySet[CopyJob]:
+    return CopyJob.objects.filter(name=name)
+
+
+def find_region(name: str) -> ReplicationRegion | None:
+    return next(iter(_regions_named(name)), None)
+
+
+@prepared_for_arguments
+def _regions_named(name: str) -> QuerySet[ReplicationRegion]:
+    return ReplicationRegion.objects.filter(name=name)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -230,14 +256,14 @@ def lanes_overview(
             instead of reading them all. None always reads them.
         counts_all: Whether events that no rule sends count too: the log has to keep them.
     """
-    lanes = list(Lane.objects.all())
+    lanes = _lanes()
     behind = _unread_by_lane()
-    deliveries, dates = _open_deliveries()
+    deliveries, dates = _open_deliveries() if has_open_deliveries() else ({}, {})
     in_streams = sum(row["in_streams"] for row in deliveries.values())
     events = _events_to_read(behind.values()) + in_streams
     is_measured = events_read_max is None or events <= events_read_max
     sizes = _unread_bytes() if is_measured and events else {}
-    stream_bytes = _bytes_in_streams() if is_measured and events else {}
+    stream_bytes = _bytes_in_streams() if is_measured and in_streams else {}
     now, counter = clock.utcnow(), cache(rule_backlog.BacklogCounter)
     statuses = []
     for lane in lanes:

@@ -90,7 +90,7 @@ def save_locally(mirror: mirror_terms.Mirror, kind: Kind, notice: Notice) -> Non
 
 
 def publish_local() -> None:
-    for local in NOTICES.current(actor=0):
+    for local in _unpublished():
         write_register(NOTICES, local.name, local.value, author=AUTHOR)
 
 
@@ -114,3 +114,4 @@ def catch_up_problem(region: str) -> str:
 
 
 NOTICES = registers.Kind(SCOPE, Notice, apply=registers.invalidate_cache)
+_unpublished = NOTICES.prepared(actor=0)

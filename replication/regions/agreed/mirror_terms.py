@@ -22,10 +22,12 @@ from replication.regions.core.mirror_agreement import (
 from replication.regions.core.mirror_membership import Reason
 from replication.regions.core.mirror_roles import Roles
 from rs3gw.common import cache, hlc
+from rs3gw.common.prepared_query import prepared_exists
 from rs3gw.storage import commit, selectors
 from rs3gw.storage.models import Bucket
 
 __all__ = ["WRITES_BOTH", "WRITES_MAIN", "Mirror"]
+_lacks_reasons = prepared_exists(Bucket.objects.filter(alias_of=None, mirror_reasons=""))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +65,7 @@ def apply_change() -> None:
 
 def store_missing_reasons() -> None:
     """Give their `mirror_reasons` to the buckets that were stored before 807d75d1."""
-    if Bucket.objects.filter(alias_of=None, mirror_reasons="").exists():
+    if _lacks_reasons():
         commit.run(write_holds.update_buckets)
 
 

@@ -4,6 +4,8 @@ import hashlib
 import secrets
 from collections.abc import Mapping
 
+from django.db.models import QuerySet
+
 from replication.core.rules import Rule
 from replication.log import registers
 from replication.log.writes.register_writes import write_register, write_registers
@@ -11,6 +13,7 @@ from replication.models import BucketReplicationConfig, RegionKind, ReplicationR
 from replication.regions.agreed import mirror_terms, region_identity
 from replication.regions.core.receipt_values import Receipt, Reset, Statement
 from rs3gw.common import cache, clock, hlc
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage.models import Bucket
 
 AUTHOR = "receipts"
@@ -20,10 +23,11 @@ RESETS = registers.Kind("receipt-reset", Reset, apply=registers.invalidate_cache
 STATEMENTS = registers.Kind("region-statement", Statement, apply=registers.invalidate_cache)
 
 
-def counting_regions() -> list[str]:
+@prepared_for_arguments
+def counting_regions() -> QuerySet[ReplicationRegion, str]:
     """Return the regions that give receipts."""
     paired = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW)
-    return list(paired.values_list("name", flat=True))
+    return paired.values_list("name", flat=True)
 
 
 def receiver_id(region: str) -> str:

@@ -69,7 +69,7 @@ def record_restore() -> None:
 
 
 def publish_local() -> None:
-    for local in IDENTITIES.current(actor=0):
+    for local in _unpublished():
         write_register(IDENTITIES, local.name, local.value, author=AUTHOR)
 
 
@@ -113,3 +113,4 @@ def own_frontiers() -> dict[int, int]:
 
 
 IDENTITIES = registers.Kind(SCOPE, Identity, apply=registers.invalidate_cache)
+_unpublished = IDENTITIES.prepared(actor=0)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from django.conf import settings
-from django.db.models import Q, Sum
+from django.db.models import Q, QuerySet, Sum
 
 from replication.core.index_digest import Cause
 from replication.core.rules import Rule
@@ -35,6 +35,7 @@ from replication.regions.copying.copy_removal import former_rules
 from replication.regions.copying.receipt_tally import RECOUNT
 from replication.regions.core.receipt_values import Receipt, Statement
 from rs3gw.common import cache, clock, process_state
+from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -43,6 +44,16 @@ KEEP_SECONDS = 5.0
 _KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY, CopyKind.LEAVE)
 # Jobs that were stored up to 807d75d1 may have the first of these causes.
 _NOT_SENT = frozenset({"in_former_destination", Cause.REFUSED})
+_stopped_regions = prepared(
+    Lane.objects.filter(
+        destination_kind=DestinationKind.REGION, state=LaneState.RESYNC
+    ).values_list("destination", flat=True)
+)
+_served_buckets = prepared(
+    Bucket.objects.filter(state__in=SERVED_STATES)
+    .order_by()
+    .values_list("name", "incarnation", "owner")
+)
 
 
 class Coverage(Enum):
@@ -89,8 +100,7 @@ def stored_receipts() -> StoredReceipts:
 
 def _read_receipts(regions: Iterable[str]) -> StoredReceipts:
     stored, by_rule = receipts.RECEIPTS.read_all(), {}
-    served = Bucket.objects.filter(state__in=SERVED_STATES).order_by()
-    buckets = served.values_list("name", "incarnation", "owner")
+    buckets = _served_buckets() if rule_index.enabled_rules() else []
     for region in regions:
         receiver, rules = receipts.receiver_id(region), rule_index.rules_to_region(region).by_bucket
         for name, incarnation, owner in buckets if rules else ():
@@ -113,8 +123,7 @@ def incomplete_rules() -> list[tuple[Rule, Coverage]]:
     regions = {one.rule.region for one in counted.values()}
     statements = {name: receipts.current_statement(name) or Statement() for name in regions}
     behind = set(filter(is_mirror_behind, regions))
-    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, state=LaneState.RESYNC)
-    stopped = set(lanes.values_list("destination", flat=True)) if regions else set()
+    stopped = set(_stopped_regions()) if regions else set()
     for name, one in counted.items():
         rule, by_jobs = found.pop(name, (one.rule, Coverage.COMPLETE))
         has_missed = rule.region in stopped or (rule.is_mirror and rule.region in behind)
@@ -143,11 +152,15 @@ def unsent_buckets(region: str) -> set[str]:
         rule.bucket for rule, _ in incomplete_rules() if rule.is_mirror and rule.region == region
     }
     if mirror_terms.roles(mirror).takes_writes(settings.RS3GW_REGION):
-        rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
-        served = Bucket.objects.filter(state__in=SERVED_STATES)
-        without_rule = served.exclude(name__in=rules.values("bucket"))
+        without_rule = _buckets_without_rule(region)
         names |= {one.name for one in without_rule if mirror_terms.includes_bucket(mirror, one)}
     return names
+
+
+@prepared_for_arguments
+def _buckets_without_rule(region: str) -> QuerySet[Bucket]:
+    rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    return Bucket.objects.filter(state__in=SERVED_STATES).exclude(name__in=rules.values("bucket"))
 
 
 def _coverage_by_jobs(rules: Iterable[Rule]) -> dict[str, Coverage]:
@@ -164,15 +177,20 @@ def _coverage_by_jobs(rules: Iterable[Rule]) -> dict[str, Coverage]:
 
 def _incomplete_by_jobs() -> list[tuple[Rule, Coverage]]:
     """Return the enabled rules whose jobs are not complete, without reading the others."""
-    copying = Q(kind=CopyKind.BACKFILL) & ~Q(state=JobState.DONE, left=0)
-    jobs = CopyJob.objects.filter(copying | Q(kind=CopyKind.LEAVE, state__in=OPEN_STATES))
-    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, name__in=jobs.values("rule"))
-    names = rows.values_list("region__name", "name")
+    names = _rules_with_unfinished_jobs()
     enabled = rule_index.enabled_rules() if names else {}
     found = (enabled.get(region, rule_index.NO_RULES).by_name.get(name) for region, name in names)
     rules = [rule for rule in found if rule is not None]
     covered = _coverage_by_jobs(rules) if rules else {}
     return [(one, covered[one.name]) for one in rules if covered[one.name] is not Coverage.COMPLETE]
+
+
+@prepared_for_arguments
+def _rules_with_unfinished_jobs() -> QuerySet[BucketReplicationConfig, tuple[str, str]]:
+    copying = Q(kind=CopyKind.BACKFILL) & ~Q(state=JobState.DONE, left=0)
+    jobs = CopyJob.objects.filter(copying | Q(kind=CopyKind.LEAVE, state__in=OPEN_STATES))
+    rows = BucketReplicationConfig.in_effect.filter(is_enabled=True, name__in=jobs.values("rule"))
+    return rows.values_list("region__name", "name")
 
 
 def _rule_coverage(rule: Rule, jobs: Sequence[CopyJob]) -> Coverage:

@@ -19,7 +19,7 @@ from replication.log.errors import ControlError
 from replication.log.senders import Sender
 from replication.log.sending import link_breakers
 from replication.log.sending.worker_wakeup import notifier
-from replication.log.status import member_progress, rule_index
+from replication.log.status import member_progress, rule_index, selectors
 from replication.models import (
     BucketReplicationConfig,
     CopyJob,
@@ -35,10 +35,11 @@ from replication.regions.agreed import receipts
 from replication.regions.copying import copy_removal, coverage, recounts, unchanged_copies
 from replication.regions.delete_guard import held_deletes
 from replication.regions.sending import region_routes
-from rs3gw.common import check_hours, clock, identity, process_state, stopping
+from rs3gw.common import check_hours, clock, database, identity, process_state, stopping
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_arguments
 
 logger = logging.getLogger(__name__)
 PROBE_INTERVAL_SECONDS = 30.0
@@ -46,6 +47,15 @@ RECOUNT_RETRY_SECONDS = 10.0
 # For each region in one round.
 FAILED_TURNS_MAX = 3
 _probed_at: dict[str, float] = process_state.resettable({})
+_has_running_jobs = prepared_exists(CopyJob.objects.filter(state=JobState.RUNNING))
+_has_rules = prepared_exists(BucketReplicationConfig.objects.all())
+_has_delete_holds = prepared_exists(DeleteHold.objects.all())
+_stopped_lanes = prepared(
+    Lane.objects.filter(state=LaneState.RESYNC).values_list("destination_kind", "destination")
+)
+_RULE_SAVED_AFTER = (
+    "SELECT 1 FROM replication_bucketreplicationconfig WHERE selects_since_ms > %s LIMIT 1"
+)
 
 
 def run_job_round() -> bool:
@@ -69,6 +79,8 @@ def _start_recounts() -> bool:
 
 def _run_local_jobs() -> bool:
     """Give turns to this node's jobs. Thousands of new rules must not keep other jobs waiting."""
+    if not _has_running_jobs():
+        return False
     running = CopyJob.objects.filter(state=JobState.RUNNING)
     running = running.order_by(F("worked_at").asc(nulls_first=True), "name")
     others = running.exclude(kind=CopyKind.BACKFILL)
@@ -95,21 +107,16 @@ def _run_backfills(waiting_longest: QuerySet[CopyJob]) -> bool:
 
 def has_work() -> bool:
     """Return whether any rule, job or held delete exists."""
-    return (
-        BucketReplicationConfig.objects.exists()
-        or CopyJob.objects.filter(state=JobState.RUNNING).exists()
-        or DeleteHold.objects.exists()
-        or Lane.objects.filter(state=LaneState.RESYNC).exists()
-    )
+    return _has_rules() or _has_running_jobs() or _has_delete_holds() or bool(_stopped_lanes())
 
 
 def next_work() -> NextRun:
     """Return when `run_job_round` next has work: at once while anything is under way."""
     is_busy = (
-        CopyJob.objects.filter(state=JobState.RUNNING).exists()
-        or Lane.objects.filter(state=LaneState.RESYNC).exists()
+        _has_running_jobs()
+        or _stopped_lanes()
         # The clock of the region that saved such a rule is ahead.
-        or BucketReplicationConfig.objects.filter(selects_since_ms__gt=clock.now_ms()).exists()
+        or database.fetch_one(_RULE_SAVED_AFTER, (clock.now_ms(),))
     )
     if is_busy:
         return AGAIN
@@ -134,8 +141,10 @@ def is_assigned_to_this_node(name: str, last: str = "") -> bool:
 
 def start_shared_rule_backfills() -> None:
     """Copy the objects of rules that were saved in another region, which copies only its own."""
-    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=False)
     shared = [one for to in rule_index.enabled_rules().values() for one in to.saved_elsewhere]
+    if not shared:
+        return
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=False)
     for rule in rules.filter(name__in=shared).select_related("region"):
         since = clock.from_ms(rule.selects_since_ms)
         order = JobSpec(
@@ -158,18 +167,23 @@ def _next_comparisons() -> Iterator[tuple[JobSpec, float]]:
     interval_seconds = settings.RS3GW_COMPARE_INTERVAL_SECONDS
     if not interval_seconds:
         return
+    for name in _regions_to_compare():
+        order = JobSpec(kind=CopyKind.VERIFY, region=name)
+        last = selectors.find_copy_job(order.name)
+        if (last is None or not last.is_open) and is_assigned_to_this_node(order.name):
+            checked_at = last and (unchanged_copies.confirmed_at(last) or last.started_at)
+            age_seconds = (clock.utcnow() - checked_at).total_seconds() if checked_at else math.inf
+            yield order, interval_seconds - age_seconds
+
+
+@prepared_for_arguments
+def _regions_to_compare() -> QuerySet[ReplicationRegion, str]:
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, region=OuterRef("pk"))
     # Leave out regions that another job copies to: they still lack what it has not sent.
     copying = CopyJob.objects.filter(state=JobState.RUNNING).exclude(kind=CopyKind.LEAVE)
     is_busy = Exists(copying.filter(region=OuterRef("name")))
     due = ReplicationRegion.objects.filter(Exists(rules), ~is_busy, is_enabled=True)
-    for name in due.order_by("name").values_list("name", flat=True):
-        order = JobSpec(kind=CopyKind.VERIFY, region=name)
-        last = CopyJob.objects.filter(name=order.name).first()
-        if (last is None or not last.is_open) and is_assigned_to_this_node(order.name):
-            checked_at = last and (unchanged_copies.confirmed_at(last) or last.started_at)
-            age_seconds = (clock.utcnow() - checked_at).total_seconds() if checked_at else math.inf
-            yield order, interval_seconds - age_seconds
+    return due.order_by("name").values_list("name", flat=True)
 
 
 def start_due_resyncs() -> None:
@@ -178,8 +192,7 @@ def start_due_resyncs() -> None:
     The lanes go on with the next change that the log still holds. Every node's index has what was
     deleted from the log before.
     """
-    stopped = Lane.objects.filter(destination_kind=DestinationKind.REGION, state=LaneState.RESYNC)
-    for name in sorted(set(stopped.values_list("destination", flat=True))):
+    for name in sorted({to for kind, to in _stopped_lanes() if kind == DestinationKind.REGION}):
         now = clock.monotonic()
         if now - _probed_at.get(name, float("-inf")) >= PROBE_INTERVAL_SECONDS:
             _probed_at[name] = now

@@ -16,16 +16,21 @@ from replication.regions.agreed import receipts
 from replication.regions.copying.local_versions import Selection
 from replication.regions.core.receipt_values import KEYS_MAX, Receipt
 from rs3gw.common import clock, identity
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.models import Bucket
 
 # The option of a job that runs only for a receipt. Its value are the retired writers.
 RECOUNT = "recount"
+_remote_writers = prepared(
+    AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True)
+)
+_settled_by_disk = prepared(MemberFrontier.objects.values_list("actor", "settled"))
 
 
 def writers_of_other_regions() -> frozenset[int]:
     """Return the writers of other regions, including those that only other members know."""
-    actors = set(AppliedActor.objects.filter(is_remote=True).values_list("actor", flat=True))
-    for disk, settled in MemberFrontier.objects.values_list("actor", "settled"):
+    actors = set(_remote_writers())
+    for disk, settled in _settled_by_disk():
         actors |= {int(actor) for actor in settled if int(actor) & ~SHARD_MASK != disk}
     return frozenset(actors)
 

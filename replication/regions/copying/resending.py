@@ -29,6 +29,7 @@ from replication.regions.refusals.core import (
 )
 from rs3gw.common import clock, process_state
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.prepared_query import prepared, prepared_exists
 from rs3gw.storage.selectors import find_bucket
 
 logger = logging.getLogger(__name__)
@@ -39,12 +40,13 @@ PARKED_MAX = 10_000
 EXPIRED_REASON = "It was refused for as long as the log keeps a change. A copy job makes up for it."
 _checked_at: dict[tuple[str, str], float] = process_state.resettable({})
 _resends = process_state.resettable(ResendBackoff())
+_refused_buckets = prepared(RefusedBucket.objects.values_list("region", "bucket"))
 
 
 def recheck_refused_buckets() -> bool:
     """Recheck the refused buckets that are due; return whether anything is refused."""
-    has_parked = _parked_deliveries(*PER_BUCKET_CAUSES).exists()
-    refused = set(RefusedBucket.objects.values_list("region", "bucket"))
+    has_parked = _has_refused_changes()
+    refused = set(_refused_buckets())
     if not (has_parked or refused) or not member_progress.is_active_member():
         _checked_at.clear()
         return has_parked or bool(refused)
@@ -181,3 +183,6 @@ def _parked_deliveries(*causes: Cause) -> QuerySet[Delivery]:
     return Delivery.objects.filter(
         state=DeliveryState.PARKED, cause__in=causes, lane__destination_kind=DestinationKind.REGION
     )
+
+
+_has_refused_changes = prepared_exists(_parked_deliveries(*PER_BUCKET_CAUSES))

@@ -46,6 +46,7 @@ from replication.regions.kept_back import bucket_past, marking
 from replication.regions.kept_deletes import answers
 from replication.regions.kept_deletes.core.waves import Action
 from rs3gw.common import clock, identity, process_state
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage import (
     clock_shards,
     commit,
@@ -107,8 +108,7 @@ def _record_decision(hold: DeleteHold, decision: HoldState, author: str) -> None
 
 def apply_decisions() -> None:
     """Apply the decisions about this node's held deletes, and publish the result."""
-    holds = DeleteHold.objects.filter(node_id=identity.load().node_id, held_since__isnull=False)
-    for hold in holds:
+    for hold in _holds_of(identity.load().node_id):
         if hold.state == HoldState.HELD and hold.decision in ENDED:
             commit.run(partial(_reset_counter, hold))
         if hold.state in ENDED:
@@ -120,6 +120,11 @@ def apply_decisions() -> None:
         else:
             _add_missing_marks(hold)
         _publish_hold(hold)
+
+
+@prepared_for_arguments
+def _holds_of(node_id: str) -> QuerySet[DeleteHold]:
+    return DeleteHold.objects.filter(node_id=node_id, held_since__isnull=False)
 
 
 def _add_missing_marks(hold: DeleteHold) -> None:

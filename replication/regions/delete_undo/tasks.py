@@ -17,6 +17,7 @@ from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import IDLE, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
+from rs3gw.common.prepared_query import prepared_exists
 
 TURN_SECONDS = 5.0
 # A large wave is counted less often: after one second for so many deletes.
@@ -25,6 +26,7 @@ SMALL_WAVE = 2 * COUNTED_PER_SECOND
 # When each wave last had a turn, and when it was last counted.
 _turns: dict[str, float] = process_state.resettable({})
 _counts: dict[str, float] = process_state.resettable({})
+_has_waves = prepared_exists(wave_registers.rows())
 
 
 @background_task(
@@ -34,14 +36,14 @@ _counts: dict[str, float] = process_state.resettable({})
 )
 def work_on_kept_deletes(**_: object) -> NextRun:
     """Count what a mirror's deletes have removed, bring it back on request, and release it."""
-    deleted, waves = deleted_buckets.waiting_names(), wave_registers.rows()
-    if not deleted and not waves.exists():
+    deleted = deleted_buckets.waiting_names()
+    if not deleted and not _has_waves():
         return IDLE
     is_active = member_progress.is_active_member()
     if not is_active or not job_scheduler.is_assigned_to_this_node("kept-deletes"):
         return IDLE
     run_steps(*(partial(deleted_buckets.remove_copy, name) for name in deleted), _give_turns)
-    return next_run.at(waves.aggregate(first=Min("work_due"))["first"])
+    return next_run.at(wave_registers.rows().aggregate(first=Min("work_due"))["first"])
 
 
 def _give_turns() -> None:

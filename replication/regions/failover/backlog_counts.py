@@ -4,14 +4,15 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
+from typing import Any
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Count, F, Min, Q, Sum
+from django.db.models import Count, Exists, F, Min, QuerySet, Sum
 
 from cluster import selectors as cluster
 from replication.log import bucket_owners
-from replication.log.status import rule_backlog
+from replication.log.status import rule_backlog, selectors
 from replication.log.status.rule_backlog import RuleBacklog
 from replication.models import (
     Delivery,
@@ -23,8 +24,14 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.failover.core import BucketReport
-from rs3gw.common import clock
+from rs3gw.common import clock, database
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage import clock_shards, rows
+
+_ARRIVED_AFTER = (
+    "SELECT bucket, COUNT(*) FROM replication_replicationeventrecord "
+    "WHERE shard = %s AND position > %s AND origin_region = %s GROUP BY bucket"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,10 +76,30 @@ def wait_for_open_writes() -> None:
 
 def count_backlog(region: str) -> BacklogCounts:
     """Count in the order in which a write moves: the log, then changes that a lane set aside."""
-    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
-    is_running = lanes.filter(state=LaneState.RUNNING).count() >= clock_shards.shard_count()
-    is_enabled = ReplicationRegion.objects.filter(name=region, is_enabled=True).exists()
+    is_running = len(_running_lanes(region)) >= clock_shards.shard_count()
     in_log, arriving = rule_backlog.backlog_by_rule(), _count_pending_to_members(region)
+    set_aside, states = _count_set_aside(region) if selectors.has_open_deliveries() else ({}, set())
+    return BacklogCounts(
+        region=region,
+        is_running=is_running,
+        in_log=in_log,
+        set_aside=set_aside,
+        states=states,
+        rates=_count_last_minute(),
+        arriving=arriving,
+    )
+
+
+@prepared_for_arguments
+def _running_lanes(region: str) -> QuerySet[Lane, int]:
+    is_enabled = Exists(ReplicationRegion.objects.filter(name=region, is_enabled=True))
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
+    return lanes.filter(is_enabled, state=LaneState.RUNNING).values_list("pk", flat=True)
+
+
+def _count_set_aside(region: str) -> tuple[dict[str, RuleBacklog], set[tuple[str, str]]]:
+    """Return the retried and parked changes of each bucket, and the states that they have."""
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.REGION, destination=region)
     deliveries = Delivery.objects.filter(
         lane__in=lanes, state__in=[DeliveryState.RETRY, DeliveryState.PARKED]
     ).values_list("event__bucket")
@@ -81,27 +108,29 @@ def count_backlog(region: str) -> BacklogCounts:
     sums = Count("pk"), Sum("event__body_size_bytes"), Min("event__created_at")
     # Those that the lane has not passed yet were counted in the log.
     passed = deliveries.filter(event__position__lte=F("lane__cursor"))
+    return (
+        {bucket: RuleBacklog(*values) for bucket, *values in passed.annotate(*sums)},
+        set(deliveries.values_list("event__bucket", "state").distinct()),
+    )
+
+
+def _count_last_minute() -> dict[str, int]:
     # Without an upper bound, SQLite reads the whole log.
     now, minute = clock.utcnow(), timedelta(minutes=1)
     recent = ReplicationEventRecord.objects.filter(
         created_at__range=(now - minute, now + minute), origin_region=settings.RS3GW_REGION
     )
-    return BacklogCounts(
-        region=region,
-        is_running=is_running and is_enabled,
-        in_log=in_log,
-        set_aside={bucket: RuleBacklog(*values) for bucket, *values in passed.annotate(*sums)},
-        states=set(deliveries.values_list("event__bucket", "state").distinct()),
-        rates=dict(recent.exclude(key="").values_list("bucket").annotate(Count("pk"))),
-        arriving=arriving,
-    )
+    return dict(recent.exclude(key="").values_list("bucket").annotate(Count("pk")))
 
 
 def _count_pending_to_members(region: str) -> Counter[str]:
-    running = [node.node_id for node in cluster.routable()]
-    behind = Q(pk__in=[])
-    lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination__in=running)
-    for shard, cursor in lanes.values_list("shard").annotate(Min("cursor")):
-        behind |= Q(shard=shard, position__gt=cursor)
-    events = ReplicationEventRecord.objects.filter(behind, origin_region=region)
-    return Counter(dict(events.values_list("bucket").annotate(Count("pk"))))
+    counts: Counter[str] = Counter()
+    for shard, cursor in _lowest_cursors(*(node.node_id for node in cluster.routable())):
+        counts.update(dict(database.fetch_all(_ARRIVED_AFTER, (shard, cursor, region))))
+    return counts
+
+
+@prepared_for_arguments
+def _lowest_cursors(*members: str) -> QuerySet[Lane, tuple[Any, ...]]:
+    lanes = Lane.objects.filter(destination_kind=DestinationKind.MEMBER, destination__in=members)
+    return lanes.values_list("shard").annotate(Min("cursor"))

@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import chain, islice
 
 from django.conf import settings
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo, NodeState
@@ -18,6 +18,7 @@ from replication.core.setting_table import SETTINGS, Standby
 from replication.jobs import controls
 from replication.log import job_owners, write_holds
 from replication.log.status import selectors
+from replication.log.status.selectors import find_copy_job
 from replication.log.writes import bucket_writes
 from replication.models import (
     OPEN_STATES,
@@ -48,6 +49,7 @@ from replication.regions.sync_status.remote_copies import is_copied_in_part
 from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock, hlc, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket
 
@@ -68,9 +70,7 @@ def _count_node_reports(region: str) -> list[BucketReport]:
         bucket_inventory.get_inventory(region),
         main_sites.decisions_for_region(region),
     )
-    rules = list(
-        _rules_outside_mirror(main_sites.rules_to_region(region), inventory).filter(is_enabled=True)
-    )
+    rules = _rules_in_effect(region, _outside_mirror(inventory))
     pairs = {
         one.bucket: one.other_bucket
         for one in decisions.values()
@@ -111,11 +111,28 @@ def _count_node_reports(region: str) -> list[BucketReport]:
 node_reports = cached_while_quiet(_count_node_reports, is_lasting=_are_at_rest)
 
 
-def _rules_outside_mirror(
-    rules: QuerySet[BucketReplicationConfig], inventory: Inventory
+def _outside_mirror(inventory: Inventory) -> frozenset[str] | None:
+    """Return the buckets that are not part of the mirror; None for all."""
+    return frozenset(inventory.outside) if inventory.mirror else None
+
+
+def _enabled_for(buckets: frozenset[str] | None) -> Q:
+    return Q(is_enabled=True) & (Q() if buckets is None else Q(bucket__in=buckets))
+
+
+@prepared_for_arguments
+def _rules_in_effect(
+    region: str, buckets: frozenset[str] | None
 ) -> QuerySet[BucketReplicationConfig]:
-    """Return the rules of the buckets that are not part of the mirror."""
-    return rules.filter(bucket__in=inventory.outside) if inventory.mirror else rules
+    return main_sites.rules_to_region(region).filter(_enabled_for(buckets))
+
+
+@prepared_for_arguments
+def _rules_of_former_owners(
+    region: str, buckets: frozenset[str] | None
+) -> QuerySet[BucketReplicationConfig]:
+    rules = BucketReplicationConfig.objects.filter(_enabled_for(buckets), region__name=region)
+    return rules.exclude(pk__in=main_sites.rules_to_region(region).filter(_enabled_for(buckets)))
 
 
 def _parse_reports(answer: BucketReports) -> dict[str, BucketReport]:
@@ -183,10 +200,8 @@ _cached_sums = cached_while_quiet(
 
 def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:
     """Yield reports of the copied buckets whose names have passed to other accounts."""
-    rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
     inventory = bucket_inventory.get_inventory(region)
-    in_effect = _rules_outside_mirror(main_sites.rules_to_region(region), inventory)
-    for rule in _rules_outside_mirror(rules, inventory).exclude(pk__in=in_effect):
+    for rule in _rules_of_former_owners(region, _outside_mirror(inventory)):
         report = BucketReport(
             bucket=rule.bucket, other_bucket=rule.destination_bucket or rule.bucket
         )
@@ -284,7 +299,7 @@ def _with_job_status(report: BucketReport, region: str) -> BucketReport:
 
 
 def _mirror_job(region: str) -> CopyJob | None:
-    return CopyJob.objects.filter(name=JobSpec(kind=CopyKind.RESYNC, region=region).name).first()
+    return find_copy_job(JobSpec(kind=CopyKind.RESYNC, region=region).name)
 
 
 def _with_mirror_job(report: BucketReport, region: str) -> BucketReport:

@@ -16,6 +16,7 @@ from replication.log import bucket_owners
 from replication.log.core.owner_periods import BucketStatus
 from replication.log.errors import ControlError
 from replication.log.sending import event_transport, link_breakers
+from replication.log.status.selectors import find_region
 from replication.models import ReplicationRegion, SiteReport
 from replication.regions.agreed import mirror_terms, pairing_keys
 from replication.regions.core.drill_names import DRILL_PREFIX
@@ -35,6 +36,7 @@ from rs3gw.common import clock, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.prepared_query import prepared
 from rs3gw.common.slots import Slot
 from rs3gw.storage.models import Bucket, ObjectVersion
 
@@ -47,6 +49,10 @@ NOT_AGREED = (
 LIVE_REPORTS = LiveColumns(SiteReport, "heard_at", subject=["region"])
 # For the copies of a region: the number of writes that no rule sends back, by bucket.
 count_unreturned_writes: Slot[[str], Mapping[str, int]] = Slot()
+_regions_with_errors = prepared(
+    SiteReport.objects.exclude(error="").values_list("region", flat=True)
+)
+_find_region = cached_while_quiet(find_region)
 
 
 @cached_while_quiet
@@ -85,11 +91,6 @@ def call_region(
         raise BrokenAnswer(f"The answer of {region} is unreadable.") from None
 
 
-@cached_while_quiet
-def _find_region(name: str) -> ReplicationRegion | None:
-    return ReplicationRegion.objects.filter(name=name).first()
-
-
 def exchange_reports(region: str, *, compare: bool = False) -> None:
     """Exchange decisions with a region, and store its report or why there is none."""
     fields: dict[str, Any] = {"heard_at": clock.utcnow(), "error": ""}
@@ -114,7 +115,7 @@ def exchange_reports(region: str, *, compare: bool = False) -> None:
 
 @cached_while_quiet
 def _silent_regions() -> set[str]:
-    return set(SiteReport.objects.exclude(error="").values_list("region", flat=True))
+    return set(_regions_with_errors())
 
 
 def handle_exchange(region: str, message: Mapping[str, Any]) -> dict[str, object]:

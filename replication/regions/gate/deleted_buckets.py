@@ -33,6 +33,7 @@ from rs3gw.storage.models import Bucket, MultipartUpload, ObjectState, ObjectVer
 
 # A larger bucket is left to the worker.
 AT_ONCE_ROWS_MAX = 1000
+_waiting_deletes = HELD_CHANGES.prepared(value__can_undo=True, value__state=WAITING)
 
 
 def receive(
@@ -70,8 +71,7 @@ def remove_if_small(bucket: Bucket) -> None:
 
 
 def waiting_names() -> list[str]:
-    found = HELD_CHANGES.current(value__can_undo=True, value__state=WAITING)
-    return [one.name.partition("/")[0] for one in found]
+    return [one.name.partition("/")[0] for one in _waiting_deletes()]
 
 
 def remove_copy(name: str) -> None:

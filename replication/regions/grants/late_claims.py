@@ -5,13 +5,14 @@ Every node orders the claims alike, so all of them come to the same result.
 
 import logging
 
-from django.db.models import Exists, OuterRef
+from django.db.models import Exists, OuterRef, QuerySet
 
 from cluster import selectors as cluster
 from replication.models import ClaimedBucket, Unsent
 from replication.regions.agreed import grant_rows
 from replication.regions.grants import endpoint_buckets, services
 from rs3gw.common import clock, hlc
+from rs3gw.common.prepared_query import prepared_for_arguments
 
 logger = logging.getLogger(__name__)
 AUTHOR = "another account claimed the destination first"
@@ -21,11 +22,16 @@ RULE_WAIT_MS = 600_000
 
 def withdraw_late_claims() -> None:
     """Disable the rules of each account whose claim came too late, and withdraw that claim."""
-    claims = grant_rows.claims()
-    rivals = claims.filter(bucket=OuterRef("bucket")).exclude(account=OuterRef("account"))
-    for claimed in claims.filter(Exists(rivals), unsent=Unsent.NOTHING):
+    for claimed in _contested_claims():
         if endpoint_buckets.is_losing_claim(claimed) and not cluster.write_refusal_reason():
             _withdraw_claim(claimed)
+
+
+@prepared_for_arguments
+def _contested_claims() -> QuerySet[ClaimedBucket]:
+    claims = grant_rows.claims()
+    rivals = claims.filter(bucket=OuterRef("bucket")).exclude(account=OuterRef("account"))
+    return claims.filter(Exists(rivals), unsent=Unsent.NOTHING)
 
 
 def _withdraw_claim(late: ClaimedBucket) -> None:

@@ -16,9 +16,15 @@ from replication.models import ReplicationRegion
 from replication.regions.agreed import definitions, own_people
 from replication.regions.core.definition_values import RegionValue
 from rs3gw.common import clock
+from rs3gw.common.prepared_query import prepared
 
 PAUSE_DURATION_MAX = timedelta(days=90)
 Regions = Sequence[ReplicationRegion]
+_stored_pauses = prepared(
+    ReplicationRegion.objects.filter(is_enabled=False)
+    .exclude(sealed_pairing_key="", sealed_credentials="")
+    .values_list("name", "pause")
+)
 
 
 def pause(
@@ -77,9 +83,7 @@ def with_state(
 
 def current_pauses() -> dict[str, Pause]:
     """Return the pause of each paused region."""
-    paused = ReplicationRegion.objects.filter(is_enabled=False)
-    complete = paused.exclude(sealed_pairing_key="", sealed_credentials="")
-    return {name: Pause.from_json(value) for name, value in complete.values_list("name", "pause")}
+    return {name: Pause.from_json(value) for name, value in _stored_pauses()}
 
 
 def end_expired() -> None:

@@ -48,6 +48,7 @@ from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.common import check_hours, clock
 from rs3gw.common.background_tasks.task_states import TaskStatus
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared
 
 # A check is overdue after two missed canaries or three missed comparisons.
 CANARY_INTERVALS = 2.5
@@ -63,6 +64,12 @@ LINK_STOPPED = "The link is paused, or waits for a decision."
 MEMBER, REGION = DestinationKind.MEMBER.value, DestinationKind.REGION.value
 Link = tuple[str, str]
 Incomplete = Sequence[tuple[Rule, Coverage]]
+_links_with_errors = prepared(
+    LinkCanary.objects.exclude(error="").values_list("kind", "destination")
+)
+_whole_comparisons = prepared(
+    CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", compared_at__isnull=False)
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,7 +105,7 @@ def _routes() -> list[tuple[Lane, Route | None]]:
 
 @cached_while_quiet
 def _failed_links() -> set[Link]:
-    return set(LinkCanary.objects.exclude(error="").values_list("kind", "destination"))
+    return set(_links_with_errors())
 
 
 def _needs_write(lane: Lane) -> bool:
@@ -301,7 +308,7 @@ def _last_comparisons(incomplete: Incomplete) -> dict[Link, tuple[datetime | Non
         (MEMBER, row.peer): (row.confirmed_at or row.finished_at, row.is_clean)
         for row in comparison_jobs.CONFIRMATIONS.all_current(latest)
     }
-    copies = CopyJob.objects.filter(kind=CopyKind.VERIFY, bucket="", compared_at__isnull=False)
+    copies = _whole_comparisons()
     regions = {
         job.region: (unchanged_copies.confirmed_at(job) or job.compared_at, _is_settled(job))
         for job in copies

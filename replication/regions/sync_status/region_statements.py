@@ -8,11 +8,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from cluster.rpc import call
 from cluster.rpc.calls import Peer
 from replication.log.sending import event_transport
 from replication.log.status import rule_index
+from replication.log.status.selectors import find_region
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts
 from replication.regions.copying import coverage
@@ -32,6 +34,7 @@ from replication.repair.healing.unreadable_bodies import KNOWN_MAX
 from rs3gw.common import clock, process_state
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -69,11 +72,12 @@ def refresh(only: str = "") -> bool:
     return has_any
 
 
-def received_buckets(region: str) -> list[tuple[str, object, str, int, int]]:
+@prepared_for_arguments
+def received_buckets(region: str) -> QuerySet[Bucket, tuple[str, object, str, int, int]]:
     """Return name, incarnation, owner and first change of a region's buckets, as they arrived."""
     rows = Bucket.objects.filter(region=region, state__in=SERVED_STATES).order_by("pk")
     rows = rows.exclude(name__startswith=DRILL_PREFIX)
-    return list(rows.values_list("name", "incarnation", "owner", "create_actor", "create_seq"))
+    return rows.values_list("name", "incarnation", "owner", "create_actor", "create_seq")
 
 
 def incomplete_copies(region: str) -> set[str]:
@@ -90,7 +94,7 @@ def incomplete_copies(region: str) -> set[str]:
 
 @cached_while_quiet
 def _read_question(region: str) -> _Question | None:
-    row = ReplicationRegion.objects.filter(name=region).first()
+    row = find_region(region)
     if row is None or region not in receipts.counting_regions():
         return None
     buckets = {

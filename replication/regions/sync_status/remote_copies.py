@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import IntEnum
+from typing import Any
 
 from django.db.models import QuerySet
 
@@ -32,12 +33,21 @@ from replication.regions.copying.coverage import (
 )
 from replication.regions.core.drill_names import DRILL_PREFIX
 from rs3gw.common import clock
+from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.storage.models import Bucket, BucketState
 
 SETTING = "remote_copy"
 MIRROR_RULE_DELAY = timedelta(seconds=30)
 _EVERYTHING = ReplicationFilter()
 _SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
+_refused_buckets = prepared(
+    RefusedBucket.objects.values_list("region", "bucket", "destination_bucket")
+)
+_rules_of_cancelled_jobs = prepared(
+    CopyJob.objects.filter(kind=CopyKind.BACKFILL, state=JobState.CANCELLED).values_list(
+        "rule", flat=True
+    )
+)
 
 
 class _Copy(IntEnum):
@@ -140,25 +150,18 @@ def _originals_in(region: str, names: Sequence[str]) -> dict[str, _Copy]:
 
 def _copies_by_rules(region: str) -> dict[str, _Copy]:
     """Return the best copy of each bucket, by the rules that send or keep its changes."""
-    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
-    rules = rules.exclude(region__sealed_pairing_key="", region__sealed_credentials="")
-    if region:
-        rules = rules.filter(region__name=region)
-    refused = set(RefusedBucket.objects.values_list("region", "bucket", "destination_bucket"))
+    refused = set(_refused_buckets())
     incomplete = {rule.name: covered for rule, covered in incomplete_rules()}
-    jobs = CopyJob.objects.filter(kind=CopyKind.BACKFILL, state=JobState.CANCELLED)
-    cancelled = set(jobs.values_list("rule", flat=True))
-    # A mirror's rule skips only what was done in a copy before the mirror.
-    by_age = set(rules.filter(since_hlc__gt=0, is_mirror=False).values_list("name", flat=True))
+    cancelled = set(_rules_of_cancelled_jobs())
     copies: dict[str, _Copy] = defaultdict(lambda: _Copy.NONE)
-    columns = "name", "bucket", "region__name", "destination_bucket", "filter"
-    for name, bucket, destination, target, selection in rules.values_list(*columns):
+    for name, bucket, destination, target, selection, since_hlc, is_mirror in _rules_to(region):
         if (destination, bucket, target or bucket) in refused:
             continue
         copy = _Copy.COMPLETE
         if incomplete.get(name) in (Coverage.LOST, Coverage.WITH_GAPS):
             copy = _Copy.LACKING
-        elif name in by_age or (
+        # A mirror's rule skips only what was done in a copy before the mirror.
+        elif (since_hlc > 0 and not is_mirror) or (
             selection and ReplicationFilter.from_json(selection) != _EVERYTHING
         ):
             copy = _Copy.PARTIAL
@@ -166,6 +169,17 @@ def _copies_by_rules(region: str) -> dict[str, _Copy]:
             copy = _Copy.LACKING if name in cancelled else _Copy.UNDER_WAY
         copies[bucket] = max(copies[bucket], copy)
     return copies
+
+
+@prepared_for_arguments
+def _rules_to(region: str) -> QuerySet[BucketReplicationConfig, tuple[Any, ...]]:
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
+    rules = rules.exclude(region__sealed_pairing_key="", region__sealed_credentials="")
+    if region:
+        rules = rules.filter(region__name=region)
+    return rules.values_list(
+        "name", "bucket", "region__name", "destination_bucket", "filter", "since_hlc", "is_mirror"
+    )
 
 
 def _awaiting_mirror_rule(served: QuerySet[Bucket], region: str) -> list[str]:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from django.conf import settings
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from cluster import selectors as cluster_selectors
 from replication.core.events import EventKind
@@ -47,6 +47,7 @@ from replication.regions.sync_status.core.status_from_lanes import (
 from rs3gw.common import clock, database, hlc, identity, process_state, shared_state
 from rs3gw.common.cache import Expiring, cached
 from rs3gw.common.live_columns import LiveColumns
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
@@ -255,6 +256,15 @@ def read_local_progress() -> dict[str, dict[int, Progress]]:
 
 def _undelivered_changes() -> tuple[dict[tuple[str, int, bool], list[int]], int | None]:
     """Return retried and failed changes to regions, and the number at which the list is cut."""
+    listed = _first_undelivered(UNDELIVERED_MAX + 1)
+    numbers: dict[tuple[str, int, bool], list[int]] = {}
+    for region, actor, seq, state in listed[:UNDELIVERED_MAX]:
+        numbers.setdefault((region, actor, state != DeliveryState.RETRY), []).append(seq)
+    return numbers, listed[-1][2] - 1 if len(listed) > UNDELIVERED_MAX else None
+
+
+@prepared_for_arguments
+def _first_undelivered(count: int) -> QuerySet[Delivery, tuple[str, int, int, str]]:
     given_up = Q(state=DeliveryState.SKIPPED) & ~Q(reason=drain.NO_LONGER_SELECTED)
     open_states = Q(state__in=[DeliveryState.RETRY, DeliveryState.PARKED])
     deliveries = (
@@ -264,11 +274,7 @@ def _undelivered_changes() -> tuple[dict[tuple[str, int, bool], list[int]], int 
         .order_by("event__seq")
         .values_list("lane__destination", "event__actor", "event__seq", "state")
     )
-    listed = list(deliveries[: UNDELIVERED_MAX + 1])
-    numbers: dict[tuple[str, int, bool], list[int]] = {}
-    for region, actor, seq, state in listed[:UNDELIVERED_MAX]:
-        numbers.setdefault((region, actor, state != DeliveryState.RETRY), []).append(seq)
-    return numbers, listed[-1][2] - 1 if len(listed) > UNDELIVERED_MAX else None
+    return deliveries[:count]
 
 
 def _omitted_from_report() -> Q:

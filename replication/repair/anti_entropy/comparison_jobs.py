@@ -17,6 +17,7 @@ from replication.repair.anti_entropy.index_comparison import compare_with
 from rs3gw.common import clock, process_state
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.live_columns import LiveColumns
+from rs3gw.common.prepared_query import prepared_exists, prepared_for_arguments
 
 KEPT_MAX = 1000
 WAITING_MAX = 50
@@ -66,6 +67,9 @@ def open_comparisons() -> QuerySet[Comparison]:
     return Comparison.objects.filter(state__in=OPEN_STATES).order_by("pk")
 
 
+has_open_comparisons = prepared_exists(open_comparisons())
+
+
 def start_scheduled(rng: random.Random) -> None:
     """Start a comparison with one random node that is alive, unless one is open.
 
@@ -105,9 +109,14 @@ def _schedule_facts() -> tuple[list[NodeInfo], bool, dict[str, Comparison]]:
 
 def last_complete_comparisons() -> dict[str, Comparison]:
     """Return the last finished comparison of all buckets with each node."""
+    return {row.peer: row for row in _last_of_each_peer()}
+
+
+@prepared_for_arguments
+def _last_of_each_peer() -> QuerySet[Comparison]:
     done = Comparison.objects.filter(state=JobState.DONE, bucket="")
     latest = done.order_by().values("peer").annotate(last=Max("pk")).values("last")
-    return {row.peer: row for row in done.filter(pk__in=latest)}
+    return done.filter(pk__in=latest)
 
 
 def tombstone_cleanup_blocker() -> str:
@@ -120,7 +129,8 @@ def tombstone_cleanup_blocker() -> str:
 
 
 def run_open_jobs() -> None:
-    run_jobs(open_comparisons())
+    if has_open_comparisons():
+        run_jobs(open_comparisons())
     prune_finished_jobs(Comparison.objects.all(), KEPT_MAX)
 
 
