@@ -12,7 +12,10 @@ from replication.repair.anti_entropy import comparison_jobs
 from rs3gw.common import clock, hlc
 from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import blobs, commit, redating
+
+_unchecked_readings = prepared(ClockReading.objects.filter(unchecked_since_ms__gt=0).order_by("pk"))
 
 
 @background_task("replication.clocks.tasks.check_clock", Every(5.0, "check-clock"))
@@ -23,7 +26,7 @@ def check_clock(**_: object) -> NextRun:
 
 def _finish_correction() -> bool:
     """Do what no request has to wait for; return whether nothing is left."""
-    reading = ClockReading.objects.filter(unchecked_since_ms__gt=0).first()
+    reading = next(iter(_unchecked_readings()), None)
     if reading is None:
         return True
     if clock.now_ms() < reading.wall_ms + settings.RS3GW_COMPARE_MARGIN_SECONDS * 1000:

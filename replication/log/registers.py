@@ -13,7 +13,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any, Generic, TypedDict, TypeVar, cast, is_typeddict
 
-from django.db.models import Count, Max, Q, QuerySet, Sum
+from django.db.models import Q, QuerySet
 
 from replication.core.register_merging import Merge
 from replication.core.register_sharing import Sharing
@@ -34,6 +34,7 @@ _WRITE_COLUMNS = ("value", "actor", "seq", "hlc", "author")
 _HLC = "SELECT hlc FROM replication_register WHERE scope = %s AND name = %s"
 _VALUE = "SELECT value FROM replication_register WHERE scope = %s AND name = %s AND NOT is_deleted"
 _NEWEST_REVISION = "SELECT MAX(id) FROM replication_registerrevision"
+_FINGERPRINT = "SELECT COUNT(*), MAX(hlc), SUM(seq) FROM replication_register WHERE scope IN"
 _LAST_DELETE = (
     "SELECT MAX(v.hlc) FROM replication_register r JOIN replication_registerrevision v "
     "ON v.register_id = r.id WHERE r.scope = %s AND r.name = %s AND v.is_deleted"
@@ -271,8 +272,7 @@ def newest_revision_id() -> int:
 
 def fingerprint(*kinds: Kind[Any]) -> object:
     """Return a value that changes with the registers of these kinds, from one query."""
-    rows = Register.objects.filter(scope__in=[kind.single_scope for kind in kinds])
-    return rows.aggregate(Count("pk"), Max("hlc"), Sum("seq"))
+    return database.fetch_where_in(_FINGERPRINT, (), [kind.single_scope for kind in kinds])
 
 
 def define(*kinds: Kind[Any]) -> None:

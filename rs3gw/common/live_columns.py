@@ -17,7 +17,7 @@ from django.apps import apps
 from django.db import DatabaseError, transaction
 from django.db.models import Model, QuerySet
 
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.common.background_tasks import published_values, status_socket
 from rs3gw.common.cache import Expiring
 from rs3gw.common.commit_detection import cached_while_quiet
@@ -97,7 +97,7 @@ class LiveColumns(Generic[M]):
         is_complete = stored is None or self._time_column in values
         latest = {} if stored is None or is_complete else self.latest(stored)
         fields = {**latest, **values}
-        if stored is None or not self._rows(**key).update(**fields):
+        if stored is None or not self._update(key, fields):
             self._model._default_manager.update_or_create(fields, **key)
         return True
 
@@ -123,6 +123,20 @@ class LiveColumns(Generic[M]):
     def _version(self, stored: M) -> dict[str, object]:
         names = self._model._meta.pk.name, self._time_column
         return {name: _to_json(getattr(stored, name)) for name in names}
+
+    def _update(self, key: Mapping[str, Any], values: Mapping[str, object]) -> bool:
+        """Like Django's `update`, which costs as much as all the rest of a gossip message."""
+        connection = database.thread_connection()
+        meta: Any = self._model._meta
+        fields = [(meta.get_field(name), value) for name, value in (*values.items(), *key.items())]
+        terms = [f'"{field.column}" = %s' for field, _ in fields]
+        changes, condition = ", ".join(terms[: len(values)]), " AND ".join(terms[len(values) :])
+        with connection.cursor() as cursor:
+            cursor.execute(
+                f'UPDATE "{meta.db_table}" SET {changes} WHERE {condition}',  # noqa: S608
+                [field.get_db_prep_save(value, connection) for field, value in fields],
+            )
+            return bool(cursor.rowcount)
 
     def _rows(self, **key: object) -> QuerySet[M]:
         return self._model._default_manager.filter(**key)

@@ -1,6 +1,6 @@
 """Queries that a node repeats every few seconds, and whose SQL never changes.
 
-Django takes ten times as long to write the SQL of a small query as the database takes to answer it.
+Django takes longer to write the SQL of a small query than the database takes to answer it.
 """
 
 from collections.abc import Callable, Sequence
@@ -9,7 +9,7 @@ from operator import itemgetter
 from typing import Any, ParamSpec, TypeVar
 
 from django.core.exceptions import EmptyResultSet
-from django.db import DEFAULT_DB_ALIAS
+from django.db import DEFAULT_DB_ALIAS, connections
 from django.db.models import QuerySet
 from django.db.models.query import (  # type: ignore[attr-defined]
     FlatValuesListIterable,
@@ -65,6 +65,8 @@ def _compile(queryset: QuerySet[Any, T]) -> Callable[[], list[T]]:
     except EmptyResultSet:
         return list
     assert not compiler.has_extra_select
+    # This one never connects. The thread's own must close when the thread ends.
+    compiler.connection = connections.create_connection(DEFAULT_DB_ALIAS)
     converters = compiler.get_converters([column for column, *_ in compiler.select])
     from_row = _row_reader(queryset._iterable_class, compiler)
 

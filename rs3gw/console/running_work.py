@@ -23,6 +23,7 @@ from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, CopyKind, HealingJob
 from replication.regions.importing import import_jobs
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import page, redirect_back, respond
@@ -283,23 +284,35 @@ def unfinished_jobs() -> list[JobSummary]:
     """Return open jobs, running ones first, with one query for each kind."""
     jobs = []
     for name, kind in JOB_TYPES.items():
-        rows = kind.model._base_manager.filter(state__in=kind.open_states)
         if kind.model is CopyJob:
-            jobs += _open_copy_jobs(rows)
+            jobs += _open_copy_jobs()
         else:
-            jobs += [_summarize_job(name, row) for row in rows[:OPEN_MAX]]
+            jobs += [_summarize_job(name, row) for row in _first_open_rows(name)]
     return sorted(jobs, key=lambda job: job.state is not WorkState.RUNNING)
 
 
-def _open_copy_jobs(rows: QuerySet[Any]) -> list[JobSummary]:
-    """Summarize open copy jobs. If many rules have one, the last line stands for most of them."""
+def _open_rows(name: str) -> QuerySet[Any]:
+    kind = JOB_TYPES[name]
+    return kind.model._base_manager.filter(state__in=kind.open_states)
+
+
+@prepared_for_arguments
+def _first_open_rows(name: str) -> QuerySet[Any]:
+    rows = _open_rows(name)
+    if rows.model is not CopyJob:
+        return rows[:OPEN_MAX]
     is_of_rule = Q(kind=CopyKind.BACKFILL)
     order = Case(When(is_of_rule & Q(last_error=""), then=2), When(is_of_rule, then=1), default=0)
-    first = list(rows.order_by(order, "-started_at", "name")[:OPEN_MAX])
+    return rows.order_by(order, "-started_at", "name")[:OPEN_MAX]
+
+
+def _open_copy_jobs() -> list[JobSummary]:
+    """Summarize open copy jobs. If many rules have one, the last line stands for most of them."""
+    first = _first_open_rows("copy")
     others = sum(row.kind != CopyKind.BACKFILL for row in first)
     jobs = [_summarize_job("copy", row) for row in first[: others + RULE_JOBS_MAX + 1]]
     if len(first) > len(jobs):
-        more = rows.filter(is_of_rule).count() - RULE_JOBS_MAX
+        more = _open_rows("copy").filter(kind=CopyKind.BACKFILL).count() - RULE_JOBS_MAX
         title = f"Copy the objects of {more:,} more rules"
         jobs[-1] = replace(jobs[-1], title=title, actions=(), done=0, total=0, seconds_left=None)
     return jobs

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from cluster import selectors as cluster
 from replication.core.pause import Pause
@@ -24,6 +25,7 @@ from replication.regions.pauses import region_pauses
 from replication.regions.standby import held_changes
 from replication.repair.healing import body_health
 from rs3gw.alerts import measuring
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.buttons import OPEN_NODES, Button, changelist_button, resume_regions
 from rs3gw.conditions.core import declared
@@ -82,13 +84,18 @@ def _pause_findings(links: Sequence[LinkFacts]) -> Iterator[Finding]:
         resume, query = resume_regions(*names), f"?regions={'+'.join(names)}"
         edit = Button("Change the pause", "admin:pause", query=query, permission=resume.permission)
         yield declared.REGION_PAUSED.finding(headline, str(pause), [resume, edit], about=names)
-    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=True)
-    if names := list(rules.values_list("name", flat=True)):
+    if names := _paused_rules():
         query = "?is_paused__exact=1"
         button = changelist_button("Open rules", "replication_bucketreplicationconfig", query)
         yield declared.RULES_PAUSED.finding(
             f"Paused rules: {abbreviated_list(names)}", buttons=[button], value=len(names)
         )
+
+
+@prepared_for_arguments
+def _paused_rules() -> QuerySet[BucketReplicationConfig, str]:
+    rules = BucketReplicationConfig.in_effect.filter(is_enabled=True, is_paused=True)
+    return rules.values_list("name", flat=True)
 
 
 def _failover_findings() -> Iterator[Finding]:

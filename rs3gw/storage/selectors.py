@@ -13,6 +13,7 @@ from django.db.models.base import ModelState
 
 from rs3gw.common import database
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage import conflict_strategies, key_heads, rows, version_attributes
 from rs3gw.storage.core import key_order
 from rs3gw.storage.core.attribute_merging import TAGGING
@@ -145,10 +146,14 @@ def find_incarnation(incarnation: str) -> Bucket | None:
 
 def list_buckets(owner: str | None = None) -> list[Bucket]:
     """Return the buckets that are served, by name."""
-    buckets = Bucket.objects.filter(state__in=SERVED_STATES)
-    found = buckets if owner is None else buckets.filter(owner=owner)
     # S3 lists in byte order, and PostgreSQL's collation may ignore dots and hyphens.
-    return sorted(found, key=lambda bucket: bucket.name)
+    return sorted(_served_buckets(owner), key=lambda bucket: bucket.name)
+
+
+@prepared_for_arguments
+def _served_buckets(owner: str | None) -> QuerySet[Bucket]:
+    buckets = Bucket.objects.filter(state__in=SERVED_STATES)
+    return buckets if owner is None else buckets.filter(owner=owner)
 
 
 def bucket_names(*, limit: int | None = None, **only: str) -> list[str]:

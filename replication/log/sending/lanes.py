@@ -64,6 +64,10 @@ _IS_AVAILABLE = (
     "next_attempt_at > %s) AND (lease_until IS NULL OR lease_until <= %s OR lease_until > %s)"
 )
 all_lanes = prepared(Lane.objects.all())
+# Without their times and counters, which are slow to read.
+lane_addresses = prepared(
+    Lane.objects.only("destination_kind", "destination", "shard", "peer_actor")
+)
 _leases = prepared(Lane.objects.exclude(lease_token="").only("lease_token"))
 _has_retries = prepared_exists(Delivery.objects.filter(state=DeliveryState.RETRY))
 _regions_of_rules = prepared(
@@ -90,7 +94,9 @@ def ensure_lanes() -> None:
     """
     evicted = member_progress.evicted_ids()
     peers = [node for node in cluster_selectors.peers() if node.node_id not in evicted]
-    existing = {(lane.destination_kind, lane.destination, lane.shard): lane for lane in all_lanes()}
+    existing = {
+        (lane.destination_kind, lane.destination, lane.shard): lane for lane in lane_addresses()
+    }
     wanted = [(DestinationKind.MEMBER.value, node.node_id) for node in peers]
     shared = region_hooks.regions_sharing_settings()
     names = sorted({name for (name,) in _regions_of_rules()}.union(shared))

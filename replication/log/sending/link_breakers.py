@@ -126,6 +126,7 @@ def breaker_limits() -> BreakerLimits:
     )
 
 
+_link_names = prepared(PeerLink.objects.only("kind", "destination", "traffic"))
 _all_links = cached_while_quiet(prepared(PeerLink.objects.all()))
 
 
@@ -405,11 +406,11 @@ def force_state(key: LinkKey, state: BreakerState | None, *, until: float, autho
 def ensure_rows() -> None:
     """Create the rows of links that have lanes, and delete those of links that have none."""
     wanted = set()
-    for lane in lanes.all_lanes():
+    for lane in lanes.lane_addresses():
         wanted.add(lane_key(lane))
         if lane.destination_kind == DestinationKind.MEMBER:
             wanted.add(member_key(lane.destination))
-    rows = {link_key_from_row(row): row for row in _all_links()}
+    rows = {link_key_from_row(row): row for row in _link_names()}
     for key in wanted - set(rows):
         PeerLink.objects.get_or_create(**asdict(key))
     gone = [row.pk for key, row in rows.items() if key not in wanted]

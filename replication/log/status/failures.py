@@ -54,6 +54,10 @@ _stopped_lanes = prepared(
     Lane.objects.filter(state=LaneState.RESYNC).values_list("destination").annotate(Count("pk"))
 )
 _blocked_links = prepared(PeerLink.objects.exclude(state=LinkState.CLOSED).exclude(cause=""))
+_breaker_states = prepared(PeerLink.objects.values_list("kind", "destination", "traffic", "state"))
+_held_counts = prepared(
+    DeleteHold.objects.filter(state=HoldState.HELD).values_list("held", flat=True)
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -287,8 +291,7 @@ def open_conflicts() -> OpenConflicts:
 
 def held_deletes() -> int:
     """Return how many deletes from other regions wait for a decision, on all nodes."""
-    holds = DeleteHold.objects.filter(state=HoldState.HELD)
-    return int(holds.aggregate(total=Sum("held"))["total"] or 0)
+    return sum(_held_counts())
 
 
 def pending_decision_counts() -> dict[str, int]:
@@ -358,5 +361,5 @@ def blocked_links() -> dict[tuple[str, str], BlockedLink]:
 
 
 def breaker_states() -> dict[tuple[str, str, str], str]:
-    rows = PeerLink.objects.values_list("kind", "destination", "traffic", "state")
+    rows = _breaker_states()
     return {(kind, name, traffic): state for kind, name, traffic, state in rows}

@@ -30,8 +30,7 @@ class MissedTarget:
 
 def missed_targets() -> list[MissedTarget]:
     """Return the rules that miss their target now, the worst first."""
-    wanted = BucketReplicationConfig.in_effect.filter(is_enabled=True, rpo_seconds__gt=0)
-    rules = list(wanted.values_list("name", "bucket", "region__name", "rpo_seconds"))
+    rules = _rules_with_targets()
     if not rules:
         return []
     in_log, failed_at = (
@@ -44,6 +43,12 @@ def missed_targets() -> list[MissedTarget]:
         if (seconds := waiting.seconds) > target:
             late.append(MissedTarget(name, target, seconds))
     return sorted(late, key=lambda rule: rule.target_seconds - rule.waiting_seconds)
+
+
+@prepared_for_arguments
+def _rules_with_targets() -> QuerySet[BucketReplicationConfig, tuple[str, str, str, int]]:
+    wanted = BucketReplicationConfig.in_effect.filter(is_enabled=True, rpo_seconds__gt=0)
+    return wanted.values_list("name", "bucket", "region__name", "rpo_seconds")
 
 
 def _oldest_failed(buckets: Collection[str]) -> dict[tuple[str, str], datetime]:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import chain, islice
 
 from django.conf import settings
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 
 from cluster import selectors as cluster
 from cluster.core.node import NodeInfo, NodeState
@@ -49,7 +49,6 @@ from replication.regions.sync_status.remote_copies import is_copied_in_part
 from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock, hlc, json_codec
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.prepared_query import prepared_for_arguments
 from rs3gw.storage import selectors as storage
 from rs3gw.storage.models import Bucket
 
@@ -70,7 +69,10 @@ def _count_node_reports(region: str) -> list[BucketReport]:
         bucket_inventory.get_inventory(region),
         main_sites.decisions_for_region(region),
     )
-    rules = _rules_in_effect(region, _outside_mirror(inventory))
+    rules: list[BucketReplicationConfig] = []
+    if not _is_all_mirrored(inventory):
+        enabled = main_sites.rules_to_region(region).filter(is_enabled=True)
+        rules += _rules_outside_mirror(enabled, inventory)
     pairs = {
         one.bucket: one.other_bucket
         for one in decisions.values()
@@ -111,28 +113,15 @@ def _count_node_reports(region: str) -> list[BucketReport]:
 node_reports = cached_while_quiet(_count_node_reports, is_lasting=_are_at_rest)
 
 
-def _outside_mirror(inventory: Inventory) -> frozenset[str] | None:
-    """Return the buckets that are not part of the mirror; None for all."""
-    return frozenset(inventory.outside) if inventory.mirror else None
-
-
-def _enabled_for(buckets: frozenset[str] | None) -> Q:
-    return Q(is_enabled=True) & (Q() if buckets is None else Q(bucket__in=buckets))
-
-
-@prepared_for_arguments
-def _rules_in_effect(
-    region: str, buckets: frozenset[str] | None
+def _rules_outside_mirror(
+    rules: QuerySet[BucketReplicationConfig], inventory: Inventory
 ) -> QuerySet[BucketReplicationConfig]:
-    return main_sites.rules_to_region(region).filter(_enabled_for(buckets))
+    """Return the rules of the buckets that are not part of the mirror."""
+    return rules.filter(bucket__in=inventory.outside) if inventory.mirror else rules
 
 
-@prepared_for_arguments
-def _rules_of_former_owners(
-    region: str, buckets: frozenset[str] | None
-) -> QuerySet[BucketReplicationConfig]:
-    rules = BucketReplicationConfig.objects.filter(_enabled_for(buckets), region__name=region)
-    return rules.exclude(pk__in=main_sites.rules_to_region(region).filter(_enabled_for(buckets)))
+def _is_all_mirrored(inventory: Inventory) -> bool:
+    return inventory.mirror is not None and not inventory.outside
 
 
 def _parse_reports(answer: BucketReports) -> dict[str, BucketReport]:
@@ -201,7 +190,11 @@ _cached_sums = cached_while_quiet(
 def _former_owner_reports(region: str) -> Iterator[tuple[str, BucketReport]]:
     """Yield reports of the copied buckets whose names have passed to other accounts."""
     inventory = bucket_inventory.get_inventory(region)
-    for rule in _rules_of_former_owners(region, _outside_mirror(inventory)):
+    if _is_all_mirrored(inventory):
+        return
+    rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
+    in_effect = _rules_outside_mirror(main_sites.rules_to_region(region), inventory)
+    for rule in _rules_outside_mirror(rules, inventory).exclude(pk__in=in_effect):
         report = BucketReport(
             bucket=rule.bucket, other_bucket=rule.destination_bucket or rule.bucket
         )

@@ -5,11 +5,16 @@ from django.conf import settings
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared
+
+_paired_rows = prepared(
+    ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exclude(sealed_pairing_key="")
+)
 
 
 @cached_while_quiet
 def paired_regions() -> dict[str, ReplicationRegion]:
-    rows = ReplicationRegion.objects.filter(kind=RegionKind.RS3GW).exclude(sealed_pairing_key="")
+    rows = _paired_rows()
     return {row.name: row for row in rows}
 
 

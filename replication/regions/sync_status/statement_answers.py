@@ -18,11 +18,15 @@ from replication.regions.core.receipt_values import bounded
 from replication.regions.gate import destination_buckets
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES, find_bucket
 
 BUCKETS_MAX = 500
+_buckets_by_state = prepared(
+    Bucket.objects.order_by("state").values_list("state").annotate(Count("pk"), Max("create_hlc"))
+)
 
 
 class AskedBucket(TypedDict):
@@ -96,8 +100,7 @@ def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
 
 @cached_while_quiet
 def _own_state(region: str) -> tuple[str, object, tuple[str, ...], str]:
-    states = Bucket.objects.order_by("state").values_list("state")
-    buckets = list(states.annotate(Count("pk"), Max("create_hlc")))
+    buckets = _buckets_by_state()
     unsent, obstacle = coverage.unsent_buckets(region), ""
     if any(rule.is_paused for rule in rule_index.rules_to_region(region).ranked):
         obstacle = f"{settings.RS3GW_REGION} has paused a rule to this region."

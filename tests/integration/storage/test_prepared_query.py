@@ -3,12 +3,14 @@
 from datetime import timedelta
 
 import pytest
+from django.contrib.auth.models import User
 from django.db.models import Exists
 from django.forms import model_to_dict
 
 from replication.models import Eviction, Lane, RegionPairing
 from rs3gw.common import clock
-from rs3gw.common.prepared_query import prepared
+from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_arguments
+from rs3gw.people.models import Person
 
 pytestmark = pytest.mark.django_db
 
@@ -36,3 +38,35 @@ def test_prepared_values_list_keeps_order_and_limit():
         RegionPairing.objects.create(region=name, shares={name: 1})
 
     assert last() == [({"c": 1}, "c"), ({"b": 1}, "b")]
+
+
+def test_prepared_exists_follows_the_rows():
+    has_pairing = prepared_exists(RegionPairing.objects.filter(region="a"))
+    RegionPairing.objects.create(region="b")
+    assert has_pairing() is False
+    RegionPairing.objects.create(region="a")
+    assert has_pairing() is True
+
+
+def test_query_is_built_once_for_equal_arguments():
+    built = []
+
+    @prepared_for_arguments
+    def paired(*names):
+        built.append(names)
+        return RegionPairing.objects.filter(region__in=names).values_list("region", flat=True)
+
+    assert paired("a") == []
+    for name in "ab":
+        RegionPairing.objects.create(region=name)
+
+    assert (paired("a"), paired("b"), paired()) == (["a"], ["b"], [])
+    assert built == [("a",), ("b",), ()]
+
+
+def test_prepared_query_reads_related_rows_and_chosen_columns(django_assert_num_queries):
+    people = prepared(Person.objects.select_related("user").only("shared_name", "user__username"))
+    Person.objects.update_or_create({"shared_name": "a"}, user=User.objects.create(username="ann"))
+
+    with django_assert_num_queries(1):
+        assert [(one.shared_name, one.user.username) for one in people()] == [("a", "ann")]
