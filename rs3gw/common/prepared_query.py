@@ -11,7 +11,7 @@ from typing import Any, ParamSpec, TypeVar
 from django.core.exceptions import EmptyResultSet
 from django.db import DEFAULT_DB_ALIAS, connections
 from django.db.models import QuerySet
-from django.db.models.query import (  # type: ignore[attr-defined]
+from django.db.models.query import (
     FlatValuesListIterable,
     ModelIterable,
     ValuesListIterable,
@@ -71,7 +71,8 @@ def _compile(queryset: QuerySet[Any, T]) -> Callable[[], list[T]]:
     from_row = _row_reader(queryset._iterable_class, compiler)
 
     def run() -> list[T]:
-        rows = fetch_all(statement, parameters)
+        with compiler.connection.wrap_database_errors:
+            rows = fetch_all(statement, parameters)
         return list(map(from_row, compiler.apply_converters(rows, converters))) if rows else []
 
     return run
@@ -86,7 +87,8 @@ def _row_reader(kind: object, compiler: Any) -> Callable[[Sequence[Any]], Any]:
     model, indexes = compiler.klass_info["model"], compiler.klass_info["select_fields"]
     own = slice(indexes[0], indexes[-1] + 1)
     fields = [column.target.attname for column, *_ in compiler.select[own]]
-    related = get_related_populators(compiler.klass_info, compiler.select, DEFAULT_DB_ALIAS)
+    # The type stubs describe a later Django.
+    related = get_related_populators(compiler.klass_info, compiler.select, DEFAULT_DB_ALIAS)  # type: ignore[call-arg]
 
     def instance(row: Sequence[Any]) -> Any:
         found = model.from_db(DEFAULT_DB_ALIAS, fields, row[own])

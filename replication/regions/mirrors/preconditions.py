@@ -14,8 +14,7 @@ _paired_rows = prepared(
 
 @cached_while_quiet
 def paired_regions() -> dict[str, ReplicationRegion]:
-    rows = _paired_rows()
-    return {row.name: row for row in rows}
+    return {row.name: row for row in _paired_rows()}
 
 
 def pair_refusal_reason(region: str, *, is_origin: bool) -> str:
