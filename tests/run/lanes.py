@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PYTHON = ".venv/bin/python"
 NEWEST_PYTHON = ".venv-3.14/bin/python"
 LOWEST_PACKAGES = ".venv-lowest/bin/python"
-PYTEST = ("-m", "pytest", "-q", "--durations", "5", "--continue-on-collection-errors")
+PYTEST = ("-m", "pytest", "-q", "--durations", "25", "--continue-on-collection-errors")
 
 QUICK = "not (needs or long or repeats)"
 LEFT = "(needs or long) and not repeats"
@@ -54,7 +54,7 @@ UNIT = ("tests",)
 # `make test` runs none of these.
 PROBES = ("tests/probe",)
 LOST_SITES = probes("rebuilt_sites", "two_sites", "failover")
-LOST_NODES = probes("node_lifecycle", "crash", "disks")
+LOST_NODES = probes("node_lifecycle", "crash", "disks", "region_restore")
 UPGRADES = probes("releases")
 TLS_AND_PROXIES = probes("auto_tls_life", "auto_tls_rollout", "proxies", "site_recipes", "memory")
 INSTALLATIONS = probes("installed", "image", "chart", "systemd", "setup", "guide")
