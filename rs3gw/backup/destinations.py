@@ -14,6 +14,7 @@ from django.conf import settings
 
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.common.private_file import sync_directory
+from rs3gw.common.units import format_bytes
 from rs3gw.storage import disk_reserve, unused_bodies
 from rs3gw.storage.disks import disk_list
 
@@ -50,6 +51,9 @@ class Destination(Protocol):
 
     def discard_unfinished(self, name: str) -> None:
         """Remove what a crash has left of `write`."""
+
+    def require_room(self, size_bytes: int) -> None:
+        """Refuse to begin what is known not to fit."""
 
     def shares_disk_with_index(self) -> bool: ...
 
@@ -108,6 +112,10 @@ class FolderDestination:
     def discard_unfinished(self, name: str) -> None:
         self.delete(f"{name}{UNFINISHED}")
 
+    def require_room(self, size_bytes: int) -> None:
+        with self._explained():
+            self._require_space(size_bytes)
+
     def shares_disk_with_index(self) -> bool:
         with self._explained():
             return self._path.stat().st_dev == Path(settings.RS3GW_DATA_DIR).stat().st_dev
@@ -132,11 +140,16 @@ class FolderDestination:
             finally:
                 partial.unlink(missing_ok=True)
 
-    def _require_space(self) -> None:
+    def _require_space(self, size_bytes: int = 0) -> None:
         """Leave more free than the node needs, in case it writes to the same disk."""
         disk = shutil.disk_usage(self._path)
-        if disk.free < unused_bodies.FULL_DISK_RESERVES * disk_reserve.reserve_bytes(disk.total):
+        spare = disk.free - unused_bodies.FULL_DISK_RESERVES * disk_reserve.reserve_bytes(
+            disk.total
+        )
+        if spare < 0:
             raise OSError(errno.ENOSPC, "Its disk is nearly full")
+        if spare < size_bytes:
+            raise OSError(errno.ENOSPC, f"It needs room for {format_bytes(size_bytes)}")
 
     def _require_lasting(self) -> None:
         path = Path(os.path.realpath(self._path))

@@ -7,11 +7,11 @@ from dataclasses import replace
 from django.db import DatabaseError
 
 from replication.log.writes.register_writes import write_register
+from rs3gw.backup import backup_turns
 from rs3gw.backup.node_run import NodeRun
-from rs3gw.backup.region import backup_sources
+from rs3gw.backup.region import source_upkeep
 from rs3gw.backup.region.region_run import RegionRun
 from rs3gw.backup.scheduled_run import Run
-from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, key_of
 from rs3gw.backup_status.core import backup_states
 from rs3gw.backup_status.core.backup_plans import Schedule
@@ -33,7 +33,7 @@ def run_all() -> None:
     runs: dict[str, Run] = {}
     try:
         _supervise(runs)
-        backup_sources.delete_unused_catalogs(SCHEDULES.read_all().values())
+        source_upkeep.delete_leftovers()
     finally:
         # Their reports still say that they run, so the next start makes them again.
         for run in runs.values():
@@ -95,7 +95,7 @@ def _is_taken_over(schedule: Schedule) -> bool:
 def _start_if_due(schedule: Schedule) -> Run | None:
     key, now = _own_key(schedule), clock.now()
     report, order = REPORTS.read(key), ORDERS.read(key)
-    if node_backups.due_here_at(schedule, now) > now:
+    if backup_turns.next_look_at(schedule, now) > now:
         return None
     report = report or Report(since=now)
     if report.is_running and report.attempts >= backup_states.INTERRUPTIONS_MAX:

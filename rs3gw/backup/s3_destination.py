@@ -120,6 +120,9 @@ class S3Destination:
                 if upload["Key"] == location["Key"]:
                     MultipartUpload(self._client, location, upload["UploadId"]).abort()
 
+    def require_room(self, size_bytes: int) -> None:
+        """S3 does not tell."""
+
     def shares_disk_with_index(self) -> bool:
         return False
 

@@ -25,7 +25,6 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common import clock
-from rs3gw.common.private_file import write_durably
 
 HOST = "127.0.0.1"
 START_SECONDS_MAX = 300.0
@@ -94,7 +93,9 @@ def serve_backup(
             port = reserved.getsockname()[1]
             backup = _build_open_backup(source.manifest, folder, port)
             restore_into(folder, source, threading.Event())
+        files = services.write_secrets(source.manifest["secrets"], folder / "secrets")
         environment = _environment(folder, source.manifest, port) | _first_login(backup)
+        environment |= {f"RS3GW_{path.name.upper()}_FILE": str(path) for path in files}
         server = stack.enter_context(_child_process(["serve", "--init"], folder, environment))
         _wait_until_listening(server, port, folder)
         yield backup, server
@@ -144,10 +145,8 @@ def _build_open_backup(manifest: Mapping[str, Any], folder: Path, port: int) -> 
 
 
 def _environment(folder: Path, manifest: Mapping[str, Any], port: int) -> dict[str, str]:
-    files = services.write_secrets(manifest["secrets"], folder / "secrets")
     return {
         **{name: value for name, value in os.environ.items() if not name.startswith("RS3GW_")},
-        **{f"RS3GW_{path.name.upper()}_FILE": str(path) for path in files},
         "RS3GW_DATA_DIR": str(folder / "data"),
         "RS3GW_REGION": manifest["region"],
         "RS3GW_BIND_ADDR": f"{HOST}:{port}",
@@ -170,35 +169,39 @@ def _first_login(backup: OpenBackup) -> dict[str, str]:
 
 def restore_into(folder: Path, backup: Restorable, must_stop: threading.Event) -> bool:
     """Restore a backup as a node in this folder; return False if that was stopped."""
-    key_file = folder / "secrets" / "backup_key"
-    write_durably(key_file, backup.key.secret)
     option = "--passphrase-file" if backup.key.is_passphrase else "--key-file"
-    arguments = ["backup", "restore", *backup.words, option, str(key_file)]
-    # A restore makes sure that nobody listens at its node's port.
+    arguments = ["backup", "restore", *backup.words, option, "/dev/stdin"]
+    # A restore makes sure that nobody listens at its node's port. No secret touches the disk.
     with _reserve_port(0) as silent:
         environment = _environment(folder, backup.manifest, silent.getsockname()[1])
+        environment |= services.known_secrets(backup.manifest["secrets"])
         environment["AWS_SECRET_ACCESS_KEY"] = backup.secret_key
-        with _child_process(arguments, folder, environment) as process:
+        with _child_process(arguments, folder, environment, subprocess.PIPE) as process:
+            assert process.stdin is not None
+            with suppress(BrokenPipeError), process.stdin:
+                process.stdin.write(backup.key.secret.encode())
             # It takes as long as the backup is large.
             while process.poll() is None:
                 if must_stop.wait(POLL_SECONDS):
                     return False
     if process.returncode:
         raise BackupError(child_log_tail(folder).removeprefix("CommandError: "))
-    key_file.unlink()
     return True
 
 
 @contextmanager
 def _child_process(
-    arguments: list[str], folder: Path, environment: Mapping[str, str]
+    arguments: list[str],
+    folder: Path,
+    environment: Mapping[str, str],
+    stdin: int = subprocess.DEVNULL,
 ) -> Iterator["subprocess.Popen[bytes]"]:
     with (folder / "log").open("wb") as log:
         process = subprocess.Popen(  # noqa: S603  (this program, with its own arguments)
             [sys.executable, "-m", "rs3gw", *arguments],
             cwd=_PACKAGES,
             env=environment,
-            stdin=subprocess.DEVNULL,
+            stdin=stdin,
             stdout=log,
             stderr=log,
         )

@@ -268,9 +268,13 @@ def read_manifest(file: IO[bytes], key: BackupKey) -> Mapping[str, Any]:
     return reader.manifest
 
 
+def known_secrets(secrets: Mapping[str, str]) -> dict[str, str]:
+    return {name: secrets[name] for name in _SECRETS if secrets.get(name)}
+
+
 def write_secrets(secrets: Mapping[str, str], directory: Path) -> list[Path]:
     paths = []
-    for name in filter(secrets.get, _SECRETS):
+    for name in known_secrets(secrets):
         paths.append(directory / name.removeprefix("RS3GW_").lower())
         write_durably(paths[-1], secrets[name])
     return paths

@@ -3,7 +3,7 @@
 import math
 
 from cluster import selectors as cluster
-from rs3gw.backup import restored_versions
+from rs3gw.backup import backup_turns, restored_versions
 from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import SCHEDULES
 from rs3gw.backup_status.core.backup_plans import Contents
@@ -27,10 +27,15 @@ def back_up(**_: object) -> NextRun:
         earlier_bytes.take_turn()
         holders.append(restored_versions.HOLDER)
     backup_holds.release_except(holders)
-    first = min((node_backups.due_here_at(one, now) for one in schedules), default=math.inf)
+    first = min((backup_turns.next_look_at(one, now) for one in schedules), default=math.inf)
     # A node that is still joining would replace good backups with half-empty ones.
     if first <= now and not cluster.write_refusal_reason() and not cluster.is_copying():
         from rs3gw.backup import due_backups
 
         due_backups.run_all()
+    elif node_backups.has_sources():
+        from rs3gw.backup.region import source_upkeep
+
+        if not source_upkeep.rebuild_catalogs():
+            first = min(first, now + source_upkeep.RETRY_SECONDS)
     return NextRun(0.0 if is_restored else max(0.0, first - now))

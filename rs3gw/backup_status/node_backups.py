@@ -1,6 +1,5 @@
 """The last and the next backup of every node, as any node of the region sees them."""
 
-import math
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -59,15 +58,6 @@ def statuses() -> list[NodeBackup]:
     ]
 
 
-def due_here_at(schedule: Schedule, now: float) -> float:
-    """Return when this node should begin a backup; never while another one is in charge."""
-    own = identity.load().node_id
-    report, order = REPORTS.read(key_of(schedule, own)), ORDERS.read(key_of(schedule, own))
-    if own not in _makers(schedule, report):
-        return math.inf
-    return backup_states.due_at(schedule, report, order, now)
-
-
 def of_region() -> list[NodeBackup]:
     return [one for one in statuses() if one.scope == Scope.REGION]
 
@@ -84,6 +74,7 @@ def schedule_to_switch() -> str:
     )
 
 
+@cached_while_quiet
 def sources() -> list[Source]:
     return list(SOURCES.read_all().values())
 

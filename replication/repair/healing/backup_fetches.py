@@ -16,27 +16,31 @@ from replication.log.transfers import span_streams
 from replication.models import HealingJob
 from replication.repair.healing import body_requests
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.errors import BodyMismatch, StorageError
+from rs3gw.storage.errors import BodyMismatch, StorageError, StorageFull
 
 READERS = 4
 POLL_SECONDS = 0.5
 
 
-def fetch(turn: Turn[HealingJob], wanted: Sequence[Body]) -> dict[str, str]:
-    """Return the problem of each body that was tried, by its hash; "" if it is stored."""
+def fetch(turn: Turn[HealingJob], wanted: Sequence[Body]) -> dict[str, StorageError | None]:
+    """Return the error of each body that was tried, by its hash; None if it is stored."""
     found = backup_bodies.find([name for name, _ in wanted])
     waiting = deque(body for body in wanted if body[0] in found)
-    pace, is_halted, problems = body_requests.pace_of(turn.job), threading.Event(), {}
+    pace, is_halted = body_requests.pace_of(turn.job), threading.Event()
+    errors: dict[str, StorageError | None] = {}
 
     def store(name: str, size_bytes: int) -> None:
         chunks = backup_bodies.read(Span(name, size_bytes, 0, size_bytes))
         try:
             paced = pace.paced(chunks, is_halted.is_set)
             span_streams.store_whole(name, paced, expected_bytes=size_bytes)
-            problems[name] = ""
+            errors[name] = None
+        except BodyMismatch:
+            errors[name] = BodyMismatch("its backup cannot be read")
         except StorageError as error:
-            is_unread = isinstance(error, BodyMismatch)
-            problems[name] = "its backup cannot be read" if is_unread else error.message
+            # Its frames would keep a chunk in memory.
+            kind = StorageFull if isinstance(error, StorageFull) else StorageError
+            errors[name] = kind(error.message)
 
     def work() -> None:
         try:
@@ -55,4 +59,4 @@ def fetch(turn: Turn[HealingJob], wanted: Sequence[Body]) -> dict[str, str]:
             is_halted.set()
     for one in running:
         one.result()
-    return problems
+    return errors

@@ -41,7 +41,7 @@ from replication.repair.healing.body_requests import EMPTY_INVENTORY, BodyInvent
 from rs3gw.common import clock, identity
 from rs3gw.storage import blobs, body_upkeep, commit, rows, unused_bodies
 from rs3gw.storage.disks.body_locations import Body
-from rs3gw.storage.errors import BodyMismatch, StorageError
+from rs3gw.storage.errors import BodyMismatch, StorageError, StorageFull
 
 # A batch has fewer items if they are large, or if the limit allows little.
 BATCH_ITEMS_MIN, BATCH_ITEMS_MAX = 8, 2000
@@ -150,11 +150,19 @@ def _fetch_from_storage_classes(
 
 def _fetch_from_backups(turn: Turn[HealingJob], problems: dict[HealingItem, str]) -> None:
     tried = backup_fetches.fetch(turn, _bodies_of(problems)) if problems else {}
-    problems.update({item: tried[item.sha256] for item in problems if item.sha256 in tried})
-    stored = [item for item in problems if tried.get(item.sha256) == ""]
-    _record_outcomes(turn, list(map(FetchOutcome, stored)))
-    for item in stored:
+    own, stored, for_others = identity.load().node_id, [], []
+    for item in [item for item in problems if item.sha256 in tried]:
         del problems[item]
+        if (error := tried[item.sha256]) is None:
+            stored.append(FetchOutcome(item))
+        elif isinstance(error, StorageFull) and own not in holder_ids(item.sha256):
+            # Queued before more nodes joined. It must not hold up the walk that makes room here.
+            for_others.append(item)
+        else:
+            problems[item] = error.message
+    _record_outcomes(turn, stored)
+    if for_others:
+        _delete_queue_items(for_others, is_repaired=False)
 
 
 def _fetch_from_regions(turn: Turn[HealingJob], problems: dict[HealingItem, str]) -> None:

@@ -2,8 +2,9 @@
 
 import math
 from dataclasses import dataclass
+from datetime import timedelta
 
-from replication.log import bodies
+from replication.log import backup_bodies, bodies, region_bodies
 from replication.models import ItemKind
 from replication.repair.healing import fetch_and_rebalance, outside_copies
 from rs3gw.common import clock, process_state
@@ -11,6 +12,8 @@ from rs3gw.common import clock, process_state
 INTERVAL_SECONDS = 30.0
 PAGE_ITEMS = 500
 PAGES_MAX = 20
+# A backup lists a body even while it cannot be read, or this node has no room.
+BACKUP_PAUSE = timedelta(hours=1)
 
 
 @dataclass(slots=True)
@@ -37,7 +40,8 @@ def queue_found() -> None:
         following = fetch_and_rebalance.lost_items().filter(pk__gt=_search.after)
         page = list(following.order_by("pk")[:PAGE_ITEMS])
         sizes = {item.sha256: item.size_bytes for item in page}
-        found = outside_copies.find(list(sizes.items()))
+        rested = [i.sha256 for i in page if clock.utcnow() - i.next_attempt_at > BACKUP_PAUSE]
+        found = backup_bodies.find(rested).union(region_bodies.holders(list(sizes.items())))
         bodies.queue_for_healing(ItemKind.FETCH, [(name, sizes[name], 0) for name in found])
         _search.after = page[-1].pk if len(page) == PAGE_ITEMS else 0
         if not (found and _search.after):

@@ -49,6 +49,7 @@ class DamagedFile(BackupError):
         super().__init__(
             f"{name} is missing or damaged. `rs3gw backup list` shows the backups that are there."
         )
+        self.name = name
 
 
 class BackupDamaged(Exception):

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Self
 
 import zstandard
@@ -47,6 +47,11 @@ class HeadName:
             with suppress(ValueError):
                 names.append(cls(datetime.fromisoformat(found[1]), found[2], found[3]))
         return sorted(names)
+
+
+def newest_first(names: Iterable[HeadName], now: datetime) -> list[HeadName]:
+    """Those of a clock that was far ahead come last."""
+    return sorted(names, key=lambda name: (name.made_at < now + timedelta(days=1), name))[::-1]
 
 
 def pack_folder(schedule_id: str, key_id: str) -> str:
@@ -103,6 +108,15 @@ class Head:
     index: Index = field(default_factory=Index)
     packs: list[str] = field(default_factory=list)
     checked_through: str = ""
+
+    @property
+    def absent_nodes(self) -> list[str]:
+        return list(self.manifest.get("absent_nodes", ()))
+
+    def was_apart_from(self, other: "Head") -> bool:
+        """Return whether their nodes did not reach each other, so neither has all writes."""
+        pairs = (self, other), (other, self)
+        return all(one.manifest.get("node_id") in two.absent_nodes for one, two in pairs)
 
 
 def seal_head(head: Head, name: str, key: bytes, nonce: bytes) -> bytes:

@@ -13,8 +13,11 @@ Retention = Callable[[Mapping[str, float], str, Collection[str]], Iterable[str]]
 def delete_expired(store: Store, own: HeadName, expired: Retention) -> None:
     """Delete only backups from before the own one, or two nodes could delete each other's."""
     destination, names = store.destination, store.heads(of_any_key=True)
-    spared = list(_last_complete(store, [name for name in names if name <= own]))
-    made_at = {str(name): name.made_at.timestamp() for name in names if name <= own}
+    earlier, own_head = {name for name in names if name <= own}, store.read_head(own)
+    if own_head.absent_nodes:
+        earlier -= {name for name, head in store.intact_heads() if head.was_apart_from(own_head)}
+    spared = list(_last_complete(store, earlier))
+    made_at = {str(name): name.made_at.timestamp() for name in earlier}
     for name in HeadName.among(expired(made_at, str(own), list(map(str, spared)))):
         names.remove(name)
         if name.key_id not in {store.key_id, *(other.key_id for other in names)}:
@@ -24,7 +27,7 @@ def delete_expired(store: Store, own: HeadName, expired: Retention) -> None:
         destination.delete(str(name))
 
 
-def _last_complete(store: Store, names: list[HeadName]) -> Iterator[HeadName]:
+def _last_complete(store: Store, names: Collection[HeadName]) -> Iterator[HeadName]:
     """Yield the complete backups, from the newest down to one whose packs are all usable."""
     usable = usable_packs(store)
     for name, head in store.intact_heads():

@@ -49,7 +49,7 @@ class Store:
 
     def intact_heads(self) -> Iterator[tuple[HeadName, Head]]:
         """Yield the backups that open, the newest first."""
-        for name in reversed(self.heads()):
+        for name in region_format.newest_first(self.heads(), clock.utcnow()):
             with suppress(DamagedFile):
                 yield name, self.read_head(name)
 

@@ -1,7 +1,7 @@
 """Tells the region which node can read which backups. A folder may be on one node only."""
 
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
@@ -55,13 +55,6 @@ def offer(source: Source, backups: Sequence[HeadName], *, is_complete: bool = Fa
     for name, earlier in known.items():
         if is_complete and earlier.id != source.id:
             write_register(SOURCES, name, None)
-
-
-def delete_unused_catalogs(schedules: Iterable[Schedule]) -> None:
-    used = {one.id for one in (*SOURCES.read_all().values(), *map(of, schedules))}
-    for path in catalog_path("").parent.glob("*"):
-        if path.stem not in used:
-            path.unlink(missing_ok=True)
 
 
 @process_state.resettable

@@ -1,5 +1,6 @@
 """Finds the backups at a destination that a key opens, and chooses one by its time."""
 
+import logging
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
@@ -9,12 +10,15 @@ from rs3gw.backup import chunk_reader, services
 from rs3gw.backup.backup_encryption import BackupKey, WrongKey
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.backup_names import SUFFIX
-from rs3gw.backup.core.region_format import HeadName
+from rs3gw.backup.core.region_format import HeadName, newest_first
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.packs.pack_store import Store, key_id
 from rs3gw.backup.region.stored_backup import RegionBackup
 from rs3gw.backup_status.core.backup_plans import Plan
+from rs3gw.common import clock
 from rs3gw.common.units import format_bytes
+
+logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -58,11 +62,11 @@ def by_name(location: Location, file: str) -> Found:
 def newest(location: Location, at: datetime | None = None, region: str = "") -> Found:
     """Return the newest backup up to a time. One with objects goes before any without."""
     files, where = location.destination.sizes(), location.plan.destination
-    heads = HeadName.among(files)
+    heads = newest_first(HeadName.among(files), clock.utcnow())[::-1]
     opened, of_nodes = [n for n in heads if _opens(location.key, n)], list(node_files(location))
     if not opened and not of_nodes:
         if heads or any(file.endswith(SUFFIX) for file in files):
-            raise WrongKey(f"The key is wrong: it opens no backup in {where}.")
+            raise WrongKey(f"The key is wrong, or no backup in {where} can be read.")
         raise BackupError(f"There are no backups in {where}.")
     last = {name.schedule_id: str(name) for name in opened if not at or name.made_at <= at}
     try:
@@ -77,7 +81,20 @@ def newest(location: Location, at: datetime | None = None, region: str = "") -> 
     if region not in regions and (region or len(regions) > 1):
         raise BackupError(f"{where} has backups of {', '.join(regions)}. Choose one with --region.")
     chosen = (one for one in found if region in ("", one.manifest["region"]))
-    return max(chosen, key=lambda one: (one.manifest["has_bodies"], one.made_at))
+    best = max(chosen, key=lambda one: (one.manifest["has_bodies"], one.made_at))
+    if best.of_region and best.of_region.head.absent_nodes:
+        _refuse_to_guess(where, best.of_region)
+    return best
+
+
+def _refuse_to_guess(where: str, last: RegionBackup) -> None:
+    before = next((one for one in last.store.intact_heads() if one[0] < last.name), None)
+    if before and before[1].was_apart_from(last.head):
+        both = before, (last.name, last.head)
+        raise BackupError(
+            "The last two backups are from nodes that did not reach each other. Name one:"
+            + "".join(f"\n  {where}/{n}  without {', '.join(h.absent_nodes)}" for n, h in both)
+        )
 
 
 def describe(location: Location, found: Found) -> dict[str, Any]:
@@ -121,6 +138,8 @@ def node_files(location: Location) -> Iterator[Found]:
                 yield by_name(location, file)
             except WrongKey:
                 continue
+            except BackupError as error:
+                logger.warning("%s is left out: %s", file, error.message)
 
 
 def _opens(key: BackupKey, name: HeadName) -> bool:

@@ -11,10 +11,11 @@ from replication.log.transfers import span_streams
 from replication.models import CopyJob, CopyKind
 from replication.repair.healing import body_requests
 from rs3gw.backup.core.backup_format import BackupError, DamagedBackup
-from rs3gw.backup.core.region_format import BUCKETS, VERSIONS, HeadName, Index, Row
+from rs3gw.backup.core.region_format import BUCKETS, VERSIONS, HeadName, Index, Row, newest_first
 from rs3gw.backup.packs import pack_reads
 from rs3gw.backup.region import backed_up_versions, source_reads
 from rs3gw.backup_status import node_backups
+from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import current_login
 from rs3gw.s3.objects import bulk_jobs, job_askers, restoring
@@ -31,7 +32,8 @@ UNREADABLE = "No running node can read the backup. Check its destination, or can
 
 def backups() -> list[HeadName]:
     """Return those that a node can read, the newest first."""
-    return HeadName.among({name for one in node_backups.sources() for name in one.backups})[::-1]
+    files = {name for one in node_backups.sources() for name in one.backups}
+    return newest_first(HeadName.among(files), clock.utcnow())
 
 
 def start(bucket: Bucket, *, path: str, backup: str, overwrite: bool, author: str) -> CopyJob:

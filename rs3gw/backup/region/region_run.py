@@ -10,7 +10,7 @@ from typing import Any
 from replication.log import bodies
 from replication.repair.anti_entropy import missing_events
 from rs3gw.backup import folder_mounts, scheduling, services
-from rs3gw.backup.core.backup_format import BackupError
+from rs3gw.backup.core.backup_format import BackupError, DamagedFile
 from rs3gw.backup.core.region_format import Head, HeadName, Index
 from rs3gw.backup.destinations import Destination
 from rs3gw.backup.packs import expiry
@@ -38,6 +38,8 @@ _SMALL, _LARGE, _FAILED_ONCE, _LACKING = "small", "large", "failed once", "lacki
 
 
 class RegionRun(Run):
+    _cleanup_problem = ""
+
     def _back_up(self, destination: Destination, key: str) -> None:
         store, source = Store(destination, key, self.schedule.id), backup_sources.of(self.schedule)
         path, actor = backup_sources.catalog_path(source), identity.load().actor
@@ -57,7 +59,8 @@ class RegionRun(Run):
                 folder_mounts.record(self.schedule, str(name))
             notes = [*self._notes(packs, head), *self._delete_expired(store, packs, name, head)]
         backup_sources.offer(source, store.heads(), is_complete=not head.totals.damaged)
-        self._succeed(destination, size_bytes, notes, _problem(head), sent_bytes=sent_bytes)
+        problem = _problem(head) or self._cleanup_problem
+        self._succeed(destination, size_bytes, notes, problem, sent_bytes=sent_bytes)
         if not 0 <= clock.now() - self.report.trial_passed_at < TRIAL_SECONDS:
             self._try_restore(name)
 
@@ -79,7 +82,7 @@ class RegionRun(Run):
             for size_bytes in sizes:
                 self._count(size_bytes)
         packs.add_blocks(index.blocks())
-        self._send_new_bodies(packs, index)
+        self._send_new_bodies(store.destination, packs, index)
         manifest |= index.room_needed()
         manifest["lacking"] = index.objects_of(_LACKING, LACKING_NAMED_MAX)
         outline = Index(version_count=index.version_count, columns=index.columns)
@@ -92,12 +95,17 @@ class RegionRun(Run):
         self._update(file=str(name))
         return name
 
-    def _send_new_bodies(self, packs: PackSet, index: IndexSnapshot) -> None:
+    def _send_new_bodies(self, place: Destination, packs: PackSet, index: IndexSnapshot) -> None:
         new_bytes = 0
         for body in index.bodies():
             if not packs.use_body(body[0]):
                 index.add_to(_SMALL if bodies.is_inline(body[1]) else _LARGE, body)
                 new_bytes += body[1]
+        # Perhaps only the usual node has a disk at that folder.
+        is_makeshift = (
+            self.report.node_id != self.schedule.node_id and place.shares_disk_with_index()
+        )
+        place.require_room(2 * new_bytes if is_makeshift else new_bytes)
         packs.compact(index.names)
         self._begin(BackupState.WRITING, new_bytes)
         for listed in (_SMALL, _LARGE, _FAILED_ONCE):
@@ -134,6 +142,8 @@ class RegionRun(Run):
         try:
             expiry.delete_expired(store, name, self._expired)
             packs.delete_unused_packs()
+        except DamagedFile as error:
+            self._cleanup_problem = f"{error.name} is damaged. No packs expire until you delete it."
         except BackupError as error:
             yield f"Older backups were not deleted. {error.message}"
 

@@ -142,7 +142,8 @@ def _index_here(backup: str) -> Index:
 
 
 def _own_sources() -> list[Source]:
-    return [one for one in node_backups.sources() if one.node_id == identity.load().node_id]
+    own = (one for one in node_backups.sources() if one.node_id == identity.load().node_id)
+    return [one for one in own if backup_sources.catalog_path(one).exists()]
 
 
 def _members_with_sources() -> list[NodeInfo]:

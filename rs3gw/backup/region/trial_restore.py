@@ -12,10 +12,12 @@ from rs3gw.backup.core.region_format import HeadName
 from rs3gw.backup.scheduling import Secrets
 from rs3gw.backup_status.core.backup_plans import Schedule
 
+FOLDER_PREFIX = "backup-trial-"
+
 
 def run(schedule: Schedule, own: Secrets, name: HeadName, must_stop: threading.Event) -> bool:
     """Return False if it was stopped; raises `BackupError` if it fails."""
-    folder = Path(settings.RS3GW_DATA_DIR, f"backup-trial-{schedule.id}")
+    folder = Path(settings.RS3GW_DATA_DIR, FOLDER_PREFIX + schedule.id)
     manifest = services.with_secrets({"region": settings.RS3GW_REGION})
     key = BackupKey(own.key, is_passphrase=False)
     shutil.rmtree(folder, ignore_errors=True)

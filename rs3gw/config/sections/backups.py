@@ -37,6 +37,7 @@ BACKUPS = Section(
         section="backups",
         noun="backup schedule",
         defaults={**_fields_of(Plan(scope=Scope.REGION)), KEY: "", SECRET: ""},
+        kept=frozenset({"scope"}),
         create_only=frozenset({KEY, SECRET}),
         check=_validate_fields,
     ),

@@ -13,18 +13,21 @@ from django.core.management import CommandError
 from django.db import connections
 from django.urls import reverse
 
+from cluster import selectors as cluster
 from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import write_register
 from replication.models import CopyJob
 from replication.regions import tasks as region_tasks
 from replication.repair.healing import healing_jobs
-from rs3gw.backup import scheduling
+from rs3gw.backup import backup_turns, scheduling, tasks
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import FolderDestination
 from rs3gw.backup_status.backup_registers import REPORTS, SCHEDULES, SOURCES
 from rs3gw.backup_status.core.backup_states import BackupState
 from rs3gw.common import clock, node_confirmation
+from rs3gw.config import services as config
 from rs3gw.console.checklist import readiness
+from rs3gw.monitoring import task_list
 from rs3gw.storage import blobs, selectors
 from tests.command_lines import run
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
@@ -75,7 +78,7 @@ def heal(key):
     wait_until(is_back, seconds=60, what="healing")
 
 
-def test_restored_node_reads_from_the_backup_until_it_has_healed(folder):
+def test_restored_node_reads_from_the_backup_until_it_has_healed(folder, settings):
     objects = put_some(large=LARGE, small=SMALL, empty=0)
     schedule(folder)
     assert work().problem == ""
@@ -94,6 +97,8 @@ def test_restored_node_reads_from_the_backup_until_it_has_healed(folder):
     assert read_all(objects) == objects
     node_confirmation.confirm()
     scheduling.remove("default", author="")
+    shutil.rmtree(settings.RS3GW_DATA_DIR / "backup-catalogs")
+    tasks.back_up()
     heal("large")
     shutil.rmtree(folder)
     assert read_all(objects) == objects
@@ -259,6 +264,23 @@ def test_full_destination_is_named_and_a_lower_keep_makes_room(folder, monkeypat
     assert back_up().problem == ""
 
 
+@pytest.mark.parametrize("is_down", [False, True])
+def test_node_takes_over_from_one_whose_worker_is_down(folder, monkeypatch, is_down):
+    schedule(folder)
+    own, of_other = cluster.self_info(), replace(SCHEDULES.read("default"), node_id="other")
+    monkeypatch.setattr(cluster, "routable", lambda: [own, replace(own, node_id="other")])
+    monkeypatch.setattr(task_list, "is_worker_down", lambda _: is_down)
+    for now, begins in ((clock.now(), False), (clock.now() + 120, is_down)):
+        assert (backup_turns.next_look_at(of_other, now) <= now) is begins
+
+
+@pytest.mark.long
+def test_damaged_head_is_a_condition(folder):
+    schedule(folder)
+    flip(head := Path(work().last_file))
+    assert head.name in back_up().problem and conditions() == {"backup_failed"}
+
+
 def test_collector_waits_while_the_region_is_backed_up(folder):
     schedule(folder)
     work(), put("cat")
@@ -275,6 +297,8 @@ def test_schedule_of_an_earlier_release_writes_files_until_it_is_switched(folder
     stored["backup_secrets"] = scheduling.Secrets("k" * 64).sealed()
     write_register(SCHEDULES, "default", SCHEDULES.decode(stored))
     schedule(folder, keep=1)
+    unchanged = {"destination": str(folder), "start_time": SCHEDULES.read("default").start_time}
+    assert not config.plan({"backups": {"default": unchanged | {"keep": 1}}}).changes
     file = work().last_file
     assert file.endswith(".rs3gw-backup")
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError, DamagedFile, Totals
 from rs3gw.backup.core.pack_format import PIECE_BYTES
 from rs3gw.backup.core.region_format import Head, compress
@@ -19,7 +20,9 @@ from rs3gw.backup.packs import expiry, pack_reads
 from rs3gw.backup.packs.pack_catalog import open_catalog
 from rs3gw.backup.packs.pack_set import PackSet
 from rs3gw.backup.packs.pack_store import Store
+from rs3gw.backup.region import finding
 from rs3gw.backup_status.core import retention
+from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common import clock
 
 IN_MEMORY = Path(":memory:")
@@ -67,12 +70,12 @@ def new_bodies(chance, number, size_bytes=2000):
     return {hashlib.sha256(data).hexdigest(): data for data in made}
 
 
-def steps_of_backup(store, bodies, *, owner="a", keep=1, lacking=0, share=0.1):
+def steps_of_backup(store, bodies, *, owner="a", keep=1, share=0.1, **facts):
     with ExitStack() as stack:
         packs = PackSet(store, stack.enter_context(open_catalog(IN_MEMORY)), stack, owner=owner)
         packs.check_older_packs(share, lambda _: None)
         yield
-        name = store.name_at(datetime(2027, 1, 1, tzinfo=UTC) + timedelta(seconds=next(_seconds)))
+        name = store.name_at(datetime(2020, 1, 1, tzinfo=UTC) + timedelta(seconds=next(_seconds)))
         rows = [[sha256, len(data)] for sha256, data in bodies.items()]
         packs.add_blocks([("bodies", "0", compress(json.dumps(rows).encode()))])
         new = [sha256 for sha256 in bodies if not packs.use_body(sha256)]
@@ -80,7 +83,7 @@ def steps_of_backup(store, bodies, *, owner="a", keep=1, lacking=0, share=0.1):
         for sha256 in new:
             assert packs.add_body(sha256, len(bodies[sha256]), [bodies[sha256]])
         yield
-        _, sent_bytes = packs.commit(name, Head(totals=Totals(damaged=lacking)))
+        _, sent_bytes = packs.commit(name, Head(**facts))
         yield
         rule = {"newest": str(name), "keep": keep, "now": 0}
         expiry.delete_expired(
@@ -188,7 +191,7 @@ def test_nodes_that_are_cut_apart_or_return_from_the_past_damage_no_backup(seed,
         options = {
             "owner": node,
             "keep": chance.choice([1, 2]),
-            "lacking": chance.randrange(4) // 3,
+            "totals": Totals(damaged=chance.randrange(4) // 3),
         }
         return steps_of_backup(store_of(files, before_request), chance.choice(states), **options)
 
@@ -234,3 +237,20 @@ def test_head_opens_only_under_its_own_name_and_format():
     files[str(name)] = files[str(name)].replace(b"backup 1", b"backup 2")
     with pytest.raises(BackupError, match="newer release"):
         store.read_head(name)
+
+
+def test_both_sides_of_a_partition_keep_their_backup_and_a_restore_asks():
+    store = store_of({})
+    for node, absent in ("ab", "ba") * 2:
+        manifest = {"node_id": node, "absent_nodes": [absent], "region": "r", "has_bodies": True}
+        back_up(store, {}, owner=node, manifest=manifest | {"created_at": "2020-01-01"})
+    assert [head.absent_nodes for _, head in store.intact_heads()] == [["a"], ["b"]]
+    location = finding.Location(Plan(), store.destination, BackupKey("k" * 64, is_passphrase=False))
+    with pytest.raises(BackupError, match="Name one"):
+        finding.newest(location)
+
+
+def test_backup_of_a_clock_that_was_ahead_is_not_the_newest():
+    back_up(store := store_of({}), {})
+    store.write_head(ahead := store.name_at(clock.utcnow() + timedelta(days=365)), Head())
+    assert [name == ahead for name, _ in store.intact_heads()] == [False, True]
