@@ -36,9 +36,12 @@ fmt: setup ## format the code
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
-##@ Static checks, and the rest of CI
+##@ Static checks, and more tests
 
-test-all: setup all-clients image .venv-3.14/.installed .venv-lowest/.installed ## the rest of what CI runs; needs root and micromamba
+test-all: setup all-clients image .venv-3.14/.installed .venv-lowest/.installed ## what `make test` leaves out; needs root and micromamba
+	@$(BIN)/python -m tests.run $@
+
+test-ci: setup all-clients image .venv-3.14/.installed ## the part of that which CI has time for
 	@$(BIN)/python -m tests.run $@
 
 lint: style ## format, style, types, layers, migrations

@@ -26,7 +26,8 @@ Left to `make test-all`, which needs root and micromamba:
   - simulations, and properties of the protocols (tests/property/cluster and replication)
   - mirrors, and copies to and from other S3 servers (`MIRRORS`, `OTHER_STORES` in lanes.py)
   - PostgreSQL, Python 3.14, the lowest versions of packages, known vulnerabilities""",
-    "test-all": "Not in CI: make test-repeats, make chaos, make crash, make foreign.",
+    "test-ci": f"Left to `make test-all`: {'; '.join(lanes.NOT_IN_CI)}.",
+    "test-all": "Left to: make test-repeats, make chaos, make crash, make foreign.",
     "test-repeats": "Also not in CI: make chaos, make crash, make foreign.",
 }
 
@@ -55,6 +56,7 @@ def main():
     chosen = {
         "test-fast": lanes.fast(options.package),
         "test": lanes.TEST,
+        "test-ci": lanes.TEST_CI,
         "test-all": lanes.TEST_ALL,
         "test-repeats": lanes.TEST_REPEATS,
     }[options.target]

@@ -209,6 +209,19 @@ TEST_ALL = [
     Lane("Vulnerabilities", ("bash", "-c", f"{PYTHON} -m tests.audit --offline || test $? -eq 77")),
 ]
 
+# With these, CI would need more than its 90 minutes on two slow cores.
+NOT_IN_CI = (
+    "Terraform",
+    "Copies",
+    "Restart of the demo",
+    "Other S3 servers",
+    "Lowest versions",
+    "Simulations",
+    "Properties of the protocols",
+    "Other clients, TLS, three nodes",
+)
+TEST_CI = [lane for lane in TEST_ALL if lane.name not in NOT_IN_CI]
+
 TEST_REPEATS = [
     _node_lane("Repeats on real nodes", PROBES, REPEATS, cores=2),
     _node_lane("Other repeats", BROWSER + CLIENTS + README + _STORIES, REPEATS),
