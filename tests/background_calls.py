@@ -8,6 +8,7 @@ import threading
 WAIT_SECONDS_MAX = 1.0
 _open = set()
 _changed = threading.Condition()
+test_runs = threading.Event()
 
 
 def install():
@@ -24,7 +25,11 @@ def install():
                     _open.discard(run)
                     _changed.notify_all()
 
-        _open.add(run)
+        with _changed:
+            # That thread goes on for seconds after a test's last request.
+            if threading.current_thread().name == "promises" and not test_runs.is_set():
+                return False
+            _open.add(run)
         return submit(threads, key, run)
 
     PeerThreads.submit = submit_and_count
@@ -32,5 +37,6 @@ def install():
 
 def wait():
     with _changed:
+        test_runs.clear()
         _changed.wait_for(lambda: not _open, WAIT_SECONDS_MAX)
         _open.clear()

@@ -29,6 +29,11 @@ def pytest_sessionstart():
 
 
 @pytest.hookimpl(tryfirst=True)
+def pytest_runtest_call():
+    background_calls.test_runs.set()
+
+
+@pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown():
     background_calls.wait()
 
