@@ -67,7 +67,9 @@ def test_later_node_outlives_the_first_which_is_shut_out(net):
 
 def test_site_is_restored_at_another_address_and_then_goes_back_to_plain(net):
     near, far = start_mirror(net, "auto", "auto")
-    wait_for_log(join(net, "plain", "off", near), "This region accepts only TLS")
+    wait_for_log(refused := join(net, "plain", "off", near), "This region accepts only TLS")
+    # It would go on asking without TLS.
+    refused.kill()
     (near.directory / "key").write_text("k" * 64)
     backup = [near.directory / "backup", "--key-file", near.directory / "key"]
     run(near, "backup", "create", *backup)
