@@ -1,9 +1,10 @@
 """A region of three is backed up under load, lost, and brought back as the guide says."""
 
 import os
+import sqlite3
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 from itertools import count
 
@@ -103,15 +104,28 @@ def s3(machine):
     return machine.s3(machine.printed_key)
 
 
+def has_login(machine):
+    """It arrives some seconds after a region's second node. Trying it would lock the admin out."""
+    [file] = machine.folder.glob("data/*.sqlite3")
+    with closing(sqlite3.connect(f"{file.as_uri()}?mode=ro", uri=True, timeout=60)) as database:
+        return database.execute("SELECT 1 FROM auth_user WHERE username = 'admin'").fetchone()
+
+
 def kill_during_first_backup(old, folder, key):
     def backup():
         [only] = old["c"].api("GET", "/api/backups")["nodes"]
         return only
 
+    wait_until(lambda: all(map(has_login, old.values())), SECONDS, "the login arrives")
     later = f"{datetime.now(UTC) + timedelta(hours=12):%H:%M}"
     plan = {"destination": str(folder), "key": key, "start_time": later}
     old["a"].api("POST", "/api/backups/schedule", plan | {"limit_bytes_per_second": 100_000})
     wait_until(lambda: any(folder.glob("*/*.pack")), SECONDS, "the first pack")
+    wait_until(
+        lambda: all(old[name].api("GET", "/api/backups")["schedules"] for name in "bc"),
+        SECONDS,
+        "the schedule arrives",
+    )
     old["a"].kill()
     old["c"].api("POST", "/api/backups/schedule", {"limit_bytes_per_second": 0})
     wait_until(lambda: backup()["trial_passed_at"], SECONDS, "another node takes over")

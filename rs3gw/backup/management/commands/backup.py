@@ -304,7 +304,7 @@ def _destination(place: str, options: dict[str, Any]) -> Destination:
 
 def _plan_and_secret(place: str, options: dict[str, Any]) -> tuple[Plan, str]:
     if not place.startswith("s3:/"):
-        return Plan(destination=str(Path(place).absolute())), ""
+        return Plan(destination=str(Path(place).resolve())), ""
     access_key = options["access_key"] or os.environ.get("AWS_ACCESS_KEY_ID", "")
     secret_key = options["secret_key"] or os.environ.get("AWS_SECRET_ACCESS_KEY", "")
     if not (options["endpoint"] and access_key and secret_key):
