@@ -163,9 +163,9 @@ class _Cache:
             self._lock.release()
 
     def _read(self, now: float) -> Snapshot:
-        """Read the table, unless nothing was committed since it was last read."""
+        """Read the table, unless no setting was changed since it was last read."""
         identity.refresh()
-        mark, is_apart = commit_detection.marker(), _is_isolated()
+        mark, is_apart = commit_detection.settings_marker(), _is_isolated()
         version = None if mark is None else (mark, identity.load(), is_apart)
         last_read = self._last_read  # Another thread may clear it.
         if version is not None and last_read is not None and last_read[0] == version:

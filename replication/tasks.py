@@ -9,7 +9,14 @@ from django.conf import settings
 from cluster import selectors as cluster_selectors
 from cluster.services import own_weight
 from replication.log import bucket_state, notification_hooks
-from replication.log.sending import clock_skew_retries, drain, lanes, large_transfers, link_breakers
+from replication.log.sending import (
+    clock_skew_retries,
+    drain,
+    lane_routes,
+    lanes,
+    large_transfers,
+    link_breakers,
+)
 from replication.log.sending.worker_wakeup import TASK_CARRY, TASK_DRAIN_LANE, TASK_HEAL, notifier
 from replication.log.status import member_progress
 from replication.log.writes import multipart_uploads
@@ -17,7 +24,7 @@ from replication.repair import eviction, log_and_tombstone_cleanup
 from replication.repair.anti_entropy import comparison_jobs, index_sums, missing_events
 from replication.repair.healing import disk_jobs, healing_jobs
 from replication.repair.healing.healing_jobs import heal_round, scrub_round
-from rs3gw.common import clock
+from rs3gw.common import clock, traffic_tables
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.declarations import Every, Queue, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
@@ -66,16 +73,21 @@ def sweep(**_: object) -> NextRun:
 
 def _update_lanes() -> None:
     lanes.free_abandoned_lanes()
+    _create_lanes_and_links()
+
+
+@cached_while_quiet
+def _create_lanes_and_links() -> None:
     cluster_selectors.read_fresh_snapshot()
-    lanes.ensure_lanes()
-    link_breakers.ensure_rows()
+    traffic_tables.run_unwatched(lanes.ensure_lanes)
+    traffic_tables.run_unwatched(link_breakers.ensure_rows)
 
 
 def _start_lanes() -> bool:
     """Start the lanes whose wake-up message was lost; return whether any events wait."""
     if not lanes.has_pending_events():
         return False
-    for lane_id in lanes.due_lane_ids():
+    for lane_id in lanes.due_lane_ids(lane_routes.member_head_start_seconds()):
         drain_lane.apply_async(
             kwargs={"lane_id": lane_id}, expires=settings.RS3GW_SWEEP_INTERVAL_SECONDS * 5
         )

@@ -197,6 +197,8 @@ def _connect_gossip() -> None:
         last_use.SECTION: hooks.stored_section(last_use.gossip_section, last_use.save_from_gossip),
     }
     hooks.gossip_sections.update(sections)
+    # Clients see it as the replication status of their objects.
+    hooks.urgent_progress.connect(sections["regions"][0])
 
 
 def _connect_peer_secrets() -> None:

@@ -1,7 +1,8 @@
 """The worker's two ticks: heartbeats to all peers, and gossip with a few.
 
 A tick reads the table only after a commit, and writes only changes. While nothing changes, a peer
-gets gossip only every `SECTION_RESEND_SECONDS`. `now` is in monotonic seconds.
+gets gossip only every `SECTION_RESEND_SECONDS`, and while only objects change, every
+`PROGRESS_TICKS`. `now` is in monotonic seconds.
 """
 
 import json
@@ -44,11 +45,13 @@ from cluster.services.joining import (
 from cluster.services.worker_memory import WorkerMemory, worker_memory
 from cluster.transport import PeerClient
 from rs3gw.common import commit_detection, node_confirmation
+from rs3gw.common.commit_detection import Marks
 
 logger = logging.getLogger(__name__)
 HEARTBEAT_WAIT_SECONDS_MAX = 2.0
 GOSSIP_WAIT_SECONDS_MAX = 1.0
 SECTION_RESEND_SECONDS = 10.0
+PROGRESS_TICKS = 10
 
 
 def heartbeat_tick(now: float) -> None:
@@ -177,19 +180,22 @@ def _gossip_if_needed(
 ) -> None:
     """Gossip with the peers that may lack news, or that have missed a heartbeat."""
     disk_space.gossip_section()
-    mark = commit_detection.quiet_marker()
+    marks, urgent = commit_detection.quiet_marks(), hooks.urgent_progress()
+    progress_seconds = PROGRESS_TICKS * conf.cluster_config().gossip_interval.total_seconds()
     overdue = {peer.address for peer in snapshot.peers if memory.is_overdue(peer.node_id, now)}
 
     def is_up_to_date(address: str) -> bool:
-        agreed_mark, agreed_at = memory.agreed.get(address, (None, now))
+        agreed, agreed_urgent, agreed_at = memory.agreed.get(address, (Marks(), None, now))
+        if urgent != agreed_urgent or now - agreed_at >= progress_seconds:
+            agreed = Marks(agreed.everything)
         is_recent = now - agreed_at < SECTION_RESEND_SECONDS
-        return mark is not None and mark == agreed_mark and is_recent and address not in overdue
+        return agreed.is_unchanged_at(marks) and is_recent and address not in overdue
 
     if due := [address for address in addresses if not is_up_to_date(address)]:
         replies = _gossip_with(memory, due, now)
         for address in due:
             is_same = address in replies and replies[address].digest == snapshot.table.digest()
-            memory.agreed[address] = (mark if is_same else None, now)
+            memory.agreed[address] = (marks if is_same else Marks(), urgent, now)
 
 
 def _gossip_with(

@@ -35,6 +35,9 @@ may_shrink: Slot[[Electorate], bool] = Slot()
 # state: a `NodeState` value or "left".
 node_state_changed: Slot[[str, str], None] = Slot()
 
+# Returns the progress that peers must hear of at the next tick when it changes.
+urgent_progress: Slot[[], object] = Slot()
+
 # Programs may add to the following two, as `cluster/README.md` shows.
 
 # Hand over what only this node has, and report progress at least once a second.

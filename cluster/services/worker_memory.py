@@ -13,6 +13,7 @@ from cluster.core.node import Lifecycle, Liveness, NodeInfo
 from cluster.models import Node
 from cluster.services import member_table
 from rs3gw.common import clock, process_state
+from rs3gw.common.commit_detection import Marks
 
 _SEVERITY = {liveness: rank for rank, liveness in enumerate(Liveness)}
 
@@ -25,7 +26,7 @@ class WorkerMemory:
         # The JSON of each gossip section and when it was sent, by address and name.
         self.sections_sent: dict[tuple[str, str], tuple[str, float]] = {}
         # By address: the commit marker when the peer last had all that this node knows, and when.
-        self.agreed: dict[str, tuple[object, float]] = {}
+        self.agreed: dict[str, tuple[Marks, object, float]] = {}
         self.advancing = threading.RLock()
         self.copying: threading.Thread | None = None
         self.leaving: threading.Thread | None = None

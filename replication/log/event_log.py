@@ -143,17 +143,14 @@ def confirmed_position(shard: int, cursor: int, actor: int, frontier: int) -> in
 
     The first entry that the frontier does not cover ends it.
     """
-    row = database.fetch_one(
-        "SELECT MIN(position) FROM replication_replicationeventrecord "
-        "WHERE shard = %s AND position > %s AND NOT (actor = %s AND seq <= %s)",
-        (shard, cursor, actor, frontier),
+    # One statement: an event that is added between two would count as confirmed.
+    ((first_missing, last),) = database.fetch_all(
+        "SELECT (SELECT MIN(position) FROM replication_replicationeventrecord "
+        "WHERE shard = %s AND position > %s AND NOT (actor = %s AND seq <= %s)), "
+        "(SELECT MAX(position) FROM replication_replicationeventrecord WHERE shard = %s)",
+        (shard, cursor, actor, frontier, shard),
     )
-    if row is not None and row[0] is not None:
-        return int(row[0]) - 1
-    row = database.fetch_one(
-        "SELECT MAX(position) FROM replication_replicationeventrecord WHERE shard = %s", (shard,)
-    )
-    return max(cursor, int(row[0])) if row is not None and row[0] is not None else cursor
+    return max(cursor, int(last or 0)) if first_missing is None else int(first_missing) - 1
 
 
 def _entries_from_rows(found: Sequence[database.Row]) -> list[LogEntry]:

@@ -19,7 +19,7 @@ from django.core.signals import setting_changed
 from django.db import OperationalError, transaction
 from django.dispatch import receiver
 
-from rs3gw.common import clock, database, process_state
+from rs3gw.common import clock, database, process_state, traffic_tables
 
 logger = logging.getLogger(__name__)
 FILE_NAME = "cache-version"
@@ -71,7 +71,7 @@ class Expiring(Generic[T]):
         self._read = read
         self.seconds = seconds
         self._read_at = float("-inf")
-        self._known: tuple[T] | None = None
+        self._known: tuple[T, bool] | None = None
         process_state.on_reset(self.forget)
 
     def get(self) -> T:
@@ -79,7 +79,9 @@ class Expiring(Generic[T]):
         if known is None or not 0 <= now - self._read_at < self.seconds:
             # Other threads use the old value while this one reads.
             self._read_at = now
-            known = self._known = (self._read(),)
+            known = self._known = traffic_tables.run_and_watch(self._read)
+        elif known[1]:
+            traffic_tables.record_use()
         return known[0]
 
     def forget(self) -> None:

@@ -1,6 +1,7 @@
 """Tells whether anything was committed, so that unchanged data is not read again.
 
-With SQLite this needs no system call. PostgreSQL answers from its memory.
+With SQLite this needs no system call, and changes of settings are told from those of
+`traffic_tables`. PostgreSQL answers from its memory, and there every commit counts as both.
 """
 
 import math
@@ -10,15 +11,18 @@ import sqlite3
 import threading
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
-from functools import wraps
-from typing import Any, ParamSpec, TypeVar
+from functools import partial, wraps
+from typing import Any, NamedTuple, ParamSpec, TypeVar
 
-from rs3gw.common import clock, database, process_state
+from rs3gw.common import clock, database, process_state, traffic_tables
+from rs3gw.common.sqlite import lock_holds
 
 P = ParamSpec("P")
 T = TypeVar("T")
 # Longer than other caches keep rows, and than reports of other nodes wait to be stored.
 QUIET_SECONDS = 6.0
+# Changes of settings by other programs are not counted, so any commit counts as one this often.
+RECHECK_SECONDS = 60.0
 RESULTS_MAX = 1000
 # Both copies of the header of SQLite's WAL index, which counts commits.
 _HEADER_BYTES = 96
@@ -49,10 +53,35 @@ class _LastChange:
     def clear(self) -> None:
         self.seen = (None, -math.inf)
 
+    def if_quiet(self, read_marker: Callable[[], object | None]) -> object | None:
+        """Return a marker if it has been the same for `QUIET_SECONDS`, else None."""
+        now, (last, since) = clock.monotonic(), self.seen
+        # A busy node does not even look.
+        if 0 <= now - since < QUIET_SECONDS or (current := read_marker()) is None:
+            return None
+        if current != last:
+            self.seen = (current, now)
+            return None
+        return current
+
+
+class Marks(NamedTuple):
+    """The markers of all tables and of the settings; None for one that cannot be relied on."""
+
+    everything: object | None = None
+    settings: object | None = None
+
+    def is_unchanged_at(self, now: "Marks") -> bool:
+        """Return whether what was read under these markers is still current."""
+        is_same = self.settings is not None and self.settings == now.settings
+        return is_same or (self.everything is not None and self.everything == now.everything)
+
 
 _opening = threading.Lock()
 _wal_indexes: dict[str, _WalIndex] = {}
 _last_change = process_state.resettable(_LastChange())
+_last_settings_change = process_state.resettable(_LastChange())
+_last_recheck = process_state.resettable(_LastChange())
 
 
 def is_marker_in_memory() -> bool:
@@ -86,41 +115,68 @@ def marker() -> object | None:
     return path, _wal_indexes[path].header[:]
 
 
+def settings_marker() -> object | None:
+    """Like `marker`, but commits that change only traffic tables leave it as it is."""
+    changes = _settings_changes()
+    return marker() if changes is None else (changes, _recheck_marker())
+
+
+def _settings_changes() -> object | None:
+    if not is_marker_in_memory() or marker() is None:
+        return None
+    path = database.thread_connection().settings_dict["NAME"]
+    return path, lock_holds.settings_changes(f"{path}.lock")
+
+
+def _recheck_marker() -> object | None:
+    now = clock.monotonic()
+    if not 0 <= now - _last_recheck.seen[1] < RECHECK_SECONDS:
+        _last_recheck.seen = (marker(), now)
+    return _last_recheck.seen[0]
+
+
 def quiet_marker() -> object | None:
     """Return `marker` if it has been the same for `QUIET_SECONDS`, else None."""
-    now, (last, since) = clock.monotonic(), _last_change.seen
-    # A busy node does not even look.
-    if 0 <= now - since < QUIET_SECONDS or (current := marker()) is None:
-        return None
-    if current != last:
-        _last_change.seen = (current, now)
-        return None
-    return current
+    return _last_change.if_quiet(marker)
+
+
+def quiet_settings_marker() -> object | None:
+    """The same for `settings_marker`; always None on PostgreSQL."""
+    changes = _last_settings_change.if_quiet(_settings_changes)
+    return None if changes is None else (changes, _recheck_marker())
+
+
+def quiet_marks() -> Marks:
+    return Marks(quiet_marker(), quiet_settings_marker())
 
 
 def cached_while_quiet(
     read: Callable[P, T], *, is_lasting: Callable[[T], bool] = lambda _: True
 ) -> Callable[P, T]:
-    """Cache a function of the database's contents until the next commit.
+    """Cache a function of the database's contents until the next commit that concerns it.
 
-    A busy node calls the function each time. Callers must not change its results.
+    Commits of traffic concern only a function that has read such a table. For `QUIET_SECONDS` after
+    a commit, the function is called each time. Callers must not change its results.
 
     Args:
         is_lasting: Returns False for a result that changes with time, such as an age.
     """
-    results: dict[Hashable, tuple[object, T]] = process_state.resettable({})
+    results: dict[Hashable, tuple[Marks, bool, T]] = process_state.resettable({})
 
     @wraps(read)
     def lookup(*args: P.args, **kwargs: P.kwargs) -> T:
-        mark, key = quiet_marker(), (args, *kwargs.items())
+        marks, key = quiet_marks(), (args, *kwargs.items())
         known = results.get(key)
-        if known is not None and known[0] == mark:
-            return known[1]
-        result = read(*args, **kwargs)
+        if known is not None and known[0].is_unchanged_at(marks):
+            if known[1]:
+                traffic_tables.record_use()
+            return known[2]
+        result, uses_traffic = traffic_tables.run_and_watch(partial(read, *args, **kwargs))
         if len(results) >= RESULTS_MAX:
             results.clear()
-        if mark is not None and is_lasting(result):
-            results[key] = (mark, result)
+        marks = Marks(marks.everything) if uses_traffic else marks
+        if marks != Marks() and is_lasting(result):
+            results[key] = (marks, uses_traffic, result)
         return result
 
     return lookup

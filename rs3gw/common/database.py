@@ -15,6 +15,8 @@ from typing import Any
 from django.db import DEFAULT_DB_ALIAS, OperationalError, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
+from rs3gw.common import traffic_tables
+
 Row = tuple[Any, ...]
 # The SQLite driver's error for invalid UTF-8.
 _INVALID_UTF8 = "Could not decode to UTF-8"
@@ -150,7 +152,7 @@ def _refetch_with_surrogates(
     raw: sqlite3.Connection = thread_connection().connection
     raw.text_factory = lambda data: data.decode(errors="surrogateescape")
     try:
-        return raw.execute(_to_sqlite_placeholders(statement), parameters).fetchall()
+        return raw.execute(_for_sqlite(statement)[0], parameters).fetchall()
     finally:
         raw.text_factory = str
 
@@ -230,14 +232,20 @@ def _run(
     # A write outside a transaction must first take the writer lock.
     if not raw.in_transaction and not statement.startswith("SELECT"):
         return None
+    traffic_tables.record_statement(statement)
+    text, changes_settings = _for_sqlite(statement)
     try:
-        return run(raw, _to_sqlite_placeholders(statement), parameters)
+        cursor = run(raw, text, parameters)
     except sqlite3.Error:
         with wrapper.wrap_database_errors:
             raise
+    if changes_settings and (lock := wrapper.writer_lock):  # type: ignore[attr-defined]
+        lock.record_settings_change(cursor)
+    return cursor
 
 
 @lru_cache(maxsize=512)
-def _to_sqlite_placeholders(statement: str) -> str:
-    """Return a statement as SQLite's driver wants it, with `?` for each parameter."""
-    return statement.replace("%s", "?").replace("%%", "%")
+def _for_sqlite(statement: str) -> tuple[str, bool]:
+    """Return a statement with `?` for each parameter, and whether it changes settings."""
+    text = statement.replace("%s", "?").replace("%%", "%")
+    return text, traffic_tables.changes_settings(statement)

@@ -5,7 +5,7 @@ monotonic clock. So heartbeats continue while the broker is down, and an idle no
 processor time. `rs3gw worker` and `celery -A rs3gw beat` both use it.
 
 A task that has reported to be idle (`next_run`) is not started until the next commit,
-or until the time that it has named.
+or until the time that it has named. Commits of traffic wake only tasks that have read such tables.
 """
 
 import logging
@@ -14,16 +14,26 @@ from collections import defaultdict, deque
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from celery import Celery
 from celery.beat import Scheduler
 from django.conf import settings
 
-from rs3gw.common import check_hours, clock, commit_detection, database, live_columns, stopping
+from rs3gw.common import (
+    check_hours,
+    clock,
+    commit_detection,
+    database,
+    live_columns,
+    stopping,
+    traffic_tables,
+)
 from rs3gw.common.background_tasks import declarations, run_records, status_socket
 from rs3gw.common.background_tasks.declarations import Queue
 from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
+from rs3gw.common.commit_detection import Marks
 from rs3gw.common.logs import request_ids
 from rs3gw.server import background
 
@@ -43,7 +53,7 @@ class _ScheduledTask:
         self._task = application.tasks[entry["task"]]
         self._arguments: Mapping[str, Any] = entry.get("kwargs", {})
         self._interval_seconds: float = entry["schedule"]
-        self._idle_mark: object | None = None
+        self._idle_marks = Marks()
         self._idle_until = 0.0
         declared = declarations.find(self._task.name)
         self._is_check = declared is not None and any(
@@ -51,18 +61,18 @@ class _ScheduledTask:
         )
         self.due_at: float = started_at + self._interval_seconds
 
-    def begin_interval(self, now: float, mark: object | None) -> bool:
+    def begin_interval(self, now: float, marks: Marks) -> bool:
         """Set the next due time; return whether the task is to run now."""
         self._reschedule(now)
         if self._is_check and (wait_seconds := check_hours.wait_seconds()):
             self.due_at = min(self.due_at, now + wait_seconds)
-        elif not self._is_idle(now, mark):
+        elif not self._is_idle(now, marks):
             return True
         run_records.record_skipped_run(self._task.name)
         return False
 
-    def _is_idle(self, now: float, mark: object | None) -> bool:
-        return mark is not None and mark == self._idle_mark and now < self._idle_until
+    def _is_idle(self, now: float, marks: Marks) -> bool:
+        return self._idle_marks.is_unchanged_at(marks) and now < self._idle_until
 
     def _reschedule(self, now: float) -> None:
         self.due_at += self._interval_seconds
@@ -83,20 +93,23 @@ class _ScheduledTask:
             request_ids.end()
 
     def _run_unless_idle(self, now: float) -> None:
-        mark = None
+        marks = Marks()
         # If the database is down, the task runs and records that error itself.
         with suppress(Exception):
-            mark = commit_detection.quiet_marker()
-        if self._is_idle(now, mark):
+            marks = commit_detection.quiet_marks()
+        if self._is_idle(now, marks):
             run_records.record_skipped_run(self._task.name)
             return
-        self._idle_mark = None
+        self._idle_marks = Marks()
+        returned, uses_traffic = traffic_tables.run_and_watch(
+            partial(self._task, **self._arguments)
+        )
         # A run that was skipped has no result.
-        result: NextRun = self._task(**self._arguments) or AGAIN
+        result: NextRun = returned or AGAIN
         if result.idle_seconds > 0:
             seconds_max = check_hours.wait_seconds(IDLE_SECONDS_MAX)
             self._idle_until = now + min(result.idle_seconds, seconds_max)
-            self._idle_mark = mark
+            self._idle_marks = Marks(marks.everything) if uses_traffic else marks
 
 
 class _TaskPool:
@@ -114,11 +127,11 @@ class _TaskPool:
         self._waiting: deque[_ScheduledTask] = deque()
         self._started_at: dict[_ScheduledTask, float] = {}
 
-    def start_due(self, now: float, mark: object | None) -> float:
+    def start_due(self, now: float, marks: Marks) -> float:
         """Start the due tasks; return when to call again."""
         with self._lock:
             for task in (one for one in self._tasks if one.due_at <= now):
-                is_due = task.begin_interval(now, mark)
+                is_due = task.begin_interval(now, marks)
                 if is_due and task not in self._started_at and task not in self._waiting:
                     self._waiting.append(task)
         while (next_task := self._take_next()) is not None:
@@ -186,8 +199,10 @@ class Beat:
         """Start the due tasks; return the seconds until the next call."""
         now = clock.monotonic()
         # PostgreSQL may hang, so there each task asks it in its own thread.
-        mark = commit_detection.quiet_marker() if commit_detection.is_marker_in_memory() else None
-        return max(0.0, min(pool.start_due(now, mark) for pool in self._pools) - clock.monotonic())
+        marks = (
+            commit_detection.quiet_marks() if commit_detection.is_marker_in_memory() else Marks()
+        )
+        return max(0.0, min(pool.start_due(now, marks) for pool in self._pools) - clock.monotonic())
 
     def _run(self) -> None:
         while not self._stopping.wait(self.start_due()):

@@ -31,9 +31,12 @@ def route_of(lane: Lane) -> Route | None:
         is_its_own = entry.event.actor & ~member_progress.SHARD_MASK == node.actor
         return None if is_its_own else OutgoingEvent(entry)
 
-    is_async = default_write_mode() == ReplicationMode.ASYNCHRONOUS
     return Route(
         lambda: PeerSender(cluster_transport.client(node)),
         select,
-        head_start_seconds=0.0 if is_async else PUSH_HEAD_START_SECONDS,
+        head_start_seconds=member_head_start_seconds(),
     )
+
+
+def member_head_start_seconds() -> float:
+    return 0.0 if default_write_mode() == ReplicationMode.ASYNCHRONOUS else PUSH_HEAD_START_SECONDS

@@ -25,7 +25,7 @@ from replication.models import (
     LaneState,
     ReplicationRegion,
 )
-from rs3gw.common import clock, database, identity, process_state
+from rs3gw.common import clock, database, hlc, identity, process_state
 from rs3gw.common.prepared_query import prepared, prepared_exists, prepared_for_arguments
 from rs3gw.storage import short_transactions
 from rs3gw.storage.clock_shards import shard_count
@@ -47,6 +47,11 @@ _FREE_LANES_BEHIND = (
     "SELECT l.id, l.shard, l.cursor, c.actor FROM replication_lane l "
     "JOIN storage_clockshard c ON c.shard = l.shard AND c.position > l.cursor "
     "WHERE l.destination_kind = 'member' AND l.destination = %s AND l.lease_until IS NULL"
+)
+_NEXT_EVENT_BETWEEN = (
+    "SELECT l.id FROM replication_lane l JOIN replication_replicationeventrecord e "
+    "ON e.shard = l.shard AND e.position = l.cursor + 1 "
+    "WHERE l.destination_kind = 'member' AND e.hlc BETWEEN %s AND %s"
 )
 _WAITING = (
     "SELECT EXISTS (SELECT 1 FROM replication_delivery WHERE state = 'retry') OR EXISTS "
@@ -174,9 +179,17 @@ def has_region_lanes() -> bool:
     return database.fetch_one(_ANY_REGION_LANE, ()) is not None
 
 
-def due_lane_ids() -> list[int]:
-    """Return the lanes with new events or due retries that no worker has leased."""
+def due_lane_ids(head_start_seconds: float = 0.0) -> list[int]:
+    """Return the lanes with new events or due retries that no worker has leased.
+
+    Args:
+        head_start_seconds: Younger events are left to their writers, which push them to members.
+    """
     due = waiting_lane_ids(range(shard_count()))
+    if due and head_start_seconds:
+        times = [hlc.pack(clock.now_ms() + int(s * 1000)) for s in (-head_start_seconds, 1)]
+        pushed = {lane_id for (lane_id,) in database.fetch_all(_NEXT_EVENT_BETWEEN, times)}
+        due = [lane_id for lane_id in due if lane_id not in pushed]
     if not _has_retries():
         return due
     now = clock.utcnow()

@@ -23,7 +23,7 @@ from django.db import Error, OperationalError
 from django.db.backends.sqlite3 import base
 from django.db.transaction import TransactionManagementError
 
-from rs3gw.common import clock, process_state
+from rs3gw.common import clock, process_state, traffic_tables
 from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.wal_sync import BEGUN, HAS_FAILED, SYNCED, WRITTEN, WalSync
 
@@ -93,7 +93,12 @@ class WriterLock:
         self._changes_before = 0
         self._fd: int | None = None
         self._acquired_at = 0.0
+        self._has_changed_settings = False
         self.is_held = False
+
+    def record_settings_change(self, cursor: sqlite3.Cursor) -> None:
+        """Record a statement that may have changed settings; with RETURNING it has no count yet."""
+        self._has_changed_settings |= bool(cursor.rowcount or cursor.description)
 
     def acquire(self) -> None:
         """Wait for the lock; it must not be held by this connection already.
@@ -109,7 +114,7 @@ class WriterLock:
                 raise OperationalError(f"{self.path} cannot be opened: {error}") from error
         self._changes_before = self._count_changes()
         fcntl.flock(self._fd, fcntl.LOCK_EX)
-        self.is_held = True
+        self.is_held, self._has_changed_settings = True, False
         self._acquired_at = clock.monotonic()
 
     def release(self) -> None:
@@ -120,7 +125,9 @@ class WriterLock:
             try:
                 # Counting writes to the disk, which a cleanup that finds nothing must not do.
                 if self._count_changes() != self._changes_before:
-                    lock_holds.record(self.path, seconds)
+                    lock_holds.record(
+                        self.path, seconds, has_changed_settings=self._has_changed_settings
+                    )
             finally:
                 fcntl.flock(self._fd, fcntl.LOCK_UN)
             if seconds > lock_holds.LOGGED_SECONDS:
@@ -147,7 +154,8 @@ class LockingCursor(base.SQLiteCursorWrapper):
     _returned: Iterator[Any]
 
     def execute(self, query: str, params: Any = None) -> Any:
-        if self.connection.in_transaction or _READS.match(query):
+        traffic_tables.record_statement(query)
+        if _READS.match(query):
             return super().execute(query, params)
         return self._write(super().execute, query, params)
 
@@ -156,19 +164,22 @@ class LockingCursor(base.SQLiteCursorWrapper):
 
     def _write(self, run: Callable[[str, Any], Any], query: str, params: Any) -> Any:
         lock = self.writer_lock
-        if lock is None or lock.is_held or self.connection.in_transaction:
+        if lock is None:
             return run(query, params)
-        lock.acquire()
+        if is_alone := not lock.is_held and not self.connection.in_transaction:
+            lock.acquire()
         try:
             run(query, params)
-            if self.description:
+            if traffic_tables.changes_settings(query):
+                lock.record_settings_change(self)
+            if is_alone and self.description:
                 # With RETURNING, SQLite commits only when the last row is fetched.
                 self._returned = iter(self.fetchall())
                 self.__class__ = _FetchedCursor
             return self
         finally:
             # A bare BEGIN opened a transaction: commit or rollback releases the lock.
-            if not self.connection.in_transaction:
+            if is_alone and not self.connection.in_transaction:
                 lock.release()
 
 

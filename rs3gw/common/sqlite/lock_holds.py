@@ -1,6 +1,6 @@
-"""A histogram of how long the processes of a node hold SQLite's write lock.
+"""Counts how long the processes of a node hold SQLite's write lock, and how often for settings.
 
-It is in the lock's file, which all of them map into memory. Only the lock's holder changes it.
+The counts are in the lock's file, which all of them map into memory. Only its holder changes them.
 """
 
 import logging
@@ -14,8 +14,8 @@ from functools import cache
 logger = logging.getLogger(__name__)
 BOUNDS_SECONDS = (0.001, 0.005, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0)
 LOGGED_SECONDS = 0.5
-# A count for each bound, one for longer holds, and the sum in microseconds.
-_FILE_BYTES = 8 * (len(BOUNDS_SECONDS) + 2)
+# A count for each bound, one for longer holds, the sum in microseconds, and the count for settings.
+_FILE_BYTES = 8 * (len(BOUNDS_SECONDS) + 3)
 
 
 @cache
@@ -31,11 +31,17 @@ def _counters(path: str) -> memoryview:
     return memoryview(memory).cast("q")
 
 
-def record(path: str, seconds: float) -> None:
+def record(path: str, seconds: float, *, has_changed_settings: bool = False) -> None:
     """Count a hold of the lock with this file, before it is released."""
     counters = _counters(path)
     counters[bisect_left(BOUNDS_SECONDS, seconds)] += 1
-    counters[-1] += int(seconds * 1e6)
+    counters[-2] += int(seconds * 1e6)
+    counters[-1] += has_changed_settings
+
+
+def settings_changes(path: str) -> int:
+    """Return how many holds have changed a table that is not in `traffic_tables`."""
+    return _counters(path)[-1]
 
 
 def log_long_hold(seconds: float) -> None:
@@ -55,5 +61,5 @@ def log_long_hold(seconds: float) -> None:
 
 def read(path: str) -> tuple[list[int], float]:
     """Return the number of holds up to each bound and above the last one, and their seconds."""
-    *counts, microseconds = _counters(path).tolist()
+    *counts, microseconds, _ = _counters(path).tolist()
     return counts, microseconds / 1e6
