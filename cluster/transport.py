@@ -45,7 +45,7 @@ from cluster.request_signing import HEADER_NONCE, UNSIGNED_BODY, PeerRequest, bo
 from rs3gw.common import clock, crowd, database, identity, node_confirmation
 from rs3gw.common.errors import SettingError
 from rs3gw.common.logs import request_ids
-from rs3gw.common.releases import CURRENT
+from rs3gw.common.releases import CURRENT, Level
 from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
@@ -265,16 +265,41 @@ class PeerClient:
         response.close()
         self._release(connection, is_reusable=is_reusable)
 
-    def take_connection(self, path: str, *, timeout_seconds: float) -> socket.socket:
-        """Return the connection of a request that ends HTTP on it. Raises as `request` does."""
-        call = _Call(method="POST", path=path, headers={}, timeout_seconds=timeout_seconds)
+    def take_connection(
+        self, path: str, body: bytes, *, timeout_seconds: float
+    ) -> tuple[socket.socket, bytes]:
+        """Return the connection and the answer of a request that ends HTTP; see `request`."""
+        call = _Call(
+            method="POST",
+            path=path,
+            body=body,
+            body_hash=body_sha256(body),
+            headers={},
+            timeout_seconds=timeout_seconds,
+        )
         with _as_unreachable(self.address, self._link):
             connection, (response, _) = self._exchange(call, _read_whole)
         if response.status >= 400:
             connection.close()
         self._check_status(call, response)
-        sock: socket.socket = connection.sock
-        return sock
+        return connection.sock, response.body
+
+    def stream_terms(self) -> tuple[str, object] | None:
+        """Return a stream's secret, and what else must not change; None if the peer takes none."""
+        is_member = self._node_id and self._scope == conf.cluster_id() and not self._given_signature
+        if not is_member or self._level < Level.V0_3_0 or not node_confirmation.is_confirmed():
+            return None
+        return self._key, (self.address, identity.load().actor, conf.plain_to_members())
+
+    def wait_for_sync(self) -> None:
+        if self._waits_for_sync:
+            database.wait_for_sync()
+
+    def raise_if_refused(self, response: PeerResponse) -> PeerResponse:
+        if response.status >= 400:
+            after = response.headers.get("retry-after", "")
+            raise self._refused(response.status, response.body, after)
+        return response
 
     def _require_confirmed(self, path: str) -> None:
         if not (
@@ -338,8 +363,7 @@ class PeerClient:
         return read(connection)
 
     def _send_head(self, connection: http.client.HTTPConnection, call: _Call) -> None:
-        if self._waits_for_sync:
-            database.wait_for_sync()
+        self.wait_for_sync()
         headers = {**call.headers, **(self._given_signature or self._signature(call, self._key))}
         headers |= _OWN_LEVEL
         if not self._is_in_region:
@@ -468,10 +492,7 @@ class PeerClient:
             self._require_level(call, level)
         elif call.path not in announced_levels.MEMBERSHIP_PATHS:
             self._check_answer_without_level(call, response)
-        if response.status >= 400:
-            after = response.headers.get("retry-after", "")
-            raise self._refused(response.status, response.body, after)
-        return response
+        return self.raise_if_refused(response)
 
     def _check_answer_without_level(self, call: _Call, response: PeerResponse) -> None:
         """Raise if a release before 807d75d1 has sent it, and not a proxy or another server."""

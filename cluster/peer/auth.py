@@ -49,6 +49,8 @@ UNCONFIRMED = (
 EMPTY_SHA256 = body_sha256(b"")
 
 PeerView = Callable[..., HttpResponseBase]
+# The views that members may call, each without the checks that a stream has already made.
+views_for_frames: dict[PeerView, PeerView] = {}
 _resolvers: dict[str, Callable[[str], Sequence[str]]] = {}
 assert not shared_state.has_supervisor(), "import this module before the web processes are forked"
 _nonces = NonceCache()
@@ -169,9 +171,30 @@ def signed(
                 response.headers[name] = value
             return response
 
+        if body == "hash" and SCOPE_CLUSTER in scopes:
+            views_for_frames[wrapper] = view
         return wrapper
 
     return decorate
+
+
+def secret_of(request: SignedRequest) -> str:
+    """Return the secret with which a member has signed; "" if it has just ended."""
+    return next((one for one in conf.keys.accepted() if _is_signed_with(request, one)), "")
+
+
+def is_still_allowed(request: SignedRequest, secret: str) -> bool:
+    """Return whether the member that opened a stream with this request could still do so."""
+    peer = request.peer
+    if not node_confirmation.is_confirmed() or _sender_removal_record(peer) is not None:
+        return False
+    try:
+        plain_requests.require_tls(request, peer.scope)
+    except plain_requests.TlsRequired:
+        return False
+    accepted = conf.keys.accepted()
+    closed = shutting_out.secrets_closed_to(peer.node_id) if len(accepted) > 1 else ()
+    return secret in accepted and secret not in closed
 
 
 def _require_level(request: SignedRequest) -> None:

@@ -2,12 +2,13 @@
 
 from django.urls import path
 
-from cluster.peer import auth, join_requests, views
+from cluster.peer import auth, join_requests, stream_serving, views
 from cluster.peer.serving import routes
 
 urlpatterns = [
     path("ping", views.ping),
     path("tls/proof", auth.prove_certificate),
+    path("stream", stream_serving.open_stream),
     *routes(
         views.receive_heartbeat,
         views.receive_gossip,

@@ -12,15 +12,16 @@ import logging
 import math
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from cluster import transport
-from cluster.core.diagnoses import NO_ANSWER_ADVICE, Cause, Diagnosis
+from cluster import connection_failures, transport
+from cluster.core.diagnoses import NO_ANSWER_ADVICE, Cause, Diagnosis, Link
 from cluster.core.node import NodeInfo
 from cluster.errors import BrokenAnswer, PeerError, PeerRefused, PeerTimeout, PeerUnreachable
-from cluster.rpc import recent_failures
+from cluster.rpc import member_streams, recent_failures
 from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.endpoint import Endpoint
 from cluster.rpc.peer_threads import release_database, threads
@@ -30,6 +31,9 @@ logger = logging.getLogger(__name__)
 Request = TypeVar("Request")
 Answer = TypeVar("Answer")
 _Encoded = tuple[str, bytes, str]
+# `start_calls` itself sends frames that fit any socket's buffer, and waits so long for answers.
+INLINE_BYTES_MAX = 8192
+INLINE_SECONDS = 0.05
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +94,7 @@ def call_with_headers(
 ) -> tuple[Answer, Mapping[str, str]]:
     """Like `call`, with the headers by lower-case name."""
     encoded, timeout = endpoint.encode(request), endpoint.timeout_seconds
-    response = _send(client, client.name, endpoint.method, encoded, timeout)
+    response = _Exchange(client, endpoint, encoded, timeout).finish()
     return _decode(client.name, endpoint, response.body), response.headers
 
 
@@ -116,7 +120,14 @@ def call_many(
 class PendingCalls(Generic[Answer]):
     """Calls that run in the background, whether or not a caller waits."""
 
-    def __init__(self, names: Iterable[str], timeout_seconds: float) -> None:
+    def __init__(
+        self,
+        endpoint: Endpoint[Any, Answer],
+        names: Iterable[str],
+        timeout_seconds: float,
+        on_answer: Callable[[str, Answer], None] | None,
+    ) -> None:
+        self._endpoint, self._on_answer = endpoint, on_answer
         self._pending = set(names)
         self._timeout_seconds = timeout_seconds
         self.deadline = clock.monotonic() + timeout_seconds
@@ -146,6 +157,28 @@ class PendingCalls(Generic[Answer]):
         found = f"does not answer within {self._timeout_seconds:g} s"
         return PeerTimeout.at(name, Diagnosis(Cause.NETWORK, found, NO_ANSWER_ADVICE))
 
+    def run(self, name: str, get_answer: Callable[[], Answer]) -> None:
+        started, path = clock.monotonic(), self._endpoint.path
+        try:
+            if started >= self.deadline:
+                raise self.timeout_error(name)
+            answer = get_answer()
+            if self._on_answer is not None:
+                self._on_answer(name, answer)
+        except PeerError as error:
+            logger.debug("%s failed at %s: %s", path, name, error)
+            self.add_error(name, error)
+        except Exception:
+            logger.exception("%s failed at %s", path, name)
+            self.add_error(name, PeerError(f"The request to {name} failed; see the log."))
+        else:
+            self.add_answer(name, answer, clock.monotonic() - started)
+
+    def start(self, name: str, get_answer: Callable[[], Answer]) -> None:
+        key = name, self._endpoint.method, self._endpoint.path
+        if not threads.submit(key, partial(self.run, name, get_answer)):
+            self.add_error(name, PeerUnreachable(f"Too many requests wait for {name}."))
+
     def add_answer(self, name: str, answer: Answer, round_trip_seconds: float) -> None:
         with self._changed:
             self._replies.answers[name] = answer
@@ -167,35 +200,30 @@ def start_calls(
     timeout_seconds: float | None = None,
     on_answer: Callable[[str, Answer], None] | None = None,
 ) -> PendingCalls[Answer]:
-    """Send each peer its own request without waiting. `on_answer` also gets late responses."""
+    """Send each peer its own request; `on_answer` also gets late responses.
+
+    It waits only for frames, and only briefly: waking other threads would cost more than they do.
+    """
     timeout = endpoint.timeout_seconds if timeout_seconds is None else timeout_seconds
     by_name = {_peer_name(peer): (peer, request) for peer, request in requests}
-    pending: PendingCalls[Answer] = PendingCalls(by_name, timeout)
-
-    def run(name: str, peer: Peer, encoded: _Encoded) -> None:
-        started = clock.monotonic()
-        try:
-            if started >= pending.deadline:
-                raise pending.timeout_error(name)
-            answer = _call(peer, endpoint, encoded, timeout)
-            if on_answer is not None:
-                on_answer(name, answer)
-        except PeerError as error:
-            logger.debug("%s failed at %s: %s", endpoint.path, name, error)
-            pending.add_error(name, error)
-        except Exception:
-            logger.exception("%s failed at %s", endpoint.path, name)
-            pending.add_error(name, PeerError(f"The request to {name} failed; see the log."))
-        else:
-            pending.add_answer(name, answer, clock.monotonic() - started)
-
+    pending = PendingCalls(endpoint, by_name, timeout, on_answer)
     # Usually all peers get the same request, which is encoded once.
     distinct = {id(request): request for _, request in by_name.values()}
     encodings = {key: endpoint.encode(request) for key, request in distinct.items()}
+    sent: dict[str, _Exchange[Answer]] = {}
     for name, (peer, request) in by_name.items():
-        work = partial(run, name, peer, encodings[id(request)])
-        if not threads.submit((name, endpoint.method, endpoint.path), work):
-            pending.add_error(name, PeerUnreachable(f"Too many requests wait for {name}."))
+        encoded = encodings[id(request)]
+        if endpoint.is_frequent and isinstance(peer, transport.PeerClient):
+            exchange = _Exchange(peer, endpoint, encoded, timeout)
+            if exchange.send_at_once():
+                sent[name] = exchange
+            else:
+                pending.start(name, exchange.answer)
+        else:
+            pending.start(name, partial(_call, peer, endpoint, encoded, timeout))
+    ends_at = clock.monotonic() + INLINE_SECONDS
+    for name, exchange in sent.items():
+        (pending.run if exchange.is_answered_by(ends_at) else pending.start)(name, exchange.answer)
     return pending
 
 
@@ -206,8 +234,8 @@ def _peer_name(peer: Peer) -> str:
 def _call(peer: Peer, endpoint: Endpoint[Any, Answer], encoded: _Encoded, timeout: float) -> Answer:
     if isinstance(peer, PeerGroup):
         return _call_any(peer, endpoint, encoded, timeout)
-    name, client = _peer_name(peer), transport.client(peer) if isinstance(peer, NodeInfo) else peer
-    return _decode(name, endpoint, _send(client, name, endpoint.method, encoded, timeout).body)
+    client = transport.client(peer) if isinstance(peer, NodeInfo) else peer
+    return _Exchange(client, endpoint, encoded, timeout, _peer_name(peer)).answer()
 
 
 def _call_any(
@@ -228,31 +256,87 @@ def _call_any(
     raise failure
 
 
-def _send(
-    client: transport.PeerClient,
-    name: str,
-    method: str,
-    encoded: _Encoded,
-    timeout: float,
-) -> transport.PeerResponse:
-    target, body, content_type = encoded
-    try:
-        response = client.request(
-            method,
-            target,
-            body=body,
-            content_type=content_type,
-            timeout_seconds=timeout,
-        )
-    except PeerUnreachable as error:
-        is_timeout = isinstance(error, PeerTimeout)
-        recent_failures.record_failure(name, timeout_seconds=timeout if is_timeout else math.inf)
-        raise
-    except PeerError:
-        recent_failures.record_response(name)
-        raise
-    recent_failures.record_response(name)
-    return response
+class _Exchange(Generic[Answer]):
+    """A request to one node: as a frame if a stream is free and stays whole, else by HTTP."""
+
+    def __init__(
+        self,
+        client: transport.PeerClient,
+        endpoint: Endpoint[Any, Answer],
+        encoded: _Encoded,
+        timeout: float,
+        name: str = "",
+    ) -> None:
+        self._client, self._endpoint, self._timeout = client, endpoint, timeout
+        self._name = name or client.name
+        self._target, self._body, self._content_type = encoded
+        self._tries_frame = endpoint.is_frequent
+        self._stream: member_streams.Stream | None = None
+        self._response: transport.PeerResponse | None = None
+
+    def send_at_once(self) -> bool:
+        """Send it as a frame if that needs no wait; return whether it was sent."""
+        if len(self._body) <= INLINE_BYTES_MAX:
+            with suppress(TimeoutError):
+                self._send_frame(INLINE_SECONDS)
+        return self._stream is not None
+
+    def is_answered_by(self, ends_at: float) -> bool:
+        with suppress(TimeoutError):
+            # Rounded, because each other timeout costs a system call.
+            self._receive_frame(max(0.001, round(ends_at - clock.monotonic(), 2)))
+        return self._response is not None
+
+    def answer(self) -> Answer:
+        return _decode(self._name, self._endpoint, self.finish().body)
+
+    def finish(self) -> transport.PeerResponse:
+        try:
+            response = self._finish_frame() or self._client.request(
+                self._endpoint.method,
+                self._target,
+                body=self._body,
+                content_type=self._content_type,
+                timeout_seconds=self._timeout,
+            )
+        except PeerUnreachable as error:
+            waited = self._timeout if isinstance(error, PeerTimeout) else math.inf
+            recent_failures.record_failure(self._name, timeout_seconds=waited)
+            raise
+        except PeerError:
+            recent_failures.record_response(self._name)
+            raise
+        recent_failures.record_response(self._name)
+        return response
+
+    def _finish_frame(self) -> transport.PeerResponse | None:
+        try:
+            self._send_frame(self._timeout)
+            self._receive_frame(self._timeout)
+        except TimeoutError as error:
+            if self._stream is not None:
+                self._stream.fail()
+            raise connection_failures.unreachable(
+                self._client.address, error, Link.MEMBER
+            ) from None
+        return self._response and self._client.raise_if_refused(self._response)
+
+    def _send_frame(self, seconds: float) -> None:
+        if self._tries_frame:
+            self._tries_frame = False
+            self._stream = member_streams.send(self._client, self._target, self._body, seconds)
+
+    def _receive_frame(self, seconds: float) -> None:
+        if self._stream is None:
+            return
+        try:
+            self._response = self._stream.receive(seconds)
+        except TimeoutError:
+            raise
+        except OSError:
+            # It is sent again, which is safe: all requests between nodes are idempotent.
+            self._stream.fail()
+        self._stream = None
 
 
 def _decode(name: str, endpoint: Endpoint[Any, Answer], body: bytes) -> Answer:

@@ -22,6 +22,7 @@ class Endpoint(Generic[Request, Answer]):
         path: Begins with `/_cluster/`. It may end in `<name>`, which `at` fills in.
         timeout_seconds: How long a peer may stay silent, unless the caller says otherwise.
         scopes: Who may call it: "cluster" for members, "pair" for paired regions.
+        is_frequent: Members get it as a frame; see `member_streams`. It must be a plain POST.
     """
 
     method: str
@@ -31,6 +32,7 @@ class Endpoint(Generic[Request, Answer]):
     answer: Format[Answer]
     timeout_seconds: float = REQUEST_TIMEOUT_SECONDS
     scopes: tuple[str, ...] = ("cluster",)
+    is_frequent: bool = False
     path_argument: str = ""
 
     def at(self, argument: str) -> "Endpoint[Request, Answer]":

@@ -25,7 +25,7 @@ class WorkerMemory:
         config = conf.cluster_config()
         # The JSON of each gossip section and when it was sent, by address and name.
         self.sections_sent: dict[tuple[str, str], tuple[str, float]] = {}
-        # By address: the commit marker when the peer last had all that this node knows, and when.
+        # By address: the markers, the urgent progress and the time when it last had all news.
         self.agreed: dict[str, tuple[Marks, object, float]] = {}
         self.advancing = threading.RLock()
         self.copying: threading.Thread | None = None

@@ -13,12 +13,14 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.core.peer_health import order_for_reading
-from cluster.rpc import recent_failures
+from cluster.rpc import call, member_streams, recent_failures
 from replication.log import backup_bodies, body_holders, region_bodies, tiered_bodies
 from replication.log.body_holders import holder_ids
 from replication.log.core.body_spans import Span
+from replication.log.hot_bodies import hot_bodies
+from replication.log.member_endpoints import MODEST_BYTES_MAX, READ_BODY
 from replication.models import HealingItem, ItemKind
-from rs3gw.common import clock, identity
+from rs3gw.common import clock, crowd, identity
 from rs3gw.common.crypto import keyring
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
 from rs3gw.storage.core import encrypted_bodies
@@ -99,6 +101,41 @@ def local_file(entry: Entry, start: int, length: int) -> BodyFile | None:
         return _open_intact_file(entry.sha256, entry.size_bytes, start, Wait.BRIEFLY, length)
     except DiskUnavailable:
         return None
+
+
+def modest_remote_body(entry: Entry, start: int, length: int) -> bytes | None:
+    """Return a range of a modest object that is no local file, from memory or with one frame.
+
+    None means that `open_body` has to read it, which also knows what to do after a failure.
+    """
+    sha256, size_bytes = entry.sha256, entry.size_bytes
+    is_one = sha256 and not entry.parts and not entry.headers.encryption
+    # In a crowd, each slow client would keep a whole body in memory.
+    if not is_one or is_inline(size_bytes) or size_bytes > MODEST_BYTES_MAX or crowd.is_present():
+        return None
+    data = hot_bodies.find(sha256)
+    is_worth_it = 2 * length > size_bytes and settings.RS3GW_BODY_ENDPOINT is None
+    if data is None and is_worth_it and (data := _read_from_best_member(sha256, size_bytes)):
+        hot_bodies.offer(sha256, data)
+    return data and data[start : start + length]
+
+
+def _read_from_best_member(sha256: str, size_bytes: int) -> bytes | None:
+    node = next(iter(body_sources(sha256)), None)
+    if node is None or recent_failures.has_failed(node.node_id):
+        return None
+    client = transport.PeerClient(
+        node.address, node_id=node.node_id, waits_for_sync=False, level=node.level
+    )
+    if not member_streams.is_supported(client):
+        return None
+    asked_at = clock.monotonic()
+    try:
+        data = call(client, READ_BODY, (sha256, size_bytes))
+    except transport.PeerError:
+        return None
+    recent_failures.record_response(node.node_id, clock.monotonic() - asked_at)
+    return data if len(data) == size_bytes else None
 
 
 def _open_intact_file(

@@ -70,8 +70,9 @@ EVENTS = Endpoint(
     answer=Format(encode_results, decode_results),
     timeout_seconds=30.0,
     scopes=MEMBERS_AND_REGIONS,
+    is_frequent=True,
 )
-CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE))
+CODED_EVENTS = replace(EVENTS, request=bytes_of(FRAMES_CONTENT_TYPE), is_frequent=False)
 # These carry streams, so they are no `Endpoint`.
 SPANS_PATH = "/_cluster/bodies"
 SPAN_RESULTS = json_of(SpanResults)
@@ -94,6 +95,16 @@ HELD_BODIES = Endpoint(
     request=json_of(OfferedBodies),
     answer=json_of(HeldBodies),
     timeout_seconds=10.0,
+)
+# Up to this size a body travels in one frame, with its event or by `READ_BODY`.
+MODEST_BYTES_MAX = 2**20 + 4096
+#: Answers the body with this SHA-256 and size, of about 1 MiB at most.
+READ_BODY = Endpoint(
+    "POST",
+    "/_cluster/blobs/read",
+    request=json_of(tuple[str, int]),
+    answer=bytes_of("application/octet-stream"),
+    is_frequent=True,
 )
 # A canary of this size asks only whether it could be written.
 CANARY_PROBE_BYTES = 17
@@ -261,6 +272,7 @@ RELEASE_KEY = Endpoint(
 
 class ChangeNotes(TypedDict):
     notes: list[Note]
+    renew: NotRequired[bool]
 
 
 class ChangesRequest(TypedDict):
@@ -282,21 +294,29 @@ PROMISE = Endpoint(
     "/_cluster/promise",
     request=EMPTY,
     answer=json_of(Promise),
+    is_frequent=True,
     timeout_seconds=QUICK_SECONDS,
 )
+_PROMISE_OR_NOTHING: Format[Promise | None] = Format(
+    lambda promise: PROMISE.answer.encode(promise) if promise else b"",
+    lambda data: PROMISE.answer.decode(data) if data else None,
+)
 #: Takes `notes` of writer id, slot and number. Slot 0 is for settings; that of a key is 1 + CRC-32
-#: of `bucket/key` modulo 2047, and that of a bucket's objects has an empty key.
+#: of `bucket/key` modulo 2047, and that of a bucket's objects has an empty key. With `renew`, it
+#: answers like `POST promise`.
 NOTE_CHANGES = Endpoint(
     "POST",
     "/_cluster/notes",
     request=json_of(ChangeNotes),
-    answer=EMPTY,
+    answer=_PROMISE_OR_NOTHING,
+    is_frequent=True,
     timeout_seconds=QUICK_SECONDS,
 )
-NOTE_STREAM_PATH = "/_cluster/notes/stream"
 #: Answers a batch of the events of `actor` from `after` to `through` about a `key` or prefix of a
 #: `bucket`; without a bucket, those about no object.
-READ_CHANGES = Endpoint("POST", "/_cluster/changes", request=json_of(ChangesRequest), answer=_BATCH)
+READ_CHANGES = Endpoint(
+    "POST", "/_cluster/changes", request=json_of(ChangesRequest), answer=_BATCH, is_frequent=True
+)
 
 
 class UploadOutcomeReport(TypedDict):

@@ -6,6 +6,7 @@ their sender tries again later.
 """
 
 import collections
+import json
 import re
 import threading
 from collections.abc import Callable
@@ -26,6 +27,7 @@ from replication.log.core import body_spans, encrypted_streams
 from replication.log.core.batch_encoding import (
     DECODED_BYTES_MAX,
     FORMAT,
+    Batch,
     MalformedBatch,
     decode_batch,
     encode_results,
@@ -36,6 +38,9 @@ from replication.log.member_endpoints import (
     END_UPLOAD,
     EVENTS,
     LIST_UPLOADS,
+    MODEST_BYTES_MAX,
+    PROMISE,
+    READ_BODY,
     READ_UPLOAD,
     WANTED_BODIES,
     OfferedBodies,
@@ -46,14 +51,20 @@ from replication.log.member_endpoints import (
     UploadQuery,
     WantedBodies,
 )
-from replication.log.receiving import applier, deferral
+from replication.log.receiving import applier
 from replication.log.sending import deliveries, event_transport, link_breakers
-from replication.log.sending.event_transport import DEFER_HEADER, MEMBERS_HEADER
+from replication.log.sending.event_transport import (
+    APPLIED_HEADER,
+    DEFER_HEADER,
+    MEMBERS_HEADER,
+    PROMISE_HEADER,
+)
 from replication.log.status import member_progress
 from replication.log.transfers import span_streams
 from replication.log.transfers.stream_encoding import link_keys
+from replication.log.visibility import change_notes, promise_table
 from replication.log.writes import multipart_uploads
-from rs3gw.common import clock
+from rs3gw.common import clock, database
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
@@ -143,16 +154,15 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
     if not is_member:
         link_breakers.on_region_message(sender.region)
     started = clock.monotonic()
+    frontiers: dict[int, int] = {}
     try:
-        results = applier.apply_batch(batch, sender)
+        results = applier.apply_batch(batch, sender, on_frontiers=frontiers.update)
     except WriteRefused as error:
         # The gate must record something, and this node takes no writes of its own yet.
         return _retry_later("Busy", error.message, BATCH_RETRY_SECONDS)
     headers = {"Content-Type": "application/json"}
     if is_member:
-        headers[MEMBERS_HEADER] = _members_header(cluster_selectors.electorate())
-        if batch.asks_to_defer and deferral.grant():
-            headers[DEFER_HEADER] = "1"
+        headers |= _headers_for_member(sender.node_id, batch, frontiers)
     response = PlainResponse(encode_results(results), headers=headers)
 
     def log() -> None:
@@ -168,6 +178,19 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
     # The log line is written after the response is sent, because a writer may wait for it.
     response._resource_closers.append(log)
     return response
+
+
+def _headers_for_member(node_id: str, batch: Batch, frontiers: dict[int, int]) -> dict[str, str]:
+    headers = {
+        MEMBERS_HEADER: _members_header(cluster_selectors.electorate()),
+        APPLIED_HEADER: json.dumps(frontiers),
+    }
+    member = promise_table.find_member(node_id) if batch.asks_to_defer else None
+    if member is not None and member.held.allow_deferral(clock.monotonic()):
+        headers[DEFER_HEADER] = "1"
+    if batch.renews_promise:
+        headers[PROMISE_HEADER] = PROMISE.answer.encode(change_notes.give_promise(node_id)).decode()
+    return headers
 
 
 @fallback_for(Level.V0_2_0_807D75D1)
@@ -338,6 +361,17 @@ def _serve_blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     response.status_code = 206 if match else 200
     response.headers["Content-Length"] = str(length)
     return response
+
+
+@serve(READ_BODY)
+def read_body(_: Caller, body: tuple[str, int]) -> bytes:
+    """Return a modest body; less of it if this node has no intact copy."""
+    sha256, size_bytes = body
+    if not _SHA256.match(sha256) or not 0 < size_bytes <= MODEST_BYTES_MAX:
+        raise RequestRefused("Name a body by its SHA-256, and read a large one with GET.")
+    data = b"".join(span_streams.read_locally(body_spans.Span(sha256, size_bytes, 0, size_bytes)))
+    database.answer_without_sync()
+    return data
 
 
 @serve(READ_UPLOAD)

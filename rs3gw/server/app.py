@@ -27,7 +27,6 @@ from django.utils.module_loading import import_string
 from replication.clocks.peer_clocks import CLOCK
 from replication.log import backup_bodies, region_bodies
 from replication.log.bodies import BLOB_PATH
-from replication.log.receiving import deferral
 from replication.log.visibility import change_notes, latest_changes
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import clock_jumps
@@ -189,7 +188,6 @@ def s3_port_app() -> WsgiApp:
             is_monitoring = _is_monitoring(environ["PATH_INFO"])
             if not is_monitoring:
                 clock_jumps.check()
-                deferral.before_client_request()
                 # If the database is down, the view says so. An open page must not cost renewals.
                 with suppress(OperationalError):
                     latest_changes.fetch_settings(is_read=False, renews=False)
@@ -199,7 +197,6 @@ def s3_port_app() -> WsgiApp:
             chunks.close()  # type: ignore[attr-defined]
             return _disk_failure_response(start_response, is_s3=False)
         clock_jumps.check()
-        deferral.before_client_request()
         return (website if is_website else endpoint)(environ, start_response)
 
     return change_notes.for_clients(app) if settings.RS3GW_CLUSTER_ENABLED else app

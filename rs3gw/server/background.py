@@ -6,6 +6,7 @@ from typing import Any
 from celery.signals import worker_init, worker_shutting_down
 from django.conf import settings
 
+from cluster.rpc import member_streams
 from rs3gw.common import identity, live_columns, shared_state, stopping
 from rs3gw.common.background_tasks import clock_jumps, status_socket
 from rs3gw.common.environment.broker_url import redis_program
@@ -26,6 +27,7 @@ def prepare() -> EmbeddedBroker | None:
     if not shared_state.has_supervisor():
         migrating.wait_for_tables()
     identity.load()
+    member_streams.enabled.set()
     clock_jumps.start_watching()
     live_columns.copy_from_other_processes()
     if not shared_state.has_supervisor():

@@ -13,6 +13,7 @@ from django.urls import get_resolver
 from cluster import certificates
 from cluster.certificate_proofs import OWN_FINGERPRINT
 from cluster.core.tls_policy import TlsMode
+from cluster.rpc import member_streams
 from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, database, live_columns, stopping
@@ -132,6 +133,7 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     signal.signal(signal.SIGTERM, on_sigterm)
     signal.signal(supervisor.FORCE_STOP, lambda *_: signals.forced.set())
     signal.signal(signal.SIGHUP, lambda *_: reload_certificates(certificate))
+    member_streams.enabled.set()
     catch_up.start()
     status_socket.serve()
     free_memory.release_after_bursts()

@@ -55,6 +55,7 @@ class Batch:
         bucket_records: How to create each bucket, by incarnation.
         unknown: Actor, sequence number and reason of each event that this node cannot read.
         asks_to_defer: The sender would like to collect its next events for a moment.
+        renews_promise: The sender would like a new promise with the answer.
     """
 
     sender_node: str
@@ -67,6 +68,7 @@ class Batch:
     bucket_records: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     unknown: tuple[tuple[int, int, str], ...] = ()
     asks_to_defer: bool = False
+    renews_promise: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,12 +106,14 @@ def encode_batch(batch: Batch, *, compression: str = "identity") -> bytes:
         header["files"] = [[name, len(data)] for name, data in batch.attached_bodies.items()]
     if batch.asks_to_defer:
         header["defer"] = True
+    if batch.renews_promise:
+        header["renew"] = True
     text = _encode_json(header).encode()
     bodies = [*batch.inline_bodies.values(), *batch.attached_bodies.values()]
-    content = b"".join([_LENGTH.pack(len(text)), text, *bodies])
+    parts = [_LENGTH.pack(len(text)), text, *bodies]
     if compression == "zstd":
-        content = zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(content)
-    return bytes([FORMAT, COMPRESSIONS.index(compression)]) + content
+        parts = [zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(b"".join(parts))]
+    return b"".join([bytes([FORMAT, COMPRESSIONS.index(compression)]), *parts])
 
 
 def decode_batch(data: bytes) -> Batch:
@@ -117,10 +121,10 @@ def decode_batch(data: bytes) -> Batch:
     is_known = len(data) >= 2 and 1 <= data[0] <= FORMAT
     if not is_known or data[1] >= len(COMPRESSIONS):
         raise MalformedBatch("the batch has an unknown format")
-    content = _decompress(data[2:]) if COMPRESSIONS[data[1]] == "zstd" else data[2:]
+    content = _decompress(data[2:]) if COMPRESSIONS[data[1]] == "zstd" else memoryview(data)[2:]
     try:
         (length,) = _LENGTH.unpack_from(content)
-        header = json.loads(content[_LENGTH.size : _LENGTH.size + length])
+        header = json.loads(bytes(content[_LENGTH.size : _LENGTH.size + length]))
         return _parse_batch(header, content[_LENGTH.size + length :])
     except _DECODE_ERRORS as error:
         raise MalformedBatch(f"the batch is broken: {error}") from None
@@ -137,7 +141,7 @@ def _decompress(content: bytes) -> bytes:
     return plain
 
 
-def _parse_batch(header: Mapping[str, Any], tail: bytes) -> Batch:
+def _parse_batch(header: Mapping[str, Any], tail: bytes | memoryview) -> Batch:
     wires = header["events"]
     if len(wires) > EVENTS_MAX:
         raise MalformedBatch(f"the batch has more than {EVENTS_MAX} events")
@@ -168,16 +172,17 @@ def _parse_batch(header: Mapping[str, Any], tail: bytes) -> Batch:
         bucket_records=dict(header["buckets"]),
         unknown=tuple(unknown),
         asks_to_defer=header.get("defer") is True,
+        renews_promise=header.get("renew") is True,
     )
 
 
-def _split_bodies(lengths: Sequence[tuple[str, int]], tail: bytes) -> dict[str, bytes]:
+def _split_bodies(lengths: Sequence[tuple[str, int]], tail: bytes | memoryview) -> dict[str, bytes]:
     bodies: dict[str, bytes] = {}
     start = 0
     for name, length in lengths:
         if length < 0 or start + length > len(tail):
             raise MalformedBatch("a body is shorter than the batch says")
-        bodies[str(name)] = tail[start : start + length]
+        bodies[str(name)] = bytes(tail[start : start + length])
         start += length
     if start != len(tail):
         raise MalformedBatch("the batch has extra bytes after the last body")

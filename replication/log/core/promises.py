@@ -18,6 +18,8 @@ PROMISE_SECONDS = 0.7
 RENEW_SECONDS = 0.4
 # A member that was silent is waited for again if nobody has asked it for this long.
 SILENCE_KEPT_SECONDS = 3.0
+# During a stream of writes, a member that no answer waits for gets them so much later.
+DEFER_SECONDS = 0.04
 SHARDS_MAX = 4
 # Keys and buckets that share a slot cause a needless request, never a wrong answer.
 SLOTS = 2048
@@ -140,6 +142,8 @@ class HeldPromise(Structure):
         silent_since: When the oldest unanswered request was sent; 0 if there is none.
         heard_at: When it last answered or asked.
         was_retried: Its silence was forgotten once because it asked, and it has not answered since.
+        deferred_until: Its next events will not come before this time.
+        awaited_until: It must not defer events until then, because clients here have needed some.
     """
 
     _fields_ = (
@@ -148,6 +152,8 @@ class HeldPromise(Structure):
         ("asked_at", c_double),
         ("silent_since", c_double),
         ("heard_at", c_double),
+        ("deferred_until", c_double),
+        ("awaited_until", c_double),
         ("was_retried", c_bool),
         ("writers", KnownWriter * SHARDS_MAX),
     )
@@ -156,6 +162,8 @@ class HeldPromise(Structure):
     asked_at: float
     silent_since: float
     heard_at: float
+    deferred_until: float
+    awaited_until: float
     was_retried: bool
     writers: Sequence[KnownWriter]
 
@@ -180,6 +188,21 @@ class HeldPromise(Structure):
         self.until = max(self.until, asked_at + (PROMISE_SECONDS if self.term else 0.0))
         self.silent_since = self.asked_at if self.asked_at > asked_at else 0.0
         self.heard_at, self.was_retried = now, False
+
+    def record_extra_promise(self, promise: Promise, asked_at: float, now: float) -> None:
+        """Record a promise that came with another answer, unless a newer one was asked for.
+
+        Its request was not recorded: that may wait for a disk, which is no silence.
+        """
+        if asked_at > self.asked_at:
+            self.asked_at = asked_at
+            self.record_promise(promise, asked_at, now)
+
+    def allow_deferral(self, now: float) -> bool:
+        """Return whether the member may collect its next events for `DEFER_SECONDS`."""
+        is_allowed = now >= self.awaited_until
+        self.deferred_until = now + DEFER_SECONDS if is_allowed else 0.0
+        return is_allowed
 
     def record_note(self, note: Note) -> None:
         actor, slot, seq = note

@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from django.conf import settings
 from django.db import OperationalError, transaction
@@ -41,15 +42,13 @@ from replication.log.core.applied_sequences import AppliedRanges
 from replication.log.core.batch_encoding import Batch, ItemResult
 from replication.log.core.batch_results import DELIVERED_CODES
 from replication.log.notification_hooks import NOTIFY
-from replication.log.receiving import stand_ins
+from replication.log.receiving import attached_bodies, stand_ins
 from replication.log.region_hooks import Gate
 from replication.log.sending.worker_wakeup import notifier
-from replication.log.transfers import span_streams
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.slots import Slot
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import (
-    blobs,
     clock_shards,
     commit,
     rows,
@@ -59,7 +58,7 @@ from rs3gw.storage import (
 )
 from rs3gw.storage.core.copy_wanted import HERE, decided_hlc
 from rs3gw.storage.core.siblings import NULL_VERSION, ConcurrentWinner, Dot, Sibling, Stamp
-from rs3gw.storage.errors import BodyMismatch, EntryDamaged
+from rs3gw.storage.errors import EntryDamaged
 from rs3gw.storage.version_attributes import VersionDot
 
 logger = logging.getLogger(__name__)
@@ -113,6 +112,14 @@ class Sender:
         return self.region == settings.RS3GW_REGION
 
 
+class _Applied(NamedTuple):
+    """The outcome of a transaction; `shards` are those of the log that have new entries."""
+
+    results: list[ItemResult]
+    shards: set[int]
+    frontiers: dict[int, int]
+
+
 class _ApplyError(Exception):
     """An event of a batch cannot be applied."""
 
@@ -144,11 +151,18 @@ class _BatchState:
         self.sent_through = {} if self.is_member else batch.through
 
 
-def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> list[ItemResult]:
+def apply_batch(
+    batch: Batch,
+    sender: Sender,
+    *,
+    is_admitted: bool = False,
+    on_frontiers: Callable[[Mapping[int, int]], None] = lambda _: None,
+) -> list[ItemResult]:
     """Apply a batch and return the result of each of its events, in their order.
 
     Args:
         is_admitted: Whether the gate has admitted these events before, and held them back.
+        on_frontiers: Gets the frontiers of the batch's writers after each commit.
     """
     gate = None if sender.is_member() else region_hooks.gate(batch, sender.region)
     accepted, results = (list(batch.events), {}) if is_admitted else _validate_events(batch, gate)
@@ -159,9 +173,10 @@ def apply_batch(batch: Batch, sender: Sender, *, is_admitted: bool = False) -> l
     for start, end in _transaction_ranges(accepted):
         # What the sender has sent completely is recorded with the last events.
         part = batch if end >= len(accepted) else replace(batch, through={})
-        some_results, some_shards = _commit_events(accepted[start:end], part, sender, gate)
-        applied += some_results
-        shards |= some_shards
+        some = _commit_events(accepted[start:end], part, sender, gate)
+        applied += some.results
+        shards |= some.shards
+        on_frontiers(some.frontiers)
     if gate is not None:
         gate.record_refusals()
     # A lane back to the sender only skips these events, which can wait for the sweep.
@@ -201,7 +216,7 @@ def _transaction_ranges(events: Sequence[ReplicationEvent]) -> Iterator[tuple[in
 
 def _commit_events(
     events: Sequence[ReplicationEvent], batch: Batch, sender: Sender, gate: Gate | None
-) -> tuple[list[ItemResult], set[int]]:
+) -> _Applied:
     try:
         return short_transactions.run_with_preparation(
             lambda: _apply_all(events, _BatchState(batch, sender, gate))
@@ -229,6 +244,8 @@ def _validate_events(
     accepted: list[ReplicationEvent] = []
     refused: dict[Dot, ItemResult] = {}
     newest_hlc = hlc.pack(clock.now_ms() + int(settings.RS3GW_CLOCK_SKEW_MAX_SECONDS * 1000))
+    # Those of another region wait until the gate has admitted their events.
+    stored = attached_bodies.store_all(batch.attached_bodies) if gate is None else None
     for arrived in batch.events:
         result = _check_register_scope(arrived) if arrived.kind in REGISTER_KINDS else None
         event = arrived if result or gate is None else gate.admit(arrived)
@@ -238,7 +255,7 @@ def _validate_events(
         if event.hlc > newest_hlc or PLACED in event.payload:
             result = result or _check_clock_skew(event)
         if event.kind == EventKind.PUT_OBJECT:
-            result = result or _check_bodies(event, batch, is_member=gate is None)
+            result = result or _check_bodies(event, batch, stored)
         if result is None:
             accepted.append(event)
         else:
@@ -270,8 +287,14 @@ def _check_register_scope(event: ReplicationEvent) -> ItemResult | None:
     return _item_result(event, "parked", reason_text(Cause.NEEDS_UPGRADE, message))
 
 
-def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> ItemResult | None:
-    """Store attached bodies; return a refusal if a body is broken, or is not here and must be."""
+def _check_bodies(
+    event: ReplicationEvent, batch: Batch, stored: set[str] | None
+) -> ItemResult | None:
+    """Return a refusal if a body is broken, or is not here and must be.
+
+    Args:
+        stored: The attached bodies of a member that are here now; None for another region.
+    """
     for sha256, size_bytes in entry_conversion.event_bodies(event):
         inline = batch.inline_bodies.get(sha256)
         if inline is not None:
@@ -279,16 +302,15 @@ def _check_bodies(event: ReplicationEvent, batch: Batch, *, is_member: bool) -> 
                 return _item_result(event, "parked", reason_text(Cause.BODY_BROKEN, sha256))
             continue
         if sha256 in batch.attached_bodies:
-            # Only now: the gate has admitted its event.
-            blobs.reset_age(sha256)
-            with suppress(BodyMismatch):
-                if not blobs.is_installed(sha256):
-                    span_streams.store_whole(sha256, [batch.attached_bodies[sha256]])
+            if stored is not None and sha256 not in stored:
+                # Even if placement chose others: the member counts a confirmation as a copy.
+                return _item_result(event, "need_body", sha256)
+            if stored is not None or attached_bodies.store(sha256, batch.attached_bodies[sha256]):
                 continue
         if bodies.is_inline(size_bytes):
             is_missing = not bodies.has_body(sha256)
         else:
-            is_missing = bodies.should_receive_body(sha256, from_member=is_member)
+            is_missing = bodies.should_receive_body(sha256, from_member=stored is not None)
         if is_missing:
             return None if _is_obsolete(event) else _item_result(event, "need_body", sha256)
     return None
@@ -313,8 +335,8 @@ def _is_obsolete(event: ReplicationEvent) -> bool:
 
 def _apply_all(
     events: Sequence[ReplicationEvent], state: _BatchState, *, has_savepoints: bool = False
-) -> tuple[list[ItemResult], set[int]]:
-    """Apply events; return their results, and the shards of the log that have new entries.
+) -> _Applied:
+    """Apply events in the caller's transaction.
 
     Raises:
         _ApplyError: An event cannot be applied and there are no savepoints, so all must be undone.
@@ -353,10 +375,10 @@ def _apply_all(
         results.append(result)
         if shard is not None:
             shards.add(shard)
-    _save_ranges(ranges, new, regions)
+    frontiers = _save_ranges(ranges, new, regions)
     for actor, seq in state.sent_through.items():
         database.execute(_NOTE_SETTLED, (seq, actor, seq))
-    return results, shards
+    return _Applied(results, shards, frontiers)
 
 
 def _apply_or_redirect_to_stand_in(
@@ -649,17 +671,20 @@ def _load_ranges(actors: set[int]) -> dict[int, AppliedRanges]:
 
 def _save_ranges(
     ranges: Mapping[int, AppliedRanges], new: Mapping[int, set[int]], regions: Mapping[int, str]
-) -> None:
+) -> dict[int, int]:
     """Add the `new` numbers of each writer to the `ranges` that were applied before, and save them.
 
     A writer of another region gets a row even if nothing of it was applied: its region may ask.
+    Return the frontiers.
     """
     now = clock.utcnow()
+    frontiers = {actor: before.frontier for actor, before in ranges.items()}
     for actor, before in ranges.items():
         region, seqs = regions[actor], new[actor]
         is_remote = region != settings.RS3GW_REGION
         if seqs or is_remote:
             applied = before.add_all(seqs)
+            frontiers[actor] = applied.frontier
             values = (
                 actor,
                 applied.frontier,
@@ -670,3 +695,4 @@ def _save_ranges(
                 now if seqs else None,
             )
             database.execute(_SAVE, values)
+    return frontiers

@@ -4,9 +4,10 @@ Traffic to another region is compressed and encrypted as its rules ask.
 """
 
 import hashlib
+import json
 import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain
 from typing import Any
@@ -17,11 +18,13 @@ from cluster import conf
 from cluster import transport as cluster_transport
 from cluster.errors import BrokenAnswer
 from cluster.rpc import Peer, PeerGroup, call, call_with_headers, peer_threads
+from cluster.rpc.body_formats import PARSE_ERRORS
 from cluster.rpc.membership_endpoints import PING
 from replication.core.events import ReplicationEvent
 from replication.log import entry_conversion
 from replication.log.core.batch_encoding import Batch, ItemResult, encode_batch
 from replication.log.core.body_spans import Span
+from replication.log.core.promises import Promise
 from replication.log.member_endpoints import (
     BATCH_CONTENT_TYPE,
     CANARY,
@@ -29,10 +32,12 @@ from replication.log.member_endpoints import (
     EVENTS,
     FRAMES_CONTENT_TYPE,
     FRONTIER,
+    PROMISE,
     FrontierQuery,
 )
 from replication.log.senders import OutgoingEvent, Send
 from replication.log.sending import throttling
+from replication.log.sending.deferral import Deferral
 from replication.log.transfers import body_offers, span_streams
 from replication.log.transfers.body_transfers import SentBytes
 from replication.log.transfers.stream_encoding import StreamEncoding
@@ -44,6 +49,8 @@ CONTENT_TYPE = FRAMES_CONTENT_TYPE
 ABOUT_EVENTS = "events"
 MEMBERS_HEADER = "X-Rs3gw-Members"
 DEFER_HEADER = "X-Rs3gw-Defer"
+APPLIED_HEADER = "X-Rs3gw-Applied"
+PROMISE_HEADER = "X-Rs3gw-Promise"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,11 +81,14 @@ class BatchResponse:
     Attributes:
         members: The receiver's `Electorate` header; "" from another region.
         may_defer: The receiver agrees to get the next events a moment later.
+        frontiers: Those of a member, for the writers of the batch.
     """
 
     results: list[ItemResult]
     members: str = ""
     may_defer: bool = False
+    frontiers: Mapping[int, int] = field(default_factory=dict)
+    promise: Promise | None = None
 
 
 class PeerSender:
@@ -86,6 +96,7 @@ class PeerSender:
 
     def __init__(self, client: cluster_transport.PeerClient) -> None:
         self.client = client
+        self.deferral = Deferral()
         self._records: dict[str, Mapping[str, object]] = {}
 
     def ping(self) -> None:
@@ -106,8 +117,9 @@ class PeerSender:
         events = [parcel.entry.event for parcel in parcels]
         if not events:
             return lambda: (0, [])
-        batch = pack_batch(events, attached=attached, records=self.cached_bucket_records(events))
-        return partial(send_bodies_and_batch, self.client, batch)
+        records, is_stream = self.cached_bucket_records(events), self.deferral.begin_batch()
+        batch = pack_batch(events, attached=attached, records=records, asks_to_defer=is_stream)
+        return partial(send_bodies_and_batch, self.client, batch, deferral=self.deferral)
 
     def cached_bucket_records(
         self, events: Iterable[ReplicationEvent]
@@ -120,7 +132,11 @@ class PeerSender:
 
 
 def send_bodies_and_batch(
-    client: cluster_transport.PeerClient, batch: PackedBatch, coding: StreamEncoding | None = None
+    client: cluster_transport.PeerClient,
+    batch: PackedBatch,
+    coding: StreamEncoding | None = None,
+    *,
+    deferral: Deferral | None = None,
 ) -> tuple[int, list[ItemResult]]:
     """Send the large bodies that the peer wants, then the batch; return bytes sent and results.
 
@@ -133,6 +149,8 @@ def send_bodies_and_batch(
         sent = sent.plus(body_offers.send_bodies(client, batch.large_bodies, pacing, coding))
     peer_threads.release_database()
     answer = send_batch(client, batch)
+    if deferral is not None:
+        deferral.record_answer(is_allowed=answer.may_defer)
     if sent.plain_bytes > sent.wire_bytes:
         throttling.count_saved_bytes(sent.plain_bytes - sent.wire_bytes)
     return sent.wire_bytes, answer.results
@@ -185,6 +203,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
     settled: Mapping[int, int] | None = None,
     records: Mapping[str, Mapping[str, object]] | None = None,
     asks_to_defer: bool = False,
+    renews_promise: bool = False,
 ) -> PackedBatch:
     """Encode events for one request.
 
@@ -218,6 +237,7 @@ def pack_batch(  # noqa: PLR0913  (optional parts of a batch)
         through=settled or {},
         bucket_records=records,
         asks_to_defer=asks_to_defer,
+        renews_promise=renews_promise,
     )
     plain = encode_batch(batch)
     if coding is None:
@@ -244,9 +264,17 @@ def send_batch(client: cluster_transport.PeerClient, batch: PackedBatch) -> Batc
     """
     endpoint = CODED_EVENTS if batch.content_type == CONTENT_TYPE else EVENTS
     results, headers = call_with_headers(client, endpoint, batch.data)
-    return BatchResponse(
-        results, headers.get(MEMBERS_HEADER.lower(), ""), DEFER_HEADER.lower() in headers
-    )
+    promise = headers.get(PROMISE_HEADER.lower())
+    try:
+        return BatchResponse(
+            results,
+            headers.get(MEMBERS_HEADER.lower(), ""),
+            DEFER_HEADER.lower() in headers,
+            parse_frontiers(json.loads(headers.get(APPLIED_HEADER.lower(), "{}"))),
+            PROMISE.answer.decode(promise.encode()) if promise else None,
+        )
+    except PARSE_ERRORS:
+        raise BrokenAnswer(f"{client.name} answered a batch with unreadable headers.") from None
 
 
 def bucket_records(incarnations: Iterable[str]) -> dict[str, dict[str, object]]:

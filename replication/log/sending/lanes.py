@@ -44,7 +44,7 @@ _LANES_WITH_NEW_EVENTS = (
     "(SELECT 1 FROM replication_eviction e WHERE e.node_id = %s AND e.ended_at IS NULL)))"
 )
 _FREE_LANES_BEHIND = (
-    "SELECT l.id, l.shard, l.cursor, c.actor FROM replication_lane l "
+    "SELECT l.id, l.shard, l.cursor, c.actor, l.peer_actor FROM replication_lane l "
     "JOIN storage_clockshard c ON c.shard = l.shard AND c.position > l.cursor "
     "WHERE l.destination_kind = 'member' AND l.destination = %s AND l.lease_until IS NULL"
 )
@@ -308,13 +308,14 @@ def _free_leases_of_other_processes() -> None:
     others.update(lease_token="", lease_until=None)
 
 
-def confirm_frontiers(node_id: str, frontiers: Mapping[int, int]) -> None:
+def confirm_frontiers(node_id: str, frontiers: Mapping[int, int], *, peer_actor: int = 0) -> None:
     """Move the lanes to a member up to what it reports to have applied of this node's changes.
 
-    These events count as delivered, whoever brought them.
+    These events count as delivered, whoever brought them. With `peer_actor`, a lane that has
+    begun again for another disk of the member stays where it is.
     """
-    for lane_id, shard, cursor, actor in database.fetch_all(_FREE_LANES_BEHIND, (node_id,)):
-        if not (frontier := frontiers.get(actor, 0)):
+    for lane_id, shard, cursor, actor, disk in database.fetch_all(_FREE_LANES_BEHIND, (node_id,)):
+        if not (frontier := frontiers.get(actor, 0)) or peer_actor not in (0, disk):
             continue
         confirmed = event_log.confirmed_position(shard, cursor, actor, frontier)
         if confirmed > cursor:

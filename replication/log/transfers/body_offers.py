@@ -9,9 +9,14 @@ from cluster.errors import ConnectionWasClosed
 from cluster.rpc import call, peer_threads
 from cluster.transport import PeerClient
 from replication.log import bodies
-from replication.log.core.bandwidth_shares import MEDIUM_BYTES_MAX
 from replication.log.errors import TransferInterrupted
-from replication.log.member_endpoints import EVENTS, WANTED_BODIES, OfferedBodies, WantedBodies
+from replication.log.member_endpoints import (
+    EVENTS,
+    MODEST_BYTES_MAX,
+    WANTED_BODIES,
+    OfferedBodies,
+    WantedBodies,
+)
 from replication.log.transfers import bodies_under_way, transfer_runs
 from replication.log.transfers.body_transfers import Push, SentBytes
 from replication.log.transfers.stream_encoding import StreamEncoding
@@ -101,7 +106,7 @@ def send_for_write(client: PeerClient, offered: Sequence[Body], must_take: Colle
     """
     for group in _groups(_distinct_files(offered), OFFERED_MAX):
         wanted = set(must_take)
-        if not all(body[0] in wanted and _is_modest_and_new(*body) for body in group):
+        if not all(body[0] in wanted and is_modest_and_new(*body) for body in group):
             wanted = set(offer(client, group, must_take)["wanted"])
         for body in (body for body in group if body[0] in wanted):
             try:
@@ -113,9 +118,9 @@ def send_for_write(client: PeerClient, offered: Sequence[Body], must_take: Colle
                     raise
 
 
-def _is_modest_and_new(sha256: str, size_bytes: int) -> bool:
+def is_modest_and_new(sha256: str, size_bytes: int) -> bool:
     """Such a body is sent without asking: a member hardly has what a client has just sent."""
-    status = blobs.file_status(sha256) if size_bytes <= MEDIUM_BYTES_MAX else None
+    status = blobs.file_status(sha256) if size_bytes <= MODEST_BYTES_MAX else None
     return status is not None and clock.now() - status.st_mtime < NEW_SECONDS
 
 

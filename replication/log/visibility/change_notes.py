@@ -9,7 +9,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import ParamSpec, TypeVar
 
@@ -29,7 +29,8 @@ from replication.log.core.promises import (
 )
 from replication.log.entry_conversion import KEY_KINDS
 from replication.log.member_endpoints import NOTE_CHANGES, ChangeNotes
-from replication.log.visibility import note_streams, promise_table
+from replication.log.visibility import promise_table
+from replication.log.visibility.promise_requests import Renewal
 from replication.log.visibility.promise_table import Member, lock, table
 from rs3gw.common import clock, database, identity
 from rs3gw.storage.models import ClockShard
@@ -136,7 +137,18 @@ def _deliver(notes: Mapping[str, list[Note]]) -> None:
     holders = [member for member in promise_table.members() if member.node.node_id in notes]
     # The round before this one may have waited for the end of a promise.
     holders = [m for m in holders if m.given.term or m.given.until > clock.monotonic()]
-    errors = note_streams.send([(m, newest_notes(notes[m.node.node_id])) for m in holders])
+    renewals = {member.node.node_id: Renewal(member) for member in holders}
+    requests = [
+        (member.client, ChangeNotes(notes=newest_notes(notes[name]), renew=renewal.is_due))
+        for member, (name, renewal) in zip(holders, renewals.items(), strict=True)
+    ]
+    pending = start_calls(
+        NOTE_CHANGES,
+        requests,
+        timeout_seconds=PROMISE_SECONDS,
+        on_answer=lambda name, promise: renewals[name].record(promise),
+    )
+    errors = pending.wait().errors
     ends_at = 0.0
     for member in holders:
         if error := errors.get(member.node.node_id):
@@ -172,7 +184,9 @@ def _send_test_note(member: Member) -> None:
         if clock.monotonic() < deadline:
             member.given.has_missed_note = False
 
-    start_calls(NOTE_CHANGES, [(member.client, ChangeNotes(notes=[]))], on_answer=on_answer)
+    # Not as a frame, for whose answer the member's own request would wait.
+    endpoint = replace(NOTE_CHANGES, is_frequent=False)
+    start_calls(endpoint, [(member.client, ChangeNotes(notes=[]))], on_answer=on_answer)
 
 
 def _load_own_numbers() -> None:

@@ -34,6 +34,8 @@ logger = logging.getLogger(__name__)
 LANE_PAUSES_SECONDS = (0.001, 0.001, 0.002, 0.002, 0.004, 0.004, *[0.008] * 6)
 # A lane that is further behind is not waited for.
 LANE_EVENTS_MAX = 200
+# Clients that read what was just written tend to go on, so the writer defers nothing for a while.
+AWAITED_SECONDS = 0.25
 FETCH_SECONDS_MAX = 20.0
 # For a member that answers from its memory, but not from its database.
 SKIP_SECONDS = 5.0
@@ -166,7 +168,8 @@ def _fetch_from(
     actor = writer.actor
     progress = _progress_of(actor, scope)
     is_awaited = progress.through < through and _is_usable(member, wait_seconds)
-    applied = _wait_for_lane(actor, through if is_awaited else 0)
+    is_on_its_way = is_awaited and member.held.deferred_until < clock.monotonic()
+    applied = _wait_for_lane(actor, through if is_on_its_way else 0)
     is_complete = max(applied, progress.through) >= through
     if not is_complete:
         request = ChangesRequest(
@@ -251,8 +254,9 @@ def _fetch_page(member: Member, request: ChangesRequest, progress: _Progress) ->
     request["through"] = max(request["through"], progress.wanted)
     try:
         batch = call(member.client, _CHANGES, request, timeout_seconds=READ_WAIT_SECONDS)
-        if batch.events and not _store(batch, node_id):
-            progress.has_refused_events = True
+        if batch.events:
+            member.held.awaited_until = clock.monotonic() + AWAITED_SECONDS
+            progress.has_refused_events |= not _store(batch, node_id)
     except (Rs3gwError, OperationalError) as error:
         FETCHES.labels("failed").inc()
         logger.debug("cannot fetch the latest changes of %s: %s", node_id, error)

@@ -1,12 +1,8 @@
 """Endpoints for promises, notes and the latest changes. None of them waits for this node's disk."""
 
-from functools import partial
-
 from django.conf import settings
-from django.http import HttpResponse
 
 from cluster import conf
-from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import Caller, RequestRefused, serve
 from replication.log import event_log
 from replication.log.core.batch_encoding import Batch, encode_batch
@@ -21,9 +17,8 @@ from replication.log.member_endpoints import (
 from replication.log.receiving.copy_on_join import PAGE_ROWS, inline_bodies_of
 from replication.log.sending.event_transport import bucket_records
 from replication.log.status import member_progress
-from replication.log.visibility import change_notes, note_streams, promise_table
+from replication.log.visibility import change_notes, promise_table
 from rs3gw.common import database, identity
-from rs3gw.common.web.taken_connections import TAKE_CONNECTION
 
 PAGE_BYTES_MAX = 4 * 2**20
 # One request searches no more of a backlog for settings or for a prefix.
@@ -42,28 +37,14 @@ def promise(caller: Caller, _: None) -> Promise:
 
 
 @serve(NOTE_CHANGES)
-def note_changes(caller: Caller, request: ChangeNotes) -> None:
+def note_changes(caller: Caller, request: ChangeNotes) -> Promise | None:
     member = promise_table.find_member(caller.node_id)
     if member is None:
         raise UnknownMember
     member.record_notes(request["notes"])
+    answer = change_notes.give_promise(caller.node_id) if request.get("renew") else None
     database.answer_without_sync()
-
-
-#: After its answer, the connection carries notes for 20 s: a 16-bit count, then for each note 64,
-#: 16 and 64 bits, big-endian. Each message is confirmed with `+`. Like responses, they are
-#: protected only by TLS.
-#: Request: POST notes/stream
-#: By: members
-@signed(body="stream")
-def note_stream(request: SignedRequest) -> HttpResponse:
-    """Receive notes on this request's connection from now on."""
-    member = promise_table.find_member(request.peer.node_id)
-    if member is None:
-        return error_response(400, UnknownMember())
-    request.META[TAKE_CONNECTION](partial(note_streams.start_receiving, member))
-    database.answer_without_sync()
-    return HttpResponse()
+    return answer
 
 
 @serve(READ_CHANGES)

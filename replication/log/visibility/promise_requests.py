@@ -76,6 +76,22 @@ def _ask(members: Sequence[Member]) -> PendingCalls[Promise]:
     return start_calls(PROMISE, [(member.client, None) for member in members], on_answer=on_answer)
 
 
+class Renewal:
+    """Renews a member's promise with a request that is about to be sent there anyway."""
+
+    def __init__(self, member: Member | None) -> None:
+        self._member, self._asked_at = member, clock.monotonic()
+        self.is_due = (
+            member is not None
+            and self._asked_at - member.held.asked_at >= RENEW_SECONDS / 2
+            and renewer.has_clients(self._asked_at)
+        )
+
+    def record(self, promise: Promise | None) -> None:
+        if promise is not None and self._member is not None:
+            self._member.record_extra_promise(promise, self._asked_at)
+
+
 def _is_silent_but_alive(member: Member) -> bool:
     """Return whether the next client would wait for a member if its silence were forgotten."""
     return member.is_alive and member.held.silent_seconds(clock.monotonic()) > 0
@@ -92,6 +108,9 @@ class _Renewer:
         self._clients_until = now + RENEW_AFTER_CLIENT_SECONDS
         if not self._running.locked():
             self.start()
+
+    def has_clients(self, now: float) -> bool:
+        return now <= self._clients_until
 
     def start(self) -> None:
         if self._running.acquire(blocking=False):
@@ -113,11 +132,12 @@ class _Renewer:
     def _renew(self) -> float | None:
         """Ask the members that are due; return the pause until the next, None if there is none."""
         members, now = promise_table.members(), clock.monotonic()
-        if now > self._clients_until:
+        if not self.has_clients(now):
             members = list(filter(_is_silent_but_alive, members))
-        # Another web process may have asked already.
-        _ask([member for member in members if now - member.held.asked_at >= RENEW_SECONDS])
-        return min((m.held.asked_at + RENEW_SECONDS - now for m in members), default=None)
+        # Another web process may have asked already. One wake-up serves all that are nearly due.
+        _ask([member for member in members if now - member.held.asked_at >= 0.8 * RENEW_SECONDS])
+        now = clock.monotonic()
+        return min((max(0.0, m.held.asked_at + RENEW_SECONDS - now) for m in members), default=None)
 
 
 renewer = _Renewer()

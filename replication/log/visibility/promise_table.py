@@ -66,6 +66,11 @@ class Member:
             self.held.record_promise(promise, asked_at, clock.monotonic())
             table.held_version += 1
 
+    def record_extra_promise(self, promise: Promise, asked_at: float) -> None:
+        with lock:
+            self.held.record_extra_promise(promise, asked_at, clock.monotonic())
+            table.held_version += 1
+
     def is_up(self, now: float, wait_seconds: float) -> bool:
         return self.held.is_up(now, is_alive=self.is_alive, wait_seconds=wait_seconds)
 
@@ -127,7 +132,7 @@ def find_member(node_id: str) -> Member | None:
 
 
 def _member(node: NodeInfo, row: int) -> Member:
-    client = PeerClient(node.address, node_id=node.node_id, waits_for_sync=False)
+    client = PeerClient(node.address, node_id=node.node_id, waits_for_sync=False, level=node.level)
     return Member(node, client, table.given[row], table.held[row], tuple(table.held[row].writers))
 
 

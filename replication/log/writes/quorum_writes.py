@@ -5,8 +5,8 @@ request. A write waits until enough members have confirmed it, or cannot any mor
 member is skipped for a moment, so a dead one slows nobody down. Its lane delivers what is missing.
 If the holder of a large body fails or is overdue, a member that has answered takes its copy.
 
-A request costs far more than another event in it. So during a stream of writes, members that the
-majority does not need get them in larger batches, if they agree: see `receiving.deferral`.
+A modest body travels with its event, in a second queue, so that it delays no small write. Members
+that the answer does not need get a stream of writes in larger batches: see `sending.deferral`.
 """
 
 import contextlib
@@ -23,16 +23,18 @@ from cluster import selectors as cluster_selectors
 from cluster import transport as cluster_transport
 from cluster.core.node import NodeInfo
 from cluster.core.voting_sets import joining_ids_from_header, majority, member_sets_from_header
-from cluster.rpc import recent_failures
+from cluster.rpc import member_streams, recent_failures
 from cluster.rpc.peer_threads import threads
 from replication.core.events import ReplicationEvent
 from replication.log.bodies import BLOB_PATH, fetch_body
 from replication.log.core.body_copies import BodyCopies
 from replication.log.core.circuit_breaker import Outcome
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
-from replication.log.receiving.deferral import DEFER_SECONDS
-from replication.log.sending import deliveries, event_transport, link_breakers
+from replication.log.sending import deliveries, event_transport, link_breakers, pushed_progress
+from replication.log.sending.deferral import Deferral
 from replication.log.transfers import body_offers
+from replication.log.visibility import promise_table
+from replication.log.visibility.promise_requests import Renewal, renewer
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids
 from rs3gw.common.returning_writers import ReturningWriters
@@ -44,9 +46,7 @@ logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
 QUEUE_MAX = 2000
 IDLE_SECONDS = 60.0
-# A stream of writes is so many batches in a row, with pauses no longer than this.
-STREAM_BATCHES = 8
-STREAM_PAUSE_SECONDS = 0.1
+BATCH_BODY_BYTES_MAX = 4 * 2**20
 # A holder is overdue after this time, plus that of the transfer at this rate.
 OVERDUE_SECONDS = 2.0
 OVERDUE_BYTES_PER_SECOND = 8 * 1024 * 1024
@@ -98,6 +98,11 @@ class PendingWrite:
         """The members that have the write; more may be added after the wait has ended."""
         return self._confirmed
 
+    @property
+    def body_bytes(self) -> int:
+        """The size of its large bodies."""
+        return sum(body.size_bytes for body in self.copies.values())
+
     def confirm(self, node_id: str) -> None:
         with self._lock:
             if node_id in self._with_new_disk:
@@ -105,7 +110,9 @@ class PendingWrite:
             self._confirmed.add(node_id)
             for tracker in self.trackers:
                 tracker.ack(node_id)
-            self._wakeups.put(None)
+            # Only a write that may have to replace a holder has anything to do before that.
+            if self.copies or self.trackers[0].state != "pending":
+                self._wakeups.put(None)
 
     def require_majorities(self, member_sets: Iterable[frozenset[str]]) -> None:
         """Also require a majority of each of these sets, which a peer has reported.
@@ -191,8 +198,9 @@ class PendingWrite:
                 if self._overdue_at:
                     late = (c.asked - (c.stored & self._confirmed) for c in self.copies.values())
                     self._overdue = set().union(*late)
-                size_bytes = sum(body.size_bytes for body in self.copies.values())
-                self._overdue_at = now + OVERDUE_SECONDS + size_bytes / OVERDUE_BYTES_PER_SECOND
+                self._overdue_at = (
+                    now + OVERDUE_SECONDS + self.body_bytes / OVERDUE_BYTES_PER_SECOND
+                )
             given_up = self.failed_members | self._with_new_disk | self._overdue
             for sha256, body in self.copies.items():
                 for node_id in body.ask_substitutes(confirmed=self._confirmed, given_up=given_up):
@@ -225,12 +233,16 @@ class PendingWrite:
 class PeerPusher:
     """The queue and the thread of one member.
 
+    Args:
+        without_bodies: The member's other pusher, if this one attaches the bodies of its writes.
+
     Attributes:
         needed_at: When it last confirmed a write that was still waiting, by `clock.monotonic`.
     """
 
-    def __init__(self, node_id: str) -> None:
+    def __init__(self, node_id: str, without_bodies: "PeerPusher | None" = None) -> None:
         self.node_id = node_id
+        self._without_bodies = without_bodies
         self.needed_at = 0.0
         self._queue: queue.SimpleQueue[PendingWrite] = queue.SimpleQueue()
         # Not empty while the queue has a write that must not be deferred.
@@ -238,8 +250,7 @@ class PeerPusher:
         self._thread: threading.Thread | None = None
         self._lock = threading.Lock()
         self._sender: tuple[NodeInfo, event_transport.PeerSender] | None = None
-        self._answered_at = self._deferred_until = 0.0
-        self._stream_batches = 0
+        self._deferral = Deferral()
         self._asks_to_defer = False
         self._returning = ReturningWriters()
 
@@ -285,15 +296,14 @@ class PeerPusher:
         except queue.Empty:
             return []
         self._returning.wait()
-        now = clock.monotonic()
-        is_stream = now - self._answered_at < STREAM_PAUSE_SECONDS
-        self._stream_batches = self._stream_batches + 1 if is_stream else 0
-        self._asks_to_defer = self._stream_batches >= STREAM_BATCHES
+        self._asks_to_defer = self._deferral.begin_batch() and not self._without_bodies
         with contextlib.suppress(queue.Empty):
-            self._urgent.get(timeout=min(DEFER_SECONDS, max(0.0, self._deferred_until - now)))
+            self._urgent.get(timeout=self._deferral.seconds_left())
             self._asks_to_defer = False
-        self._deferred_until = 0.0
+        room_bytes = BATCH_BODY_BYTES_MAX
         while len(batch) < BATCH_EVENTS_MAX and not self._queue.empty():
+            if self._without_bodies and (room_bytes := room_bytes - batch[-1].body_bytes) <= 0:
+                break
             batch.append(self._queue.get())
         return batch
 
@@ -331,28 +341,40 @@ class PeerPusher:
         request_ids.begin()
         inline = {w.event.body_sha256: w.inline for w in batch if w.inline is not None}
         events = [write.event for write in batch]
+        attached = {name for write in batch for name in write.copies if self._without_bodies}
+        renewal = Renewal(
+            promise_table.find_member(self.node_id) if renewer.has_clients(started) else None
+        )
         packed = event_transport.pack_batch(
             events,
             inline=inline,
             records=sender.cached_bucket_records(events),
             asks_to_defer=self._asks_to_defer,
+            attached=attached,
+            renews_promise=renewal.is_due,
         )
         answer = event_transport.send_batch(sender.client, packed)
-        self._answered_at = clock.monotonic()
-        if answer.may_defer and len(batch) < BATCH_EVENTS_MAX:
-            self._deferred_until = self._answered_at + DEFER_SECONDS
-        confirmed = self._record_results(batch, answer)
+        self._deferral.record_answer(is_allowed=answer.may_defer and len(batch) < BATCH_EVENTS_MAX)
+        confirmed = self._record_results(
+            batch, answer, unread=attached & dict(packed.large_bodies).keys()
+        )
+        renewal.record(answer.promise)
+        pushed_progress.record(node, answer.frontiers)
         deliveries.log_batch(
             "delivered", confirmed, started, destination=self.node_id, kind="member", lane="direct"
         )
 
     def _record_results(
-        self, batch: list[PendingWrite], answer: event_transport.BatchResponse
+        self, batch: list[PendingWrite], answer: event_transport.BatchResponse, unread: set[str]
     ) -> list[ReplicationEvent]:
-        """Pass each write its result; return the events that the member has."""
+        """Pass each write its result; return the events that the member has.
+
+        Args:
+            unread: Bodies that could not be attached, because this node cannot read them.
+        """
         is_needed = batch[-1].state() == "pending"
         if is_needed:
-            self.needed_at = self._answered_at
+            self.needed_at = clock.monotonic()
             self._returning.expect(len(batch))
         member_sets = member_sets_from_header(answer.members)
         joining = joining_ids_from_header(answer.members)
@@ -363,7 +385,11 @@ class PeerPusher:
             if joining:
                 write.revoke_ack(joining)
             result = by_dot.get((write.event.actor, write.event.seq))
-            if result and result.code == "need_body" and self.node_id in write.not_offered_to:
+            needs_body = result is not None and result.code == "need_body"
+            if self._without_bodies and (needs_body or not unread.isdisjoint(write.copies)):
+                _start_transfer(write, self.node_id, write.copies, self._without_bodies.submit)
+                continue
+            if needs_body and self.node_id in write.not_offered_to:
                 # It knows of a placement that makes it a holder.
                 write.not_offered_to.remove(self.node_id)
                 _start_transfer(write, self.node_id, (), then=self.submit)
@@ -372,6 +398,8 @@ class PeerPusher:
                 write.fail(self.node_id)
                 continue
             confirmed.append(write.event)
+            if self._without_bodies:
+                write.record_stored(self.node_id, write.copies)
             if result.newer is not None:
                 write.record_newer(self.node_id, result.newer)
             else:
@@ -384,30 +412,49 @@ class PeerPusher:
 class Pusher:
     def __init__(self) -> None:
         self._peers: dict[str, PeerPusher] = {}
+        self._with_bodies: dict[str, PeerPusher] = {}
         self._lock = threading.Lock()
 
     def peer(self, node_id: str) -> PeerPusher:
         with self._lock:
             if node_id not in self._peers:
                 self._peers[node_id] = PeerPusher(node_id)
+                self._with_bodies[node_id] = PeerPusher(node_id, self._peers[node_id])
             return self._peers[node_id]
 
     def push(self, write: PendingWrite, node_ids: list[str]) -> None:
-        """Send a write; at once to as many members as it needs, those that were fastest lately."""
+        """Send a write at once to its holders, and to as many of the fastest others as it needs."""
         first = write.trackers[0]
-        urgent_count = len(node_ids)
-        if len(write.trackers) == 1 and not write.copies:
-            urgent_count = first.needed - first.acked_count
+        needed = first.needed - first.acked_count if len(write.trackers) == 1 else len(node_ids)
         peers = sorted(map(self.peer, node_ids), key=attrgetter("needed_at"), reverse=True)
+        if write.copies:
+            peers = [peer for peer in peers if not self._push_to_holder(write, peer)]
+            write.not_offered_to.update(peer.node_id for peer in peers)
+            needed -= len(node_ids) - len(peers)
         for rank, peer in enumerate(peers):
-            node_id = peer.node_id
-            hashes = [sha256 for sha256, body in write.copies.items() if node_id in body.asked]
-            if hashes and not link_breakers.should_skip_member(node_id):
-                _start_transfer(write, node_id, hashes, then=peer.submit)
-            else:
-                if write.copies:
-                    write.not_offered_to.add(node_id)
-                peer.submit(write, is_urgent=rank < urgent_count or bool(write.failed_members))
+            peer.submit(write, is_urgent=rank < needed or bool(write.failed_members))
+
+    def _push_to_holder(self, write: PendingWrite, peer: PeerPusher) -> bool:
+        """Send a write with its bodies; return False if the member is to get none."""
+        node_id = peer.node_id
+        hashes = [sha256 for sha256, body in write.copies.items() if node_id in body.asked]
+        if not hashes or link_breakers.should_skip_member(node_id):
+            return False
+        if _can_attach(write, node_id):
+            self._with_bodies[node_id].submit(write)
+        else:
+            _start_transfer(write, node_id, hashes, then=peer.submit)
+        return True
+
+
+def _can_attach(write: PendingWrite, node_id: str) -> bool:
+    node = cluster_selectors.member(node_id)
+    return (
+        node is not None
+        and len(write.copies) == 1
+        and member_streams.is_supported(cluster_transport.client(node))
+        and body_offers.is_modest_and_new(next(iter(write.copies)), write.body_bytes)
+    )
 
 
 def _start_transfer(

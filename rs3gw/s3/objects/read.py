@@ -126,8 +126,10 @@ def _body_response(
     slice_of = request.environ.get("rs3gw.file_slice")
     file = bodies.local_file(entry, *span) if slice_of is not None else None
     if file is None or slice_of is None:
-        chunks = bodies.open_body(entry, *span, key=key)
         is_small = span[1] <= settings.RS3GW_INLINE_BODY_MAX_BYTES
+        if not is_small and (data := bodies.modest_remote_body(entry, *span)):
+            return S3Response(data)
+        chunks = bodies.open_body(entry, *span, key=key)
         return S3Response(b"".join(chunks)) if is_small else StreamingHttpResponse(chunks)
     response = S3Response()
     part = slice_of(file, *span)
