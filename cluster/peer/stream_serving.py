@@ -5,6 +5,7 @@ import os
 import threading
 from contextlib import ExitStack, suppress
 from functools import lru_cache, partial
+from types import SimpleNamespace
 from typing import Any
 
 from django.db import connections
@@ -31,6 +32,8 @@ STREAMS_MAX = 256
 RECEIVE_BYTES = 256 * 1024
 # For a frame that is on its way when the sender's time for the stream ends.
 LAST_FRAME_SECONDS = 30.0
+# Threads may lose a count, which does not matter for a measure of load.
+answered = SimpleNamespace(count=0)
 _slots = threading.BoundedSemaphore(STREAMS_MAX)
 
 
@@ -82,6 +85,7 @@ def _serve(request: SignedRequest, secret: str, frames: Frames, line: TakenConne
         response: Any = _respond(request, path) if path else HttpResponse()
         headers = {name.lower(): value for name, value in response.items()}
         line.send(frames.encode([response.status_code, headers], response.content))
+        answered.count += 1
         for closer in response._resource_closers:
             closer()
         database.release_connections()

@@ -59,10 +59,11 @@ def merge_gossip_section(node_id: str, section: object) -> None:
             free, total = None, None
             has_changed = row.disk_total_bytes is not None
         case [free, total] if type(free) is type(total) is int and 0 <= free <= total <= BYTES_MAX:
-            change = abs(free - (row.disk_free_bytes or 0))
-            has_changed = (
-                total != row.disk_total_bytes or change >= STORED_CHANGE_FRACTION_MIN * total
+            # On file systems that share a pool, the total changes with every write too.
+            change = max(
+                abs(free - (row.disk_free_bytes or 0)), abs(total - (row.disk_total_bytes or 0))
             )
+            has_changed = change >= STORED_CHANGE_FRACTION_MIN * total
         case _:
             logger.warning("%s sent malformed disk space", node_id)
             return

@@ -85,6 +85,7 @@ WANTED_BODIES = Endpoint(
     "/_cluster/blobs/wanted",
     request=json_of(OfferedBodies),
     answer=json_of(WantedBodies),
+    is_frequent=True,
     scopes=MEMBERS_AND_REGIONS,
 )
 #: Answers, of the named bodies, those that are `present` here, and those that are `held`: on disk,

@@ -18,8 +18,8 @@ _MODELS = {
     """,
     "replication": """
         appliedactor delivery dropmark healingcount indexchange indexsum indexsumstate lane
-        linksample memberfrontier nodesample replicationeventrecord toldarrival toldlinks
-        upkeepcount
+        linkcanary linksample memberfrontier nodesample replicationeventrecord toldarrival
+        toldlinks upkeepcount
     """,
     "usage": "peercursor usageday",
     "alerts": "reading",

@@ -27,6 +27,7 @@ from django.utils.module_loading import import_string
 from replication.clocks.peer_clocks import CLOCK
 from replication.log import backup_bodies, region_bodies
 from replication.log.bodies import BLOB_PATH
+from replication.log.member_endpoints import READ_BODY
 from replication.log.visibility import change_notes, latest_changes
 from rs3gw.common import clock
 from rs3gw.common.background_tasks import clock_jumps
@@ -251,7 +252,8 @@ def cluster_admission(*, threads: int, waiting_max: int) -> Admission:
             waiting_max=waiting_max,
             wait_seconds=WAIT_SECONDS_MAX,
             is_limited=lambda request: (
-                request.method == b"GET" and request.target.startswith(paths)
+                (request.method == b"GET" and request.target.startswith(paths))
+                or request.target == READ_BODY.path.encode()
             ),
             shed_app=_refuse_peer,
             on_shed=lambda _: None,

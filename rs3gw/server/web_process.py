@@ -13,6 +13,7 @@ from django.urls import get_resolver
 from cluster import certificates
 from cluster.certificate_proofs import OWN_FINGERPRINT
 from cluster.core.tls_policy import TlsMode
+from cluster.peer import stream_serving
 from cluster.rpc import member_streams
 from cluster.services import joining
 from replication.repair import catch_up
@@ -147,7 +148,8 @@ def run(number: int, server: HttpServer, certificate: Certificate | None) -> Non
     affinity = Affinity(number)
     while not signals.asked.wait(affinity.INTERVAL_SECONDS):
         if settings.RS3GW_HOME_CORE:
-            affinity.rebalance(sum(listener.answered_count for listener in server.listeners))
+            requests = sum(listener.answered_count for listener in server.listeners)
+            affinity.rebalance(requests + stream_serving.answered.count)
     if not supervisor.is_node_stopping():
         clock.sleep(SIGNAL_SECONDS_MAX)
     if supervisor.is_node_stopping():

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
@@ -60,6 +61,7 @@ def zone_of(member: Member) -> str:
     return member.zone or f"\0{member.node_id}"
 
 
+@lru_cache(maxsize=4)
 def copy_rule(mode: ReplicationMode, layout: Layout) -> CopyRule:
     """Return the rule that makes a body as safe as its entry, as far as the factor allows."""
     storing = layout.storing

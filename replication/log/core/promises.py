@@ -19,7 +19,7 @@ RENEW_SECONDS = 0.4
 # A member that was silent is waited for again if nobody has asked it for this long.
 SILENCE_KEPT_SECONDS = 3.0
 # During a stream of writes, a member that no answer waits for gets them so much later.
-DEFER_SECONDS = 0.04
+DEFER_SECONDS_MIN, DEFER_SECONDS_MAX = 0.04, 0.4
 SHARDS_MAX = 4
 # Keys and buckets that share a slot cause a needless request, never a wrong answer.
 SLOTS = 2048
@@ -142,7 +142,7 @@ class HeldPromise(Structure):
         silent_since: When the oldest unanswered request was sent; 0 if there is none.
         heard_at: When it last answered or asked.
         was_retried: Its silence was forgotten once because it asked, and it has not answered since.
-        deferred_until: Its next events will not come before this time.
+        deferred_until: Its next events may not come before this time.
         awaited_until: It must not defer events until then, because clients here have needed some.
     """
 
@@ -199,9 +199,9 @@ class HeldPromise(Structure):
             self.record_promise(promise, asked_at, now)
 
     def allow_deferral(self, now: float) -> bool:
-        """Return whether the member may collect its next events for `DEFER_SECONDS`."""
+        """Return whether the member may collect its next events for up to `DEFER_SECONDS_MAX`."""
         is_allowed = now >= self.awaited_until
-        self.deferred_until = now + DEFER_SECONDS if is_allowed else 0.0
+        self.deferred_until = now + DEFER_SECONDS_MAX if is_allowed else 0.0
         return is_allowed
 
     def record_note(self, note: Note) -> None:

@@ -16,7 +16,7 @@ import logging
 import math
 import random
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from datetime import timedelta
@@ -49,7 +49,7 @@ from replication.log.sending.lane_routes import route_of
 from replication.log.status import lane_counters
 from replication.models import Delivery, DeliveryState, DestinationKind, Lane
 from rs3gw.common import clock, database, identity, stopping
-from rs3gw.common.background_tasks import clock_jumps
+from rs3gw.common.background_tasks import clock_jumps, message_threads
 from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 from rs3gw.common.logs.log_format import fields
@@ -58,6 +58,11 @@ from rs3gw.storage import commit
 logger = logging.getLogger(__name__)
 SAVE_SECONDS = 0.25
 WATCH_SECONDS = 0.5
+# Members get every change, and to lease their lane again costs more than a batch.
+MEMBER_SAVE_SECONDS = 1.0
+MEMBER_WATCHES = 6
+# Until it is sent, an `async` write is on one disk only.
+DEFER_SECONDS_MAX = 0.2
 DRAIN_SECONDS_MAX = 50.0
 LIMIT_SLEEP_SECONDS_MAX = 0.25
 FINISH_STALL_SECONDS_MAX = 600.0
@@ -85,11 +90,12 @@ class LeasedLane:
     def __init__(self, lane: Lane) -> None:
         self.lane = lane
         self.link = link_breakers.lane_key(lane)
+        self.is_to_member = lane.destination_kind == DestinationKind.MEMBER
         self.delivered = 0
         self._events = 0
         self._lag_seconds = 0.0
         self._is_changed = False
-        self._saved_at = clock.monotonic()
+        self._saved_at, self._save_seconds = clock.monotonic(), SAVE_SECONDS
         self._writing: Future[bool] | None = None
 
     def advance(self, cursor: int, events: int, lag_seconds: float = 0.0) -> None:
@@ -102,7 +108,7 @@ class LeasedLane:
         self._events += events
         self._lag_seconds = lag_seconds
         self._is_changed = True
-        if clock.monotonic() - self._saved_at < SAVE_SECONDS:
+        if clock.monotonic() - self._saved_at < self._save_seconds:
             return
         if connection.in_atomic_block:
             self.save()
@@ -149,6 +155,9 @@ class LeasedLane:
             log_end, is_leased = lanes.log_end_and_lease(self.lane)
             return log_end > self.lane.cursor
 
+        # On PostgreSQL, each further thread would need a connection of the pool.
+        if self.is_to_member and connection.vendor == "sqlite" and message_threads.step_aside():
+            return self._watch_for_member(has_grown) and is_leased
         if not _watching.acquire(blocking=False):
             return False
         try:
@@ -158,6 +167,19 @@ class LeasedLane:
             )
         finally:
             _watching.release()
+
+    def _watch_for_member(self, has_grown: Callable[[], bool]) -> bool:
+        self._save_seconds, shard = MEMBER_SAVE_SECONDS, self.lane.shard
+        for _ in range(MEMBER_WATCHES):
+            if worker_wakeup.wait_for_log_growth(has_grown, shard, WATCH_SECONDS, WATCH_SECONDS):
+                return True
+            if stopping.is_stopping():
+                break
+            # The lanes to all members come here at the same time, and share a commit.
+            self._finish_writing()
+            if self._is_changed and not _save_progress_in_thread(self.lane, self._take_progress()):
+                break
+        return False
 
     def _take_progress(self) -> dict[str, object]:
         """Return the changes to the lane's row; they count as saved."""
@@ -243,6 +265,11 @@ class BatchPipeline:
             and route_of(self._lane) is self._route
             and link_breakers.get(self._leased.link).permission(clock.now()) is Permission.SEND
         )
+
+    def collect_events(self) -> None:
+        """Wait for more events, if they come in a stream and the member agrees."""
+        if isinstance(self._sender, PeerSender) and (left := self._sender.deferral.seconds_left()):
+            clock.sleep(min(left, DEFER_SECONDS_MAX))
 
     def send_all(self, deadline: float) -> bool:
         """Send the lane's pending events; return whether it can continue when the log grows.
@@ -340,8 +367,9 @@ class BatchPipeline:
         There are none after a failure: a destination with a full disk must still get deletes.
         """
         modest = [one for one in for_streams if one[1].startswith(bandwidth_shares.MEDIUM)]
+        bytes_max = ATTACHED_BYTES_MAX if self._is_to_region else BATCH_BODY_BYTES_MAX
         is_possible = (
-            0 < sum(parcel.event.body_size_bytes for parcel, _ in modest) <= ATTACHED_BYTES_MAX
+            0 < sum(parcel.event.body_size_bytes for parcel, _ in modest) <= bytes_max
             and not self._lane.attempts
             and client_for_overlap(self._sender) is not None
             and throttling.lowest_limit(self._lane, (one.rule for one, _ in modest)) == math.inf
@@ -465,6 +493,8 @@ def _drain_leased(leased: LeasedLane, deadline: float, *, linger: bool) -> bool:
         pipeline = _connect(leased)
         while pipeline is not None and pipeline.send_all(deadline):
             has_time = linger and clock.monotonic() < deadline and not stopping.is_stopping()
+            if has_time and leased.is_to_member:
+                pipeline.collect_events()
             if not has_time or not leased.wait_for_more():
                 return True
             if not pipeline.is_current():

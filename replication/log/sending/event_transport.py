@@ -150,7 +150,7 @@ def send_bodies_and_batch(
     peer_threads.release_database()
     answer = send_batch(client, batch)
     if deferral is not None:
-        deferral.record_answer(is_allowed=answer.may_defer)
+        deferral.record_answer(client.address, is_allowed=answer.may_defer)
     if sent.plain_bytes > sent.wire_bytes:
         throttling.count_saved_bytes(sent.plain_bytes - sent.wire_bytes)
     return sent.wire_bytes, answer.results

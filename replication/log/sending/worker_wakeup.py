@@ -184,7 +184,12 @@ def wake_workers(shard: int) -> None:
         os.close(os.open(_pipe_path(f"log-{shard}"), os.O_WRONLY | os.O_NONBLOCK))
 
 
-def wait_for_log_growth(has_grown: Callable[[], bool], shard: int, seconds_max: float) -> bool:
+def wait_for_log_growth(
+    has_grown: Callable[[], bool],
+    shard: int,
+    seconds_max: float,
+    poll_seconds: float = POLL_SECONDS,
+) -> bool:
     """Wait until a shard of the log has grown; return False if the time runs out first."""
     path, ends_at = _pipe_path(f"log-{shard}"), clock.monotonic() + seconds_max
     while clock.monotonic() < ends_at:
@@ -196,7 +201,7 @@ def wait_for_log_growth(has_grown: Callable[[], bool], shard: int, seconds_max: 
             poller = select.poll()
             if pipe is not None:
                 poller.register(pipe, select.POLLIN)
-            poller.poll(POLL_SECONDS * 1000)
+            poller.poll(poll_seconds * 1000)
         finally:
             if pipe is not None:
                 os.close(pipe)

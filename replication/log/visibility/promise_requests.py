@@ -83,7 +83,7 @@ class Renewal:
         self._member, self._asked_at = member, clock.monotonic()
         self.is_due = (
             member is not None
-            and self._asked_at - member.held.asked_at >= RENEW_SECONDS / 2
+            and self._asked_at - member.held.asked_at >= RENEW_SECONDS / 4
             and renewer.has_clients(self._asked_at)
         )
 

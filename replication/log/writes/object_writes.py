@@ -441,7 +441,9 @@ def _write_and_replicate(
     bucket_consistency.fetch_key_before_write(bucket, key)
     if mode == ReplicationMode.ASYNCHRONOUS:
         with key_claims.lock_key_at_live_members(bucket, key) if is_exclusive else nullcontext():
-            stored, event = commit.run(change, then=worker_wakeup.notify_callback(shard))
+            stored, event = commit.run(
+                change, then=worker_wakeup.notify_callback(shard), may_wait=True
+            )
             change_notes.add(event)
         request_ids.record_write(event.actor, event.seq)
         return stored

@@ -16,6 +16,7 @@ import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter
+from weakref import WeakValueDictionary
 
 from django.db import connection
 
@@ -37,7 +38,7 @@ from replication.log.visibility import promise_table
 from replication.log.visibility.promise_requests import Renewal, renewer
 from rs3gw.common import clock
 from rs3gw.common.logs import request_ids
-from rs3gw.common.returning_writers import ReturningWriters
+from rs3gw.common.returning_writers import COUNT_MAX, ReturningWriters
 from rs3gw.storage import commit
 from rs3gw.storage.core.siblings import ConcurrentWinner, Dot
 from rs3gw.storage.errors import BodyMissing
@@ -46,6 +47,8 @@ logger = logging.getLogger(__name__)
 BATCH_EVENTS_MAX = 200
 QUEUE_MAX = 2000
 IDLE_SECONDS = 60.0
+# The writer of a larger body is not waited for: it gains little from a batch.
+GATHERED_BYTES_MAX = 256 * 1024
 BATCH_BODY_BYTES_MAX = 4 * 2**20
 # A holder is overdue after this time, plus that of the transfer at this rate.
 OVERDUE_SECONDS = 2.0
@@ -53,7 +56,7 @@ OVERDUE_BYTES_PER_SECOND = 8 * 1024 * 1024
 CONFIRMED_CODES = frozenset({"applied", "duplicate", "superseded"})
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, weakref_slot=True)
 class PendingWrite:
     """A write that waits for the members to confirm it.
 
@@ -230,6 +233,11 @@ class PendingWrite:
         return "impossible" if "impossible" in states else "pending"
 
 
+# The writes that are not confirmed yet, by `id`, and the writers of those that just were.
+_waiting: WeakValueDictionary[int, PendingWrite] = WeakValueDictionary()
+_returning = ReturningWriters()
+
+
 class PeerPusher:
     """The queue and the thread of one member.
 
@@ -251,8 +259,6 @@ class PeerPusher:
         self._lock = threading.Lock()
         self._sender: tuple[NodeInfo, event_transport.PeerSender] | None = None
         self._deferral = Deferral()
-        self._asks_to_defer = False
-        self._returning = ReturningWriters()
 
     def submit(self, write: PendingWrite, *, is_urgent: bool = True) -> None:
         """Queue a write for this member, or fail it at once if the member is skipped."""
@@ -261,7 +267,6 @@ class PeerPusher:
             write.fail(self.node_id)
             return
         self._queue.put(write)
-        self._returning.count_arrival()
         if (is_urgent or self._queue.qsize() >= BATCH_EVENTS_MAX) and self._urgent.empty():
             self._urgent.put(None)
         with self._lock:
@@ -295,11 +300,12 @@ class PeerPusher:
             batch = [self._queue.get(timeout=IDLE_SECONDS)]
         except queue.Empty:
             return []
-        self._returning.wait()
-        self._asks_to_defer = self._deferral.begin_batch() and not self._without_bodies
         with contextlib.suppress(queue.Empty):
             self._urgent.get(timeout=self._deferral.seconds_left())
-            self._asks_to_defer = False
+        if self._queue.qsize() < COUNT_MAX:
+            _returning.wait()
+        while not self._urgent.empty():
+            self._urgent.get()
         room_bytes = BATCH_BODY_BYTES_MAX
         while len(batch) < BATCH_EVENTS_MAX and not self._queue.empty():
             if self._without_bodies and (room_bytes := room_bytes - batch[-1].body_bytes) <= 0:
@@ -349,12 +355,14 @@ class PeerPusher:
             events,
             inline=inline,
             records=sender.cached_bucket_records(events),
-            asks_to_defer=self._asks_to_defer,
+            asks_to_defer=self._deferral.begin_batch() and not self._without_bodies,
             attached=attached,
             renews_promise=renewal.is_due,
         )
         answer = event_transport.send_batch(sender.client, packed)
-        self._deferral.record_answer(is_allowed=answer.may_defer and len(batch) < BATCH_EVENTS_MAX)
+        self._deferral.record_answer(
+            node.address, is_allowed=answer.may_defer and len(batch) < BATCH_EVENTS_MAX
+        )
         confirmed = self._record_results(
             batch, answer, unread=attached & dict(packed.large_bodies).keys()
         )
@@ -372,10 +380,9 @@ class PeerPusher:
         Args:
             unread: Bodies that could not be attached, because this node cannot read them.
         """
-        is_needed = batch[-1].state() == "pending"
-        if is_needed:
+        waiting = [write for write in batch if id(write) in _waiting]
+        if waiting:
             self.needed_at = clock.monotonic()
-            self._returning.expect(len(batch))
         member_sets = member_sets_from_header(answer.members)
         joining = joining_ids_from_header(answer.members)
         by_dot = {(result.actor, result.seq): result for result in answer.results}
@@ -404,9 +411,17 @@ class PeerPusher:
                 write.record_newer(self.node_id, result.newer)
             else:
                 write.confirm(self.node_id)
-        if is_needed and batch[-1].state() == "reached":
-            commit.returning_writers.expect(len(batch))
+        self._expect_writers_of(waiting)
         return confirmed
+
+    def _expect_writers_of(self, writes: list[PendingWrite]) -> None:
+        done = [write for write in writes if write.state() == "reached"]
+        for write in done:
+            _waiting.pop(id(write), None)
+        if count := sum(write.body_bytes <= GATHERED_BYTES_MAX for write in done):
+            seconds = 2 * self._deferral.busy_seconds
+            for writers in (commit.returning_writers, _returning):
+                writers.expect(count, others=len(_waiting), busy_seconds=seconds)
 
 
 class Pusher:
@@ -424,7 +439,7 @@ class Pusher:
 
     def push(self, write: PendingWrite, node_ids: list[str]) -> None:
         """Send a write at once to its holders, and to as many of the fastest others as it needs."""
-        first = write.trackers[0]
+        _waiting[id(write)], first = write, write.trackers[0]
         needed = first.needed - first.acked_count if len(write.trackers) == 1 else len(node_ids)
         peers = sorted(map(self.peer, node_ids), key=attrgetter("needed_at"), reverse=True)
         if write.copies:
@@ -433,6 +448,7 @@ class Pusher:
             needed -= len(node_ids) - len(peers)
         for rank, peer in enumerate(peers):
             peer.submit(write, is_urgent=rank < needed or bool(write.failed_members))
+        _returning.count_arrival()
 
     def _push_to_holder(self, write: PendingWrite, peer: PeerPusher) -> bool:
         """Send a write with its bodies; return False if the member is to get none."""

@@ -143,6 +143,7 @@ def replicate_and_wait(
     write = pushed or start_replication(
         event, mode, inline=inline, can_be_overtaken=restamp is not None
     )
+    change_notes.add(write.event, write.confirmed_by)
     extra_seconds = event.body_size_bytes / BODY_BYTES_PER_SECOND_MIN
     deadline = write.sent_at + settings.RS3GW_WRITE_TIMEOUT_SECONDS + extra_seconds
     for attempt in range(RESTAMPS_MAX + 1):
@@ -156,12 +157,12 @@ def replicate_and_wait(
         else:
             request_ids.record_write(again.actor, again.seq)
             write = start_replication(again, mode, inline=inline, former_dots=write.dots)
+            change_notes.add(again, write.confirmed_by)
     # Lanes to members have something to do only if a push has failed just now. A member whose link
     # is open gets everything once it is back; until then, draining its lane would only take disk
     # time from writers.
     lagging = any(not link_breakers.is_breaker_open(node_id) for node_id in write.failed_members)
     notifier.notify(shard, regions_only=not lagging)
-    change_notes.add(write.event, write.confirmed_by)
     if outcome != "reached":
         acked, needed = write.shortfall()
         raise WriteIndeterminate(version_id=event.version_id, acked=acked, needed=needed)

@@ -84,6 +84,7 @@ def _stop(
             thread.start()
         for thread in threads:
             thread.join()
+        message_threads.wait_for_runs_aside(FINISH_SECONDS_MAX)
         live_columns.write_all()
         ended.set()
 
