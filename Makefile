@@ -137,11 +137,11 @@ readme-pictures: setup apt ## the README's pictures, from a demo that runs for 1
 
 ##@ Benchmarks
 
-bench: setup ## compare three nodes with MinIO and Garage; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md and the README
+bench: setup ## compare five and three nodes with MinIO and Garage; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md and the README
 	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
 	$(BIN)/python -m tests.bench.cluster_bench $(BENCH_OUTPUT) $(WORDS)
 
-bench-nodes: setup ## measure how throughput grows from 1 to 3 and 5 nodes; writes into docs/reference/benchmarks.md
+bench-nodes: setup ## compute the throughput of 1 to 15 nodes from measured costs; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.node_count_bench --write-docs $(WORDS)
 
 bench-consistency: setup ## what it costs that every node shows every write; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md

@@ -1,37 +1,62 @@
-"""Three nodes of rs3gw beside three of MinIO and three of Garage: `make bench`.
+"""Clusters of rs3gw, MinIO and Garage with clients at all nodes: `make bench`.
 
-    python -m tests.bench.cluster_bench --servers rs3gw --before HEAD~1 --rows put,delete
+    python -m tests.bench.cluster_bench --tables five --servers rs3gw --before HEAD~1 --rows put
 
 The clusters take turns in each round, and the medians of the rounds are compared.
 """
 
 import argparse
 import contextlib
+import itertools
+import os
 import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 
 from tests.bench import cluster_tables, private_network, report
-from tests.bench.cluster_loads import Turn, measure_idle, memory_mib
-from tests.bench.cluster_tables import BEFORE, LOADS, OTHERS, OURS, median
+from tests.bench.cluster_loads import Loads, trickle_percent
+from tests.bench.cluster_tables import BEFORE, LOADS, MAIN_LOADS, OTHERS, OURS, median
 from tests.bench.clusters import ROOT, Garage, Minio, Rs3gw, installed_version
+from tests.bench.processes import taken_mib
+from tests.chaos.lab import shim
 from tests.chaos.report import write_table
 
-NODES = 3
-SERVERS = [OURS, *OTHERS]
-ROWS = [*LOADS, "idle"]
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """A comparison, and the rows and servers that it needs to be written into the docs."""
+
+    heading: str
+    nodes: int
+    rows: tuple[str, ...]
+    servers: tuple[str, ...] = (OURS, *OTHERS)
+    sync_ms: int = 0
+
+
+TABLES = {
+    "five": Table("Five nodes, every write synced", 5, (*MAIN_LOADS, "trickle")),
+    "three": Table("Three nodes, every write synced", 3, ("put", "head", "put-large")),
+    # MinIO calls the kernel without the C library, so its syncs cannot be delayed.
+    "slow-syncs": Table(
+        "Five nodes, 8 ms more for each sync", 5, ("put", "put-100k"), (OURS, "garage"), sync_ms=8
+    ),
+}
+ROUNDS, SECONDS = 3, 5.0
+CORE_VARIABLES = ("RS3GW_WEB_PROCESSES", "GOMAXPROCS", "TOKIO_WORKER_THREADS")
 PACKAGES = {"minio": "minio-server", "garage": "garage"}
 
 
 def parse_options(words):
     """Return the options of a command line."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--servers", **report.some_of(SERVERS))
-    parser.add_argument("--rows", **report.some_of(ROWS))
-    parser.add_argument("--rounds", type=report.positive(int), default=3)
-    parser.add_argument(
-        "--seconds", type=report.positive(float), default=3.0, help="of each load of small requests"
-    )
-    parser.add_argument("--idle-seconds", type=report.positive(float), default=25.0)
-    parser.add_argument("--all-nodes", action="store_true", help="spread the clients over them")
+    parser.add_argument("--tables", **report.some_of(list(TABLES)))
+    parser.add_argument("--servers", **report.some_of([OURS, *OTHERS]))
+    parser.add_argument("--rows", **report.some_of([*LOADS, "trickle"]) | {"default": None})
+    parser.add_argument("--rounds", type=report.positive(int), default=ROUNDS)
+    parser.add_argument("--seconds", type=report.positive(float), default=SECONDS, help="of a load")
+    parser.add_argument("--one-node", action="store_true", help="all clients use the first node")
     report.add_output_options(parser)
     return parser.parse_args(words)
 
@@ -48,40 +73,64 @@ def reason_to_leave_out(server, *, has_private_network):
     return None
 
 
-def _clusters(options, *, has_private_network):
+def _clusters(table, options, *, has_private_network):
     kinds = {OURS: Rs3gw, "minio": Minio, "garage": Garage}
-    clusters = {BEFORE: Rs3gw(NODES, commit=options.before)} if options.before else {}
+    clusters = {BEFORE: Rs3gw(table.nodes, commit=options.before)} if options.before else {}
     for name in options.servers:
-        if reason := reason_to_leave_out(name, has_private_network=has_private_network):
+        reason = reason_to_leave_out(name, has_private_network=has_private_network)
+        if name not in table.servers:
+            reason = "its syncs cannot be delayed"
+        if reason:
             sys.stdout.write(f"{OTHERS[name]} is left out: {reason}.\n")
         else:
-            clusters[name] = kinds[name](NODES)
+            clusters[name] = kinds[name](table.nodes)
     return clusters
 
 
-def compare(clusters, options):
-    """Return the measurements of all rounds and the costs of a node, both by server and row."""
-    names = list(clusters)
-    rows = [row for row in options.rows if row in LOADS]
-    measurements = {name: {row: [] for row in rows} for name in names}
-    costs = {name: {} for name in names}
-    with contextlib.ExitStack() as running:
+@contextlib.contextmanager
+def _running(clusters, table):
+    env = dict.fromkeys(CORE_VARIABLES, str(max(1, os.cpu_count() // table.nodes)))
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as running:
+        if table.sync_ms:
+            syncs = shim.Shim(f"{folder}/control", shim.build(folder))
+            syncs.rule("fsync", "delay", delay_ms=table.sync_ms)
+            env |= syncs.env()
         for name, cluster in clusters.items():
+            cluster.env = env
             running.enter_context(cluster)
             sys.stderr.write(f"{name} has started\n")
-        if "idle" in options.rows:
-            costs = measure_idle(clusters, options.idle_seconds)
-        for number in range(options.rounds if rows else 0):
-            # No server always follows the same other one.
-            for name in reversed(names) if number % 2 else names:
-                cluster = clusters[name]
-                turn = Turn(
-                    cluster, f"r{number}", options.seconds, uses_all_nodes=options.all_nodes
-                )
-                for row, measurement in turn.run(rows).items():
-                    measurements[name][row].append(measurement)
-                costs[name]["busy-memory"] = memory_mib(cluster)
-                sys.stderr.write(f"round {number + 1}, {name}: done\n")
+        yield
+
+
+def compare(clusters, rows, options):
+    """Return the measurements of all rounds and the costs of a node, both by server and row."""
+    names, started = list(clusters), time.monotonic()
+    measurements, costs = {name: {} for name in names}, {name: {} for name in names}
+    loads = {
+        name: Loads(cluster, options.seconds, uses_one_node=options.one_node)
+        for name, cluster in clusters.items()
+    }
+    for load in loads.values():
+        load.warm_up()
+
+    def trickle(name):
+        # The work that follows the start is not counted.
+        trickle_percent(clusters[name], options.seconds)
+        costs[name]["trickle"] = trickle_percent(clusters[name], options.rounds * options.seconds)
+
+    if "trickle" in rows:
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(trickle, names))
+    for number, row in itertools.product(range(options.rounds), filter(LOADS.get, rows)):
+        # No server always follows the same other one.
+        for name in reversed(names) if number % 2 else names:
+            found = loads[name].run(row)
+            measurements[name].setdefault(row, []).append(found)
+            rate = report.number(found.rate) if found else "errors"
+            seconds = time.monotonic() - started
+            sys.stderr.write(f"{seconds:4.0f} s: round {number + 1}, {row}, {name}: {rate}\n")
+    for name, cluster in clusters.items():
+        costs[name]["memory"] = taken_mib(cluster.pids) / len(cluster.pids)
     return measurements, costs
 
 
@@ -92,30 +141,44 @@ def _medians(measurements, value_of):
     }
 
 
-def publish(facts, measurements, costs, *, is_written):
+def publish(table_name, facts, measurements, costs, *, is_written):
     """Print the tables, and write them into benchmarks.md and the README when asked to."""
     rates = _medians(measurements, lambda one: one.rate)
     figures = {name: found | costs[name] for name, found in rates.items()}
-    times = _medians(measurements, lambda one: sum(one.node_ms))
-    details = [cluster_tables.processor_times(times), cluster_tables.by_node(measurements)]
-    text = f"{facts}\n\n{cluster_tables.rates(figures)}"
-    report.publish("clusters", text, is_written, details=details)
-    if is_written:
-        write_table(ROOT / "README.md", "clusters", cluster_tables.readme(figures))
+    times = cluster_tables.processor_times(_medians(measurements, lambda one: one.processor_ms))
+    table, marker = TABLES[table_name], f"clusters-{table_name}"
+    text = cluster_tables.rates(table.heading, figures)
+    report.publish(marker, f"{facts}\n\n{text}", is_written, details=[times])
+    if is_written and not table.sync_ms:
+        write_table(ROOT / "README.md", marker, text)
+
+
+def is_fit_for_docs(table, servers, options):
+    """Return whether a run leaves out no server, row or node, and is long enough."""
+    is_whole = {*table.servers, *table.rows} <= {*servers, *(options.rows or table.rows)}
+    is_long = options.rounds >= ROUNDS and options.seconds >= SECONDS
+    return is_whole and is_long and not options.one_node
 
 
 def main():
     """Measure and publish."""
     options = parse_options(sys.argv[1:])
-    clusters = _clusters(options, has_private_network=private_network.enter())
-    more = {OTHERS[name]: installed_version(PACKAGES[name]) for name in clusters if name in OTHERS}
-    if options.before:
-        more[BEFORE] = f"commit {options.before}"
-    facts = report.facts(rounds=f"{options.rounds} of {options.seconds:g} s", **more)
-    is_whole = set(SERVERS) <= set(clusters) and options.rows == ROWS and not options.all_nodes
-    publish(facts, *compare(clusters, options), is_written=options.write_docs and is_whole)
-    if options.write_docs and not is_whole:
-        sys.stdout.write("\nThe docs are unchanged: they show only the whole, usual comparison.\n")
+    has_private_network = private_network.enter()
+    for name in options.tables:
+        table = TABLES[name]
+        clusters = _clusters(table, options, has_private_network=has_private_network)
+        if not clusters:
+            continue
+        more = {OTHERS[one]: installed_version(PACKAGES[one]) for one in clusters if one in OTHERS}
+        if options.before:
+            more[BEFORE] = f"commit {options.before}"
+        facts = report.facts(rounds=f"{options.rounds} of {options.seconds:g} s", **more)
+        is_written = options.write_docs and is_fit_for_docs(table, clusters, options)
+        if options.write_docs and not is_written:
+            sys.stdout.write("The docs stay unchanged: this run is less than the usual one.\n")
+        with _running(clusters, table):
+            found = compare(clusters, options.rows or table.rows, options)
+            publish(name, facts, *found, is_written=is_written)
 
 
 if __name__ == "__main__":

@@ -1,36 +1,30 @@
 """The loads that clusters are compared with, and their rate and processor time."""
 
+import contextlib
+import itertools
+import math
 import os
 import random
 import time
+from collections import defaultdict
 from dataclasses import dataclass
 
 from tests.bench import generator
 from tests.bench.clusters import KEYS
-from tests.bench.processes import taken_mib, written_bytes
-from tests.bench.requests import (
-    BUCKET,
-    CONNECTIONS,
-    LARGE_BYTES,
-    PAGE_KEYS,
-    PART_BYTES,
-    SMALL_BYTES,
-    request,
-    upload,
-)
+from tests.bench.requests import BUCKET, LARGE_BYTES, SMALL_BYTES, request
+from tests.crash.client import Client
 
-LARGE_OBJECTS, PARTS = 4, 8
-# More than any cluster accepts, so that no key or body is written twice.
-PUTS_PER_SECOND_MAX = 3200
-PUT_BYTES_PER_SECOND_MAX = 200 * 2**20
-WARM_UP_SECONDS = BURST_SECONDS = 1.0
-# Long enough for a server to end its spare threads, and shorter than any idle timeout.
-PAUSE_SECONDS = 20.0
+CLIENTS_PER_NODE = 8
 KIB_100, MIB = 100 * 2**10, 2**20
-MIX_PERCENT = {"GET": 44, "HEAD": 30, "PUT": 15, "DELETE": 10, "LIST": 1}
-MIXED_SIZES = [SMALL_BYTES] * 11 + [KIB_100] * 4 + [MIB]
-MIXED_KEYS = [f"mixed/{number:03d}" for number in range(256)]
-LISTING = [("list-type", "2"), ("max-keys", str(PAGE_KEYS)), ("prefix", "mixed/")]
+SIZES = [SMALL_BYTES, KIB_100, MIB]
+MIX_PERCENT = {"GET": 50, "HEAD": 30, "PUT": 20}
+# Requests are signed before the clock runs. A faster cluster ends its load early.
+REQUESTS_PER_SECOND_MAX, BYTES_PER_SECOND_MAX = 3200, 600 * MIB
+READS_MAX = 10_000
+WARM_UP_SECONDS = 0.5
+TRICKLE_PER_SECOND = 4
+NEW_BYTES = 16
+NOISE = memoryview(os.urandom(MIB))
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,201 +33,137 @@ class Measurement:
 
     Attributes:
         rate: Requests a second, or MB/s for large objects.
-        node_ms: For each node, its processor time divided by the number of requests. It includes
-            the work that follows the last response.
+        processor_ms: Of all nodes for one request, with the work after the last response.
     """
 
     rate: float
-    node_ms: tuple[float, ...]
+    processor_ms: float
 
 
-def signed(port, method, key, body=b"", *, signs_payload=False):
+def signed(port, method, key, body=b"", **options):
     """Return a whole request for a key of the benchmark's bucket."""
-    return request(port, method, BUCKET, key, body=body, keys=KEYS, signs_payload=signs_payload)
+    return request(port, method, BUCKET, key, body=body, keys=KEYS, **options)
 
 
-def _mixed_request(port, method, number):
-    if method == "LIST":
-        return request(port, "GET", BUCKET, query=LISTING, keys=KEYS)
-    size_bytes = MIXED_SIZES[number % len(MIXED_SIZES)] if method == "PUT" else 0
-    return signed(port, method, MIXED_KEYS[number], os.urandom(size_bytes))
+def new_put(port, key, size_bytes):
+    """Return a `PUT` in pieces. Each MiB begins with new bytes, since some servers deduplicate."""
+    if size_bytes <= SMALL_BYTES:
+        return [signed(port, "PUT", key, os.urandom(size_bytes))]
+    pieces = []
+    for start in range(0, size_bytes, MIB):
+        pieces += [os.urandom(NEW_BYTES), NOISE[NEW_BYTES : size_bytes - start]]
+    return [signed(port, "PUT", key, pieces[0], length=size_bytes), *pieces[1:]]
 
 
-def mixed_fill(ports):
-    """Return, for a connection to each port, the requests that write its share of `MIXED_KEYS`."""
-    numbers = range(len(MIXED_KEYS))
-    return [
-        [_mixed_request(port, "PUT", number) for number in numbers[first :: len(ports)]]
-        for first, port in enumerate(ports)
-    ]
-
-
-def mixed_requests(ports, count):
-    """Return `count` requests of `MIX_PERCENT` for a connection to each port."""
-    rng = random.Random(1)
-    return [
-        [
-            _mixed_request(port, method, rng.randrange(len(MIXED_KEYS)))
-            for method in rng.choices(list(MIX_PERCENT), MIX_PERCENT.values(), k=count)
-        ]
-        for port in ports
-    ]
-
-
-class Turn:
-    """One round of loads on one cluster. Every body is new, since some servers deduplicate.
+class Loads:
+    """The loads on one running cluster.
 
     Args:
-        cluster: A running `Cluster`.
-        prefix: Of this turn's keys.
-        seconds: How long each load of small requests lasts.
-        uses_all_nodes: Whether the clients are spread over all nodes, or all use the first.
+        seconds: How long each lasts.
+        uses_one_node: Whether all clients connect to the first node.
+        rereads: Whether a node may read an object twice in a load, and so from a cache.
     """
 
-    def __init__(self, cluster, prefix, seconds, *, uses_all_nodes=False):
-        self._cluster, self._prefix, self._seconds = cluster, prefix, seconds
-        self._ports = cluster.ports if uses_all_nodes else cluster.ports[:1]
-        self._keys_by_size, self._large_keys = {}, []
+    def __init__(self, cluster, seconds, *, uses_one_node=False, rereads=True):
+        self._cluster, self._seconds, self._rereads = cluster, seconds, rereads
+        nodes = [cluster.ports[0] if uses_one_node else port for port in cluster.ports]
+        self._ports = nodes * CLIENTS_PER_NODE
+        self._new_keys = (f"{number:08d}" for number in itertools.count())
+        self._keys_by_size = defaultdict(list)
 
-    def run(self, rows):
-        """Return the measurements of these rows; None for a row in which a request failed."""
-        loads = {
-            "put": self._put,
-            "get": lambda: self._on_small_keys("GET"),
-            "head": lambda: self._on_small_keys("HEAD"),
-            "burst": self._burst,
-            "delete": lambda: self._on_small_keys("DELETE"),
-            "put-one": lambda: self._put_small("one", 1, self._seconds)[0],
+    def warm_up(self):
+        self._put(SMALL_BYTES, seconds=WARM_UP_SECONDS)
+
+    def run(self, row):
+        """Return the measurement of a row, or None if a request failed."""
+        return {
+            "put": lambda: self._put(SMALL_BYTES),
             "put-100k": lambda: self._put(KIB_100),
-            "get-100k": lambda: self._on_small_keys("GET", KIB_100),
             "put-1m": lambda: self._put(MIB),
-            "get-1m": lambda: self._on_small_keys("GET", MIB),
+            "get": lambda: self._read("GET", SMALL_BYTES),
+            "get-100k": lambda: self._read("GET", KIB_100),
+            "get-1m": lambda: self._read("GET", MIB),
+            "head": lambda: self._read("HEAD", SMALL_BYTES),
             "mixed": self._mixed,
-            "put-large": lambda: self._put_large(1),
-            "put-signed": lambda: self._put_large(1, signs_payload=True),
-            "put-large-4": lambda: self._put_large(4),
-            "put-parts": self._put_parts,
-            "get-large": self._get_large,
-        }
-        self._put_small("warm", CONNECTIONS, min(self._seconds, WARM_UP_SECONDS))
-        found = {row: load() for row, load in loads.items() if row in rows}
-        if self._large_keys:
-            self._send(self._requests("DELETE", [self._large_keys]))
-        return found
+            "delete": self._delete,
+            "put-one": lambda: self._put(SMALL_BYTES, clients=1),
+            "put-large": lambda: _in_megabytes(self._put(LARGE_BYTES, clients=1)),
+            "get-large": lambda: _in_megabytes(self._read("GET", LARGE_BYTES, clients=1)),
+        }[row]()
 
-    def _port(self, connection):
-        return self._ports[connection % len(self._ports)]
-
-    def _requests(self, method, keys, size_bytes=0, **options):
-        return [
-            [
-                signed(self._port(connection), method, key, os.urandom(size_bytes), **options)
-                for key in own
-            ]
-            for connection, own in enumerate(keys)
-        ]
-
-    def _node_ms(self, before, requests):
-        self._cluster.wait_until_quiet()
-        pairs = zip(before, self._cluster.processor_seconds(), strict=True)
-        return tuple((after - earlier) * 1000 / requests for earlier, after in pairs)
-
-    def _send(self, requests, *, megabytes=1.0, **options):
-        ports = [self._port(connection) for connection in range(len(requests))]
-        before = self._cluster.processor_seconds()
-        result = generator.run_on(ports, generator.Load(requests, **options))
-        found = Measurement(
-            result.per_second * megabytes, self._node_ms(before, sum(result.answers))
-        )
+    def _send(self, requests, *, seconds=None, is_read=False):
+        load = generator.Load(requests, seconds or self._seconds, repeats=is_read and self._rereads)
+        before = sum(self._cluster.processor_seconds())
+        result = generator.run_on(self._ports[: len(requests)], load)
+        if not is_read:
+            self._cluster.wait_until_quiet()
+        used_ms = 1000 * (sum(self._cluster.processor_seconds()) - before)
+        found = Measurement(result.per_second, used_ms / sum(result.answers))
         return None if result.failures else found, result.answers
 
-    def _put_small(self, name, connections, seconds, size_bytes=SMALL_BYTES):
-        rate_max = min(PUTS_PER_SECOND_MAX, PUT_BYTES_PER_SECOND_MAX / size_bytes)
-        count = max(1, int(rate_max * seconds / connections))
-        keys = [
-            [f"{self._prefix}/{name}{connection:02d}/{number:05d}" for number in range(count)]
-            for connection in range(connections)
+    def _put(self, size_bytes, *, clients=None, seconds=None):
+        ports = self._ports[:clients]
+        rate_max = min(REQUESTS_PER_SECOND_MAX, BYTES_PER_SECOND_MAX / size_bytes)
+        count = math.ceil(rate_max * (seconds or self._seconds) / len(ports))
+        keys = [list(itertools.islice(self._new_keys, count)) for _ in ports]
+        puts = [
+            [new_put(port, key, size_bytes) for key in own]
+            for port, own in zip(ports, keys, strict=True)
         ]
-        puts = self._requests("PUT", keys, size_bytes)
-        found, answers = self._send(puts, seconds=seconds, repeats=False)
-        return found, [own[:written] for own, written in zip(keys, answers, strict=True)]
-
-    def _put(self, size_bytes=SMALL_BYTES):
-        found, keys = self._put_small(f"{size_bytes}-", CONNECTIONS, self._seconds, size_bytes)
-        self._keys_by_size[size_bytes] = keys
+        found, answers = self._send(puts, seconds=seconds)
+        for own, written in zip(keys, answers, strict=True):
+            self._keys_by_size[size_bytes] += own[:written]
         return found
 
-    def _written_keys(self, size_bytes):
-        if size_bytes not in self._keys_by_size:
-            self._put(size_bytes)
+    def _written_keys(self, size_bytes, clients=None):
+        if not self._keys_by_size[size_bytes]:
+            self._put(size_bytes, clients=clients)
         return self._keys_by_size[size_bytes]
 
-    def _on_small_keys(self, method, size_bytes=SMALL_BYTES):
-        requests = self._requests(method, self._written_keys(size_bytes))
-        return self._send(requests, seconds=self._seconds, repeats=method != "DELETE")[0]
+    def _read(self, method, size_bytes, *, clients=None):
+        """The clients of each node share the same objects, wherever those were written."""
+        keys = self._written_keys(size_bytes, clients)
+        keys = random.sample(keys, min(len(keys), READS_MAX // len(self._cluster.ports)))
+        requests = []
+        for number, port in enumerate(self._ports[:clients]):
+            own = keys[number // len(self._cluster.ports) :: clients or CLIENTS_PER_NODE]
+            requests.append([signed(port, method, key) for key in random.sample(own, len(own))])
+        return self._send(requests, is_read=True)[0]
 
-    def _burst(self):
-        gets = self._requests("GET", self._written_keys(SMALL_BYTES))
-        return self._send(gets, seconds=BURST_SECONDS, pause_seconds=PAUSE_SECONDS)[0]
+    def _delete(self):
+        keys, step = self._written_keys(SMALL_BYTES), len(self._ports)
+        del self._keys_by_size[SMALL_BYTES]
+        deletes = [
+            [signed(port, "DELETE", key) for key in keys[first::step]]
+            for first, port in enumerate(self._ports)
+        ]
+        return self._send(deletes)[0]
 
     def _mixed(self):
-        ports = [self._port(connection) for connection in range(CONNECTIONS)]
-        self._send(mixed_fill(ports))
-        count = max(1, int(PUTS_PER_SECOND_MAX * self._seconds / CONNECTIONS))
-        requests = mixed_requests(ports, count)
-        return self._send(requests, seconds=self._seconds, repeats=False, allows_missing=True)[0]
+        rng = random.Random(1)
 
-    def _put_large(self, connections, *, signs_payload=False):
-        keys = [
-            f"{self._prefix}/large{len(self._large_keys) + number}"
-            for number in range(LARGE_OBJECTS)
-        ]
-        self._large_keys += keys
-        shares = [keys[first::connections] for first in range(connections)]
-        puts = self._requests("PUT", shares, LARGE_BYTES, signs_payload=signs_payload)
-        return self._send(puts, megabytes=LARGE_BYTES / 1e6)[0]
+        def one(port):
+            (method,) = rng.choices(list(MIX_PERCENT), MIX_PERCENT.values())
+            size_bytes = rng.choice(SIZES)
+            if method == "PUT":
+                return new_put(port, next(self._new_keys), size_bytes)
+            return signed(port, method, random.choice(self._written_keys(size_bytes)))
 
-    def _get_large(self):
-        if not self._large_keys:
-            self._put_large(1)
-        keys = self._large_keys[:LARGE_OBJECTS]
-        return self._send(self._requests("GET", [keys]), megabytes=LARGE_BYTES / 1e6)[0]
-
-    def _put_parts(self):
-        key = f"{self._prefix}/parts"
-        parts = [os.urandom(PART_BYTES) for _ in range(PARTS)]
-        before, started = self._cluster.processor_seconds(), time.monotonic()
-        upload(self._port(0), key, parts, KEYS)
-        rate = PARTS * PART_BYTES / 1e6 / (time.monotonic() - started)
-        found = Measurement(rate, self._node_ms(before, PARTS))
-        self._send(self._requests("DELETE", [[key]]))
-        return found
+        count = math.ceil(REQUESTS_PER_SECOND_MAX * self._seconds / len(self._ports))
+        return self._send([[one(port) for _ in range(count)] for port in self._ports])[0]
 
 
-def memory_mib(cluster):
-    """Return the memory of an average node."""
-    return taken_mib(cluster.pids) / len(cluster.pids)
+def _in_megabytes(found):
+    return found and Measurement(found.rate * LARGE_BYTES / 1e6, found.processor_ms)
 
 
-def measure_idle(clusters, seconds):
-    """Leave all clusters alone; return the figures of an average node, by cluster and row."""
-
-    def counters(cluster):
-        return sum(cluster.processor_seconds()), written_bytes(cluster.pids)
-
-    # The work of starting is not counted: rs3gw records figures for a minute or two after it.
-    time.sleep(4 * seconds)
-    before = {name: counters(cluster) for name, cluster in clusters.items()}
-    time.sleep(seconds)
-    found = {}
-    for name, cluster in clusters.items():
-        used_seconds, written = (
-            (after - earlier) / seconds / len(cluster.pids)
-            for earlier, after in zip(before[name], counters(cluster), strict=True)
-        )
-        found[name] = {
-            "idle-memory": memory_mib(cluster),
-            "idle-processor": used_seconds * 100,
-            "idle-writes": written * 60 / 1024,
-        }
-    return found
+def trickle_percent(cluster, seconds):
+    """Return a node's share of a core while a few small writes arrive at the nodes in turn."""
+    before, started = sum(cluster.processor_seconds()), time.monotonic()
+    for number in range(1, math.ceil(seconds * TRICKLE_PER_SECOND) + 1):
+        port = cluster.ports[number % len(cluster.ports)]
+        with contextlib.closing(Client(port, keys=KEYS)) as client:
+            client.ask("PUT", BUCKET, os.urandom(8).hex(), body=os.urandom(SMALL_BYTES))
+        time.sleep(max(0.0, started + number / TRICKLE_PER_SECOND - time.monotonic()))
+    used_seconds = sum(cluster.processor_seconds()) - before
+    return 100 * used_seconds / (time.monotonic() - started) / len(cluster.ports)

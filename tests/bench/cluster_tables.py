@@ -15,34 +15,27 @@ class Row:
 
     title: str
     unit: str
-    is_in_readme: bool = True
 
 
 LOADS = {
-    "put": Row("`PUT` of 4 KiB, 16 clients", "/s"),
-    "get": Row("`GET` of 4 KiB, 16 clients", "/s"),
-    "head": Row("`HEAD`, 16 clients", "/s"),
-    "burst": Row("`GET` of 4 KiB, 16 clients, after a pause", "/s", is_in_readme=False),
-    "delete": Row("`DELETE`, 16 clients", "/s"),
+    "put": Row("`PUT` of 4 KiB", "/s"),
+    "put-100k": Row("`PUT` of 100 KiB", "/s"),
+    "put-1m": Row("`PUT` of 1 MiB", "/s"),
+    "get": Row("`GET` of 4 KiB", "/s"),
+    "get-100k": Row("`GET` of 100 KiB", "/s"),
+    "get-1m": Row("`GET` of 1 MiB", "/s"),
+    "head": Row("`HEAD`", "/s"),
+    "mixed": Row("mixed load", "/s"),
+    "delete": Row("`DELETE`", "/s"),
     "put-one": Row("`PUT` of 4 KiB, one client", "/s"),
-    "put-100k": Row("`PUT` of 100 KiB, 16 clients", "/s"),
-    "get-100k": Row("`GET` of 100 KiB, 16 clients", "/s", is_in_readme=False),
-    "put-1m": Row("`PUT` of 1 MiB, 16 clients", "/s"),
-    "get-1m": Row("`GET` of 1 MiB, 16 clients", "/s", is_in_readme=False),
-    "mixed": Row("mixed load, 16 clients", "/s"),
     "put-large": Row("`PUT` of 64 MiB, one client", "MB/s"),
-    "put-signed": Row("`PUT` of 64 MiB, one client, signed payload", "MB/s", is_in_readme=False),
-    "put-large-4": Row("`PUT` of 64 MiB, 4 clients", "MB/s", is_in_readme=False),
-    "put-parts": Row("parts of 16 MiB, one client", "MB/s", is_in_readme=False),
-    "get-large": Row("`GET` of 64 MiB, one client", "MB/s", is_in_readme=False),
+    "get-large": Row("`GET` of 64 MiB, one client", "MB/s"),
 }
-COSTS = {
-    "idle-memory": Row("idle node: memory", "MiB"),
-    "idle-processor": Row("idle node: share of a core", "%"),
-    "idle-writes": Row("idle node: written to disk in a minute", "KiB", is_in_readme=False),
-    "busy-memory": Row("memory of a node after the loads", "MiB", is_in_readme=False),
+MAIN_LOADS = ["put", "put-100k", "put-1m", "get", "get-100k", "get-1m", "mixed"]
+ROWS = LOADS | {
+    "trickle": Row("a node's share of a core, at 4 small writes a second in all", "%"),
+    "memory": Row("memory of a node after the loads", "MiB"),
 }
-ROWS = LOADS | COSTS
 # Garage's nodes probably wait for delayed ACKs of each other here, which says nothing about Garage.
 DOUBTFUL = ("garage", "put-one")
 
@@ -90,40 +83,12 @@ def _comparison(heading, figures, rows, *, shows_rates):
     return table([heading, *names, *(f"ratio {title}" for title in references)], lines)
 
 
-def rates(figures):
+def rates(heading, figures):
     """Return the table of rates and of the costs of a node."""
-    return _comparison("Three nodes", figures, ROWS, shows_rates=True)
+    return _comparison(heading, figures, ROWS, shows_rates=True)
 
 
 def processor_times(figures):
     """Return the table of the processor time that all nodes together spend on a request."""
-    # That of a burst includes its pause.
-    rows = {key: Row(row.title, "ms") for key, row in LOADS.items() if key != "burst"}
+    rows = {key: Row(row.title, "ms") for key, row in LOADS.items()}
     return _comparison("Processor time of a request", figures, rows, shows_rates=False)
-
-
-def by_node(measurements):
-    """Return the table of each node's processor time, from measurements by server and row."""
-    lines = []
-    for key, row in LOADS.items():
-        if all(key in found for found in measurements.values()):
-            cells = [_node_times(found[key]) for found in measurements.values()]
-            lines.append([row.title, *cells])
-    return table(["The same by node, ms", *(OTHERS.get(one, one) for one in measurements)], lines)
-
-
-def _node_times(rounds):
-    if None in rounds:
-        return "errors"
-    nodes = zip(*(one.node_ms for one in rounds), strict=True)
-    return " + ".join(number(statistics.median(times)) for times in nodes)
-
-
-def readme(figures):
-    """Return the README's extract of the rates."""
-    shown = {
-        name: {key: value for key, value in found.items() if ROWS[key].is_in_readme}
-        for name, found in figures.items()
-    }
-    text = _comparison("Three nodes, every write synced", shown, ROWS, shows_rates=True)
-    return text.replace(_cell(shown[DOUBTFUL[0]][DOUBTFUL[1]], "/s") + " (?)", "not comparable")

@@ -23,8 +23,9 @@ PROGRAMS = ROOT / ".programs-bench"
 # In the only format that Garage imports.
 KEYS = ("GK" + "0123456789ab" * 2, "0123456789abcdef" * 4)
 START_SECONDS, STOP_SECONDS = 90, 20
-# A cluster is quiet when its nodes use less than this share of a core each.
-QUIET_SHARE, QUIET_SECONDS, QUIET_WAIT_SECONDS_MAX = 0.1, 0.3, 5.0
+# A cluster is quiet when its nodes use less than this share of a core each, for longer than rs3gw
+# defers a batch.
+QUIET_SHARE, QUIET_SECONDS, QUIET_WAIT_SECONDS_MAX = 0.1, 0.5, 5.0
 
 
 def installed_version(package):
@@ -40,10 +41,12 @@ class Cluster:
     Attributes:
         ports: The S3 port of each node.
         pids: The first process of each node.
+        env: Further variables of all nodes.
     """
 
     def __init__(self, nodes):
         self.ports = [free_port() for _ in range(nodes)]
+        self.env = {}
         self._processes = []
         self._directory = None
 
@@ -95,7 +98,7 @@ class Cluster:
         with (self._directory / f"{len(self._processes)}.log").open("wb") as log:
             process = subprocess.Popen(
                 [*ENDS_WITH_US, *map(str, command)],
-                env={**usual, "HOME": str(self._directory), **env},
+                env={**usual, "HOME": str(self._directory), **env, **self.env},
                 cwd=self._directory,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -150,6 +153,7 @@ class Rs3gw(Cluster):
                 "RS3GW_DATA_DIR": str(self._directory / f"node-{number}"),
                 "RS3GW_SECRET_KEY": secrets.token_hex(32),
                 "RS3GW_BIND_ADDR": f"127.0.0.1:{port}",
+                "RS3GW_DRAIN_SECONDS": "0",
                 "RS3GW_REGION": REGION,
                 "RS3GW_INIT_ACCESS_KEY": KEYS[0],
                 "RS3GW_INIT_SECRET_KEY": KEYS[1],
@@ -189,7 +193,7 @@ class Minio(Cluster):
 
 
 class Garage(Cluster):
-    """Garage with a copy on every node, and with fsync for metadata and data."""
+    """Garage with three copies, and with fsync for metadata and data."""
 
     def _start(self):
         secret = secrets.token_hex(32)
@@ -218,7 +222,7 @@ class Garage(Cluster):
             data_dir = "{self._directory}/node-{node}/data"
             metadata_fsync = true
             data_fsync = true
-            replication_factor = {len(self.ports)}
+            replication_factor = {min(3, len(self.ports))}
             rpc_bind_addr = "{rpc_address}"
             rpc_public_addr = "{rpc_address}"
             rpc_secret = "{secret}"

@@ -8,11 +8,14 @@ import time
 from dataclasses import dataclass
 
 from tests.bench import generator
-from tests.bench.cluster_loads import LISTING, MIX_PERCENT, MIXED_KEYS, signed
+from tests.bench.cluster_loads import signed
 from tests.bench.clusters import KEYS
-from tests.bench.requests import BUCKET, CONNECTIONS, SMALL_BYTES, request
+from tests.bench.requests import BUCKET, CONNECTIONS, PAGE_KEYS, SMALL_BYTES, request
 from tests.crash.client import Client
 
+MIX_PERCENT = {"GET": 44, "HEAD": 30, "PUT": 15, "DELETE": 10, "LIST": 1}
+MIXED_KEYS = [f"mixed/{number:03d}" for number in range(256)]
+LISTING = [("list-type", "2"), ("max-keys", str(PAGE_KEYS)), ("prefix", "mixed/")]
 READ_KEYS = [f"read/{number:03d}" for number in range(256)]
 # Requests are signed before the clock runs. Faster nodes get some of them twice.
 PREPARED_PER_SECOND = 4000

@@ -24,19 +24,16 @@ class Load:
     """What the connections send.
 
     Attributes:
-        requests: For each connection, its whole requests in order.
+        requests: For each connection, its requests in order, each whole or as a list of pieces.
         seconds: How long they repeat; None to send each once.
         allows_missing: Whether 404 is a good answer, as it is where others delete the keys.
         repeats: Whether a connection that has time left starts its requests again.
-        pause_seconds: If set, each connection first sends one request that is not counted, and
-            then stays open and silent for this long.
     """
 
-    requests: list[list[bytes]]
+    requests: list[list[bytes | list[bytes]]]
     seconds: float | None = None
     allows_missing: bool = False
     repeats: bool = True
-    pause_seconds: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +81,9 @@ class _Connection:
             self.sock = socket.create_connection(("127.0.0.1", self._port))
             self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.sock.setblocking(False)
-        self._unsent = memoryview(self._requests[self._next])
+        request = self._requests[self._next]
+        self._pieces = map(memoryview, request if isinstance(request, list) else [request])
+        self._unsent = next(self._pieces)
         self._is_head = self._unsent[:5] == b"HEAD "
         self._next += 1
         self._buffer.clear()
@@ -92,20 +91,12 @@ class _Connection:
         self.write()
         return True
 
-    def use_once(self, scratch):
-        """Send the first request, which must be small, and wait for its answer."""
-        self.begin()
-        self.sock.settimeout(SILENCE_SECONDS_MAX)
-        while not self.read(scratch):
-            pass
-        self.sock.setblocking(False)
-        self._next = self.answers = 0
-
     def write(self):
         """Send what the kernel takes; return whether all is sent."""
         try:
             while self._unsent:
-                self._unsent = self._unsent[self.sock.send(self._unsent) :]
+                sent = self.sock.send(self._unsent)
+                self._unsent = self._unsent[sent:] or next(self._pieces, None)
         except BlockingIOError:
             return False
         # Otherwise a server that sends head and body apart waits 40 ms for a delayed ACK. The
@@ -182,11 +173,6 @@ def _answers(ports, load, start):
     ]
     scratch = memoryview(bytearray(READ_BYTES))
     start.wait()
-    if load.pause_seconds:
-        resume_at = time.monotonic() + load.pause_seconds
-        for connection in connections:
-            connection.use_once(scratch)
-        time.sleep(max(0.0, resume_at - time.monotonic()))
     began = time.monotonic()
     deadline = began + (load.seconds or 600)
     selector = selectors.EpollSelector()

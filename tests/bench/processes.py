@@ -26,15 +26,6 @@ def processor_seconds(pids):
     return used
 
 
-def written_bytes(pids):
-    """Return how many bytes processes and their children have written to disks so far."""
-    written = 0
-    for process in _trees(pids):
-        with contextlib.suppress(psutil.NoSuchProcess):
-            written += process.io_counters().write_bytes
-    return written
-
-
 def resident_mib(pid):
     """Return the resident memory of the largest of a process and its children."""
     with contextlib.suppress(psutil.NoSuchProcess):

@@ -3,7 +3,6 @@
 One round writes objects, reads them, deletes them, and ends with large ones.
 """
 
-import hashlib
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -50,16 +49,15 @@ def request(
     query=(),
     body=b"",
     keys=(ACCESS_KEY, SECRET_KEY),
-    signs_payload=False,
+    length=None,
 ):
-    """Return a whole signed request."""
+    """Return a signed request, or its beginning if `length` is more than that of the body."""
     path, text = target_of(bucket, key, query)
-    payload = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest()} if signs_payload else {}
-    headers = signed_headers(method, f"127.0.0.1:{port}", path, text, payload, keys=keys)
+    headers = signed_headers(method, f"127.0.0.1:{port}", path, text, {}, keys=keys)
     lines = [f"{method} {path}{'?' if text else ''}{text} HTTP/1.1"]
     lines += [f"{name}: {value}" for name, value in headers.items()]
     if method in ("PUT", "POST"):
-        lines.append(f"Content-Length: {len(body)}")
+        lines.append(f"Content-Length: {length or len(body)}")
     return "\r\n".join([*lines, "", ""]).encode() + body
 
 

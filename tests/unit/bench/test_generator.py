@@ -79,6 +79,15 @@ def test_closed_connection_raises_load_error(serve):
         generator.run(serve(b"HTTP"), generator.Load([[REQUEST]]))
 
 
-def test_request_before_a_pause_is_not_counted(serve):
-    load = generator.Load([[REQUEST] * 3, [REQUEST]], pause_seconds=0.01)
-    assert generator.run(serve(PLAIN), load).answers == [3, 1]
+def test_request_in_pieces_arrives_whole():
+    pieces = [REQUEST, b"a" * 2**23, b"end"]
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+
+        def answer():
+            with listener.accept()[0] as connection, connection.makefile("rb") as file:
+                is_whole = all(file.read(len(piece)) == piece for piece in pieces)
+                connection.sendall(PLAIN if is_whole else REFUSED)
+
+        threading.Thread(target=answer, daemon=True).start()
+        result = generator.run(listener.getsockname()[1], generator.Load([[pieces]]))
+    assert (result.answers, result.failures) == ([1], 0)
