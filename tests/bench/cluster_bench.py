@@ -93,12 +93,13 @@ def _running(clusters, table):
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as running:
         if table.sync_ms:
             syncs = shim.Shim(f"{folder}/control", shim.build(folder))
-            syncs.rule("fsync", "delay", delay_ms=table.sync_ms)
             env |= syncs.env()
         for name, cluster in clusters.items():
             cluster.env = env
             running.enter_context(cluster)
             sys.stderr.write(f"{name} has started\n")
+        if table.sync_ms:
+            syncs.rule("fsync", "delay", delay_ms=table.sync_ms)
         yield
 
 

@@ -76,7 +76,7 @@ class Loads:
 
     def run(self, row):
         """Return the measurement of a row, or None if a request failed."""
-        return {
+        loads = {
             "put": lambda: self._put(SMALL_BYTES),
             "put-100k": lambda: self._put(KIB_100),
             "put-1m": lambda: self._put(MIB),
@@ -89,7 +89,11 @@ class Loads:
             "put-one": lambda: self._put(SMALL_BYTES, clients=1),
             "put-large": lambda: _in_megabytes(self._put(LARGE_BYTES, clients=1)),
             "get-large": lambda: _in_megabytes(self._read("GET", LARGE_BYTES, clients=1)),
-        }[row]()
+        }
+        try:
+            return loads[row]()
+        except generator.LoadError:
+            return None
 
     def _send(self, requests, *, seconds=None, is_read=False):
         load = generator.Load(requests, seconds or self._seconds, repeats=is_read and self._rereads)
