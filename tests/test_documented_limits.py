@@ -56,6 +56,14 @@ CONSTANTS = {
     "body of a request, except objects": "cluster.peer.auth.BODY_BYTES_MAX",
     "events of a batch": "replication.log.core.batch_encoding.EVENTS_MAX",
     "size of a batch, uncompressed": "replication.log.core.batch_encoding.DECODED_BYTES_MAX",
+    "new object that is sent to its holders with its event": (
+        "replication.log.member_endpoints.MODEST_BYTES_MAX"
+    ),
+    "streams from a process to one member": "cluster.rpc.member_streams.STREAMS_MAX",
+    "streams that a web process serves": "cluster.peer.stream_serving.STREAMS_MAX",
+    "memory of a node for often-read objects of other nodes": (
+        "replication.log.hot_bodies.NODE_BYTES_MAX"
+    ),
     "nodes in a gossip message": "cluster.core.membership.RECORDS_MAX",
     "join tokens": "cluster.core.token_states.TOKENS_MAX",
 }

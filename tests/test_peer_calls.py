@@ -34,7 +34,7 @@ LONG_RUNNING = {
     # Renews the members' promises while this node has clients.
     "replication/log/visibility/promise_requests.py",
     # Receives on connections that stay open.
-    "replication/log/visibility/note_streams.py",
+    "cluster/peer/stream_serving.py",
     # Renews a claim while its write is under way.
     "replication/log/writes/key_claims.py",
     # Runs whole drills and fail-overs.
@@ -49,7 +49,7 @@ OWN_VIEWS = {
     "cluster/peer/views.py",
     "cluster/peer/join_requests.py",
     "replication/log/peer_views.py",
-    "replication/log/visibility/peer_views.py",
+    "cluster/peer/stream_serving.py",
     "replication/regions/lost_bodies/body_answers.py",
 }
 

@@ -14,7 +14,7 @@ NOT_RESET = {
     "filled once, at the start": """
         auth._resolvers commands.remote declarations._declarations env._region_values env._readings
         hooks.gossip_sections hooks.on_leaving pages.registered process_state._resets
-        registers._kinds search._finders
+        registers._kinds search._finders auth.views_for_frames
         process_state.registered shared_state._objects turns.kinds pages.member_rules
     """,
     "the same for every node": """

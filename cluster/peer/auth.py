@@ -42,6 +42,8 @@ REREAD_SECONDS = 0.1
 SCOPE_CLUSTER = "cluster"
 # The server stores the client's certificate under this key; {} means that it sent none.
 PEER_CERTIFICATE = "rs3gw.peer_certificate"
+# Set for a request that came as a frame, and so takes none of the port's threads.
+IS_STREAM = "rs3gw.is_stream"
 UNCONFIRMED = (
     "The node at this address was restored or copied, and accepts nothing until it is confirmed: "
     "run `rs3gw confirm` there."

@@ -49,6 +49,7 @@ def open_stream(request: SignedRequest) -> HttpResponse:
         return error_response(400, MalformedRequest())
     ends = (identity.load().node_id, nonce), (request.peer.node_id, request.peer_body)
     frames = Frames(derive_key(secret, KEY_PURPOSE), *ends)
+    request.META[auth.IS_STREAM] = True
     request.META.pop(TAKE_CONNECTION)(partial(_start, request, secret, frames))
     database.answer_without_sync()
     return HttpResponse(nonce, content_type="application/octet-stream")

@@ -97,7 +97,8 @@ HELD_BODIES = Endpoint(
     answer=json_of(HeldBodies),
     timeout_seconds=10.0,
 )
-# Up to this size a body travels in one frame, with its event or by `READ_BODY`.
+# Up to this size a body travels in one frame, with its event or by `READ_BODY`: 1 MiB, also
+# when it is encrypted.
 MODEST_BYTES_MAX = 2**20 + 4096
 #: Answers the body with this SHA-256 and size, of about 1 MiB at most.
 READ_BODY = Endpoint(

@@ -2,7 +2,7 @@
 
 At most `RS3GW_APPLY_QUEUE_MAX` batches are applied at once, which is less than the threads of the
 cluster port. So heartbeats are answered under any load. Further batches are refused with 429, and
-their sender tries again later.
+their sender tries again later. A frame has a thread of its own, and first waits a moment.
 """
 
 import collections
@@ -19,7 +19,7 @@ from prometheus_client import Counter
 
 from cluster import selectors as cluster_selectors
 from cluster.core.voting_sets import Electorate
-from cluster.peer.auth import ReleaseTooOld, SignedRequest, signed
+from cluster.peer.auth import IS_STREAM, ReleaseTooOld, SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import MEMBERS_AND_REGIONS
 from replication.log import bodies
@@ -125,7 +125,7 @@ def events(request: SignedRequest) -> HttpResponse:
     """Apply a batch of events and respond with the result of each."""
     if request.method != EVENTS.method:
         return _error_response(405, "MethodNotAllowed", "Send a batch with POST.")
-    if not _apply_slots.acquire(blocking=False):
+    if not _apply_slots.acquire(timeout=BATCH_RETRY_SECONDS if IS_STREAM in request.META else 0):
         REFUSED.inc()
         message = "This node is applying too many batches. Retry later with smaller ones."
         return _retry_later("Busy", message, BATCH_RETRY_SECONDS)

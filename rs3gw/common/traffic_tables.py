@@ -26,6 +26,9 @@ _MODELS = {
     "notifications": "logscan notification stream",
 }
 TABLES = frozenset(f"{app}_{model}" for app, models in _MODELS.items() for model in models.split())
+# Clients change this column of a table with settings.
+_LAST_USE = "last_used_at"
+_SETS_LAST_USE = f'UPDATE "s3_accesskey" SET "{_LAST_USE}" = %s WHERE'  # noqa: S608
 _WORD = re.compile(r"\w+")
 _TARGET = re.compile(r'\s*(?:INSERT(?: OR \w+)? INTO|UPDATE|DELETE FROM) "?(\w+)')
 _CHANGES_NOTHING = re.compile(r"\s*(SELECT|PRAGMA|EXPLAIN|SAVEPOINT|RELEASE|ROLLBACK|BEGIN)\b")
@@ -37,7 +40,7 @@ _uses: ContextVar[list[bool] | None] = ContextVar("traffic_uses", default=None)
 
 def changes_settings(statement: str) -> bool:
     """Return whether a statement may change any table but those of traffic."""
-    if _CHANGES_NOTHING.match(statement):
+    if _CHANGES_NOTHING.match(statement) or statement.startswith(_SETS_LAST_USE):
         return False
     target = _TARGET.match(statement)
     return target is None or target[1] not in TABLES
@@ -77,4 +80,4 @@ def record_use() -> None:
 
 @lru_cache(maxsize=256)
 def _names_table(statement: str) -> bool:
-    return not TABLES.isdisjoint(_WORD.findall(statement))
+    return _LAST_USE in statement or not TABLES.isdisjoint(_WORD.findall(statement))

@@ -40,6 +40,8 @@ from rs3gw.storage.models import ClockShard
 
 P = ParamSpec("P")
 T = TypeVar("T")
+# A client needs so many times as long for its next write as the members need for its notes.
+WAIT_PER_ROUND = 8
 
 
 @dataclass(slots=True, eq=False)
@@ -166,7 +168,7 @@ class _Rounds:
     def _expect_back(self, count: int, round_seconds: float) -> None:
         if count:
             line_seconds = (round_trips.seconds_to(m.node.address) for m in promise_table.members())
-            seconds = 2 * (round_seconds - max(line_seconds, default=0.0))
+            seconds = WAIT_PER_ROUND * (round_seconds - max(line_seconds, default=0.0))
             for writers in (commit.returning_writers, self._returning):
                 writers.expect(count, others=self._next.async_writers, busy_seconds=seconds)
 

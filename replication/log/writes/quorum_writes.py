@@ -73,6 +73,7 @@ class PendingWrite:
         newer: What a member shows instead of this write.
         counts_majorities: Also ask for a majority of each set of members that a peer reports.
         not_offered_to: Members that got the entry without an offer of its large bodies.
+        spare: The pushers of the members that it needs only if another fails.
         sent_at: When it was queued for the members, by `clock.monotonic`.
     """
 
@@ -87,6 +88,7 @@ class PendingWrite:
     sent_at: float = 0.0
     failed_members: set[str] = field(default_factory=set)
     not_offered_to: set[str] = field(default_factory=set)
+    spare: Collection["PeerPusher"] = ()
     _lock: threading.Lock = field(default_factory=threading.Lock)
     # Wakes the writer; a `Condition` costs ten times as much.
     _wakeups: queue.SimpleQueue[None] = field(default_factory=queue.SimpleQueue)
@@ -170,6 +172,9 @@ class PendingWrite:
                 tracker.fail(node_id)
             self.failed_members.add(node_id)
             self._wakeups.put(None)
+        if all(peer.node_id != node_id for peer in self.spare):
+            for peer in self.spare:
+                peer.hurry()
 
     def record_stored(self, node_id: str, hashes: Iterable[str]) -> None:
         with self._lock:
@@ -267,14 +272,18 @@ class PeerPusher:
             write.fail(self.node_id)
             return
         self._queue.put(write)
-        if (is_urgent or self._queue.qsize() >= BATCH_EVENTS_MAX) and self._urgent.empty():
-            self._urgent.put(None)
+        if is_urgent or self._queue.qsize() >= BATCH_EVENTS_MAX:
+            self.hurry()
         with self._lock:
             if self._thread is None:
                 name = f"push-{self.node_id}"
                 thread = threading.Thread(target=self._loop, name=name, daemon=True)
                 thread.start()
                 self._thread = thread
+
+    def hurry(self) -> None:
+        if self._urgent.empty():
+            self._urgent.put(None)
 
     def _loop(self) -> None:
         try:
@@ -446,6 +455,7 @@ class Pusher:
             peers = [peer for peer in peers if not self._push_to_holder(write, peer)]
             write.not_offered_to.update(peer.node_id for peer in peers)
             needed -= len(node_ids) - len(peers)
+        write.spare = peers[max(0, needed) :]
         for rank, peer in enumerate(peers):
             peer.submit(write, is_urgent=rank < needed or bool(write.failed_members))
         _returning.count_arrival()

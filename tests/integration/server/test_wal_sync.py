@@ -75,7 +75,7 @@ def test_failed_sync_blocks_commits_until_wal_is_rewritten(monkeypatch):
 def test_commit_waits_for_returning_writers_until_another_change_comes(monkeypatch, may_wait):
     monkeypatch.setattr(returning_writers, "WAIT_SECONDS_MAX", 3600)
     monkeypatch.setattr(returning_writers, "EXPECTED_SECONDS", 3600)
-    commit.returning_writers.expect(3 if may_wait else 100)
+    commit.returning_writers.expect(3 if may_wait else 100, busy_seconds=3600)
     has_run = threading.Event()
     with ThreadPoolExecutor() as pool:
         early = [pool.submit(commit.run, has_run.set, may_wait=True) for _ in range(2)]

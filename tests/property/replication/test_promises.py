@@ -44,6 +44,18 @@ class WriterAndReader(RuleBasedStateMachine):
     def answer_arrives(self, place):
         self.held.record_promise(*self.answers.pop(place % len(self.answers)), self.now)
 
+    @precondition(lambda self: self.answers)
+    @rule(place=PLACES)
+    def answer_arrives_with_that_of_a_batch(self, place):
+        self.held.record_extra_promise(*self.answers.pop(place % len(self.answers)), self.now)
+
+    @rule(slot=st.sampled_from([1, 2]))
+    def note_travels_early_with_those_of_other_writes(self, slot):
+        note = (ACTOR, slot, next(self.numbers))
+        self.own.record(note)
+        self.held.record_note(note)
+        self.acknowledged.append((note, self.now))
+
     @rule(slot=st.sampled_from([SETTINGS_SLOT, 1, 2]))
     def client_writes(self, slot):
         note = (ACTOR, slot, next(self.numbers))
@@ -133,3 +145,10 @@ def test_all_is_here_only_if_no_slot_misses_anything(notes, unnoted, applied, in
     writer.applied, writer.settings_in_effect = applied, in_effect
     assert not writer.is_all_here() or not any(map(writer.missing_through, range(4)))
     assert writer.is_all_here() or min(applied, in_effect) < 3
+
+
+def test_member_may_defer_events_unless_clients_have_just_needed_some():
+    held = HeldPromise()
+    assert held.allow_deferral(10)
+    held.awaited_until = 11
+    assert [held.allow_deferral(now) for now in (10.5, 11.5)] == [False, True]

@@ -11,6 +11,7 @@ from rs3gw.common.returning_writers import COUNT_MIN, ReturningWriters
 @pytest.fixture
 def endless(monkeypatch):
     monkeypatch.setattr(returning_writers, "WAIT_SECONDS_MAX", 3600)
+    monkeypatch.setattr(returning_writers, "WAIT_SECONDS_MIN", 3600)
     monkeypatch.setattr(returning_writers, "EXPECTED_SECONDS", 3600)
 
 
@@ -52,7 +53,7 @@ def test_few_writers_are_not_waited_for(endless):
     assert has_ended(start_waiting(COUNT_MIN - 1)[1])
 
 
-@pytest.mark.parametrize("limit", ["WAIT_SECONDS_MAX", "EXPECTED_SECONDS"])
+@pytest.mark.parametrize("limit", ["WAIT_SECONDS_MAX", "WAIT_SECONDS_MIN"])
 def test_wait_for_writers_that_never_return_has_a_limit(endless, monkeypatch, limit):
     monkeypatch.setattr(returning_writers, limit, 0.01)
     assert has_ended(start_waiting(100)[1])

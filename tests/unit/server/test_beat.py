@@ -5,7 +5,7 @@ import threading
 import pytest
 from celery import Celery, current_app
 
-from rs3gw.common import check_hours, clock, commit_detection, database
+from rs3gw.common import check_hours, clock, commit_detection, database, traffic_tables
 from rs3gw.common.background_tasks import declarations, run_records
 from rs3gw.common.background_tasks.declarations import Declaration, Every
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
@@ -46,6 +46,9 @@ def committed(monkeypatch):
     """A stub of the database state: a list whose length changes with a commit."""
     found = []
     monkeypatch.setattr(commit_detection, "quiet_marker", lambda: len(found))
+    monkeypatch.setattr(
+        commit_detection, "quiet_settings_marker", lambda: len(found) - found.count("traffic")
+    )
     monkeypatch.setattr(commit_detection, "is_marker_in_memory", lambda: True)
     monkeypatch.setattr(database, "release_connections", lambda: None)
     return found
@@ -146,6 +149,27 @@ def test_idle_task_is_skipped_until_next_commit(beat, application, clocks, commi
     assert len(runs) == 2
     pass_time(beat, clocks, int(beat_module.IDLE_SECONDS_MAX))
     assert len(runs) == 4
+
+
+@pytest.mark.parametrize("table", ["storage_objectversion", "storage_bucket"])
+def test_traffic_wakes_only_a_task_that_reads_it(
+    application, clocks, committed, monkeypatch, table
+):
+    monkeypatch.setattr(beat_module, "ThreadPoolExecutor", InlineExecutor)
+    reads = []
+
+    @application.task(name="read", shared=False)
+    def read():
+        reads.append(traffic_tables.record_statement(f"SELECT 1 FROM {table}"))
+        return IDLE
+
+    look = application.conf.beat_schedule["look"]
+    application.conf.beat_schedule = {"read": {**look, "task": "read", "kwargs": {}}}
+    beat = Beat(application, 1)
+    pass_time(beat, clocks, 20)
+    committed.append("traffic")
+    pass_time(beat, clocks, 20)
+    assert len(reads) == 1 + (table == "storage_objectversion")
 
 
 def test_idle_task_runs_at_the_time_that_it_named(beat, application, clocks, runs):

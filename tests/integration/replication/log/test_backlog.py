@@ -104,7 +104,7 @@ def test_excess_batches_get_429_and_slots_are_released(settings, monkeypatch):
     batch = Batch(sender_node="node-2", sender_region=settings.RS3GW_REGION, cluster_id="")
     peer = SimpleNamespace(node_id="node-2", scope="cluster")
     request = SimpleNamespace(
-        method="POST", peer=peer, peer_body=encode_batch(batch), content_type=""
+        method="POST", peer=peer, peer_body=encode_batch(batch), content_type="", META={}
     )
     answers = []
 
@@ -112,7 +112,7 @@ def test_excess_batches_get_429_and_slots_are_released(settings, monkeypatch):
         answers.append(unwrap(peer_views.events)(request))
 
     # While each batch is applied, the next one comes.
-    monkeypatch.setattr(peer_views.applier, "apply_batch", lambda *_: send() or [])
+    monkeypatch.setattr(peer_views.applier, "apply_batch", lambda *_, **__: send() or [])
     for _ in range(2):
         answers.clear()
         send()

@@ -3,7 +3,6 @@
 import threading
 from collections import Counter, defaultdict
 from itertools import count
-from types import SimpleNamespace
 
 import pytest
 
@@ -15,12 +14,11 @@ from replication.log.core.batch_encoding import ItemResult, decode_batch, encode
 from replication.log.core.body_copies import BodyCopies
 from replication.log.core.consistency_and_quorum_sizes import AckTracker
 from replication.log.core.durability import CopyRule
-from replication.log.receiving import deferral
-from replication.log.sending import link_breakers
+from replication.log.sending import deferral, link_breakers
 from replication.log.transfers import body_offers
 from replication.log.writes import quorum_writes
 from replication.log.writes.quorum_writes import PendingWrite, Pusher
-from rs3gw.common import clock, identity
+from rs3gw.common import identity
 from tests.integration.replication.member_nodes import node
 from tests.servers import patience
 
@@ -75,6 +73,11 @@ class Members:
             )
 
 
+def defer_for(monkeypatch, seconds):
+    monkeypatch.setattr(deferral, "DEFER_SECONDS_MIN", seconds)
+    monkeypatch.setattr(deferral, "DEFER_SECONDS_MAX", seconds)
+
+
 @pytest.fixture
 def members(monkeypatch):
     identity.ensure()
@@ -85,12 +88,12 @@ def members(monkeypatch):
     monkeypatch.setattr(link_breakers, "record_outcome", lambda *_: False)
     monkeypatch.setattr(quorum_writes, "IDLE_SECONDS", 0.2)
     monkeypatch.setattr(peer_threads, "IDLE_SECONDS", 0.2)
-    monkeypatch.setattr(quorum_writes, "STREAM_PAUSE_SECONDS", WAIT_SECONDS)
-    monkeypatch.setattr(quorum_writes, "DEFER_SECONDS", 0.3)
+    monkeypatch.setattr(deferral, "STREAM_PAUSE_SECONDS", WAIT_SECONDS)
+    defer_for(monkeypatch, 0.3)
     monkeypatch.setattr(
         transport.PeerClient, "request", lambda peer, *_, body, **__: made.respond(peer.name, body)
     )
-    for _ in range(quorum_writes.STREAM_BATCHES + 1):
+    for _ in range(deferral.STREAM_BATCHES + 1):
         assert made.have(made.write())
     made.requests.clear()
     yield made
@@ -106,13 +109,13 @@ def test_member_outside_the_majority_gets_all_writes_in_few_requests(members):
 def test_member_that_does_not_agree_gets_each_write_at_once(members, monkeypatch):
     members.agrees = False
     assert members.have(members.write(needed=3))
-    monkeypatch.setattr(quorum_writes, "DEFER_SECONDS", 3600)
+    defer_for(monkeypatch, 3600)
     for _ in range(5):
         assert members.have(members.write())
 
 
 def test_write_that_needs_all_members_is_not_deferred(members, monkeypatch):
-    monkeypatch.setattr(quorum_writes, "DEFER_SECONDS", 3600)
+    defer_for(monkeypatch, 3600)
     for _ in range(5):
         members.write()
         members.write(needed=3)
@@ -123,28 +126,21 @@ def test_other_member_takes_over_from_a_frozen_one(members, frozen, monkeypatch)
     members.write()
     members.running[frozen].clear()
     members.write()
-    monkeypatch.setattr(quorum_writes, "DEFER_SECONDS", 3600)
+    defer_for(monkeypatch, 3600)
     for _ in range(5):
         members.write()
     members.running[frozen].set()
     assert members.have(members.write(needed=3))
 
 
-def test_first_client_waits_for_deferred_events_and_ends_deferrals(monkeypatch):
-    now, slept = [clock.monotonic() + deferral.WITHOUT_CLIENTS_SECONDS], []
-    fake = SimpleNamespace(monotonic=lambda: now[0], sleep=slept.append)
-    monkeypatch.setattr(deferral, "clock", fake)
-    monkeypatch.setattr(deferral, "_times", [0.0, 0.0])
-    assert deferral.grant()
-    deferral.before_client_request()
-    assert slept[0] > deferral.DEFER_SECONDS
-
-    now[0] += 1
-    assert not deferral.grant()
-    deferral.before_client_request()
-    assert len(slept) == 1
-    now[0] += deferral.WITHOUT_CLIENTS_SECONDS + 1
-    assert deferral.grant()
+@pytest.mark.parametrize("refusing", PEERS)
+def test_other_member_takes_over_at_once_from_one_that_refuses(members, refusing, monkeypatch):
+    defer_for(monkeypatch, 3600)
+    members.write(needed=3)
+    members.codes[refusing] = "retry"
+    members.write()
+    members.codes[refusing] = "applied"
+    assert members.have(members.write(needed=3))
 
 
 @pytest.mark.parametrize(("code", "outcome"), [("applied", "reached"), ("need_body", "impossible")])

@@ -11,13 +11,14 @@ from cluster import selectors as cluster_selectors
 from cluster import transport
 from cluster.core.config import ReplicationMode
 from cluster.core.placement import Member
-from cluster.rpc import peer_threads
+from cluster.rpc import member_streams, peer_threads
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log import body_holders
 from replication.log.core.batch_encoding import ItemResult, decode_batch, encode_results
 from replication.log.core.body_placement import Plan
 from replication.log.member_endpoints import WANTED_BODIES
 from replication.log.sending import link_breakers
+from replication.log.transfers import body_offers
 from replication.log.writes import quorum_writes, write_modes
 from rs3gw.common import identity
 from rs3gw.storage import blobs
@@ -33,6 +34,7 @@ class Members:
 
     def __init__(self, own):
         self.have, self.full, self.frozen = set(), set(), set()
+        self.attached_for = set()
         self.thaw = threading.Event()
         for number in count():
             self.body = b"%d" % number + bytes(100_000)
@@ -44,19 +46,26 @@ class Members:
         if path == WANTED_BODIES.path:
             answer = json.dumps({"wanted": json.loads(body)["take"]}).encode()
         else:
-            events = decode_batch(body).events
+            batch, code = decode_batch(body), "applied"
+            events = batch.events
+            for data in batch.attached_bodies.values():
+                self.attached_for.add(name)
+                code = code if self.stores(name, data) else "need_body"
             answer = encode_results(
-                [ItemResult(actor=e.actor, seq=e.seq, code="applied") for e in events]
+                [ItemResult(actor=e.actor, seq=e.seq, code=code) for e in events]
             )
         return transport.PeerResponse(200, {}, answer)
 
     def send_stream(self, name, method, path, chunks, size_bytes):
-        assert b"".join(chunks) == self.body
+        if not self.stores(name, b"".join(chunks)):
+            raise transport.PeerRefused(name, 507, b"")
+
+    def stores(self, name, data):
+        assert data == self.body
         if name in self.frozen:
             self.thaw.wait()
-        if name in self.full | self.frozen:
-            raise transport.PeerRefused(name, 507, b"")
-        self.have.add(name)
+        self.have |= {name} - self.full - self.frozen
+        return name in self.have
 
     def write(self):
         blobs.stage([self.body]).install()
@@ -73,8 +82,15 @@ class Members:
         return pending.wait(WAIT_SECONDS * patience())
 
 
+@pytest.fixture(params=[False, True], ids=["body by request", "body in the batch"])
+def attaches(request, monkeypatch):
+    monkeypatch.setattr(member_streams, "is_supported", lambda _: request.param)
+    monkeypatch.setattr(body_offers, "NEW_SECONDS", 3600)
+    return request.param
+
+
 @pytest.fixture
-def members(db, settings, monkeypatch):
+def members(db, settings, monkeypatch, attaches):
     settings.RS3GW_REPLICATION_FACTOR = 3
     own, nodes = identity.ensure().node_id, {name: node(name) for name in PEERS}
     plan = Plan(members=tuple(map(Member, [own, *PEERS])))
@@ -99,14 +115,15 @@ def members(db, settings, monkeypatch):
         monkeypatch.setattr(transport.PeerClient, method, deliver)
     yield made
     made.thaw.set()
-    for kind in ("call-", "push-"):
+    for kind in ("call-", "push-") * 2:
         for thread in set(threading.enumerate()) - threads_before:
             if thread.name.startswith(kind):
                 thread.join(WAIT_SECONDS * patience())
 
 
-def test_write_waits_for_all_three_holders(members):
+def test_write_waits_for_all_three_holders(members, attaches):
     assert (members.write(), members.have) == ("reached", {"east-2", "east-3"})
+    assert members.attached_for == (members.have if attaches else set())
 
 
 def test_others_replace_holders_with_a_full_disk(members):

@@ -16,6 +16,7 @@ from replication.regions.sync_status import canaries
 from rs3gw.celery import NodeTask, app
 from rs3gw.common import commit_detection
 from rs3gw.common.background_tasks import status_socket
+from rs3gw.common.sqlite import lock_holds
 from tests.property.regions.mirror_life.life import Life
 from tests.property.regions.mirror_life.scheduled_nodes import TICK_SECONDS, Line, Node
 from tests.property.regions.mirror_life.simulated_machine import Machine
@@ -65,6 +66,10 @@ def _run_on_nodes(patch, line):
     def send_task(name, **options):
         Node.running.queue(name, **options)
 
+    def count_hold(*_, has_changed_settings):
+        if Node.running:
+            Node.running.settings_changes += has_changed_settings
+
     patch.setattr(connections, "connect", line.connect)
     patch.setattr(peer_threads.threads, "submit", lambda _, work: work() or True)
     patch.setattr(status_socket, "is_role_running", lambda *_: True)
@@ -72,6 +77,10 @@ def _run_on_nodes(patch, line):
     patch.setattr(NodeTask, "apply_async", lambda task, **options: send_task(task.name, **options))
     patch.setattr(worker_memory, "WorkerMemory", lambda: Node.running.worker_memory())
     patch.setattr(commit_detection, "quiet_marker", lambda: Node.running.quiet_marker())
+    patch.setattr(
+        commit_detection, "quiet_settings_marker", lambda: Node.running.quiet_settings_marker()
+    )
+    patch.setattr(lock_holds, "record", count_hold)
     # A thread closes its connection at its end, and that would delete the node's database.
     patch.setattr(connection, "close", lambda: None)
     # All nodes would share this table. Without it, each answers from its own data.

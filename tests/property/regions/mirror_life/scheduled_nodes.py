@@ -5,6 +5,7 @@ import io
 import json
 import math
 from collections import deque
+from functools import partial
 from itertools import count
 
 from django.conf import settings
@@ -15,10 +16,10 @@ from django.test import Client
 from cluster.services.worker_memory import WorkerMemory
 from rs3gw.backup import services as backups
 from rs3gw.celery import app
-from rs3gw.common import clock, identity, process_state
+from rs3gw.common import clock, identity, process_state, traffic_tables
 from rs3gw.common.background_tasks import declarations
 from rs3gw.common.background_tasks.next_run import AGAIN
-from rs3gw.common.commit_detection import QUIET_SECONDS
+from rs3gw.common.commit_detection import QUIET_SECONDS, Marks
 from rs3gw.people import services as people
 from rs3gw.server import first_start, unconfirmed_start
 from rs3gw.storage import clock_shards
@@ -53,7 +54,8 @@ class Node(Site):
         self.messages = deque()
         self.memory = []
         self._worker_memory = None
-        self._last_change = None, 0.0
+        self.settings_changes = 0
+        self._last_changes = {}
         self._due_at, self._idle = {}, {}
 
     @contextlib.contextmanager
@@ -101,17 +103,21 @@ class Node(Site):
                     app.tasks[name](**arguments)
 
     def _run_if_due(self, name, entry):
-        now, changes, key = clock.monotonic(), self.changes, entry.entry_name
+        now, key = clock.monotonic(), entry.entry_name
+        marks = Marks(self.changes, self.quiet_settings_marker())
         first_at = now if entry.interval_seconds <= TICK_SECONDS else now + entry.interval_seconds
-        idle_at_changes, idle_until = self._idle.get(key, (None, 0))
+        idle_marks, idle_until = self._idle.get(key, (Marks(), 0))
         if now < self._due_at.setdefault(key, first_at):
             return
-        if changes == idle_at_changes and now < idle_until:
+        if idle_marks.is_unchanged_at(marks) and now < idle_until:
             return
         self._due_at[key] = now + entry.interval_seconds
-        result = app.tasks[name](**entry.arguments)
+        result, uses_traffic = traffic_tables.run_and_watch(
+            partial(app.tasks[name], **entry.arguments)
+        )
+        marks = Marks(marks.everything) if uses_traffic else marks
         seconds = (result or AGAIN).idle_seconds
-        self._idle[key] = changes, now + min(seconds, IDLE_SECONDS_MAX)
+        self._idle[key] = marks, now + min(seconds, IDLE_SECONDS_MAX)
 
     def queue(self, name, kwargs=None, **_):
         """Replace the broker."""
@@ -124,10 +130,16 @@ class Node(Site):
 
     def quiet_marker(self):
         """Replace `commit_detection.quiet_marker`, which watches a file."""
-        if self._last_change[0] != self.changes:
-            self._last_change = self.changes, clock.monotonic()
-        is_quiet = clock.monotonic() - self._last_change[1] >= QUIET_SECONDS
-        return self.changes if is_quiet and not connection.in_atomic_block else None
+        return self._if_quiet("everything", self.changes)
+
+    def quiet_settings_marker(self):
+        return self._if_quiet("settings", (self, self.settings_changes))
+
+    def _if_quiet(self, name, marker):
+        if self._last_changes.get(name, [None])[0] != marker:
+            self._last_changes[name] = marker, clock.monotonic()
+        is_quiet = clock.monotonic() - self._last_changes[name][1] >= QUIET_SECONDS
+        return marker if is_quiet and not connection.in_atomic_block else None
 
 
 def _switch(node, database, values):

@@ -12,7 +12,7 @@ from tests.property.regions.mirror_life.scheduled_nodes import TICK_SECONDS
 from tests.property.regions.sites import EU, US
 
 pytestmark = pytest.mark.long
-QUERIES_MAX = 9000
+QUERIES_MAX = 8000
 # A query whose SQL Django writes anew costs several times as much as a prepared one.
 UNPREPARED_MAX = 1800
 

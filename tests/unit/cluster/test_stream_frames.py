@@ -1,0 +1,61 @@
+"""Only the next frame of the other end of the same stream is accepted."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from cluster.core.stream_frames import BadFrame, Frames
+
+A, B = ("a", b"1" * 16), ("b", b"2" * 16)
+
+
+def ends():
+    return Frames(b"secret", A, B), Frames(b"secret", B, A)
+
+
+@given(st.lists(st.binary(max_size=50), max_size=4), st.integers(1, 40))
+def test_frames_arrive_whole_in_pieces_of_any_size(bodies, step):
+    sender, receiver = ends()
+    for body in bodies:
+        data = sender.encode(["line\nbreak"], body)
+        *early, last = [receiver.feed(data[at : at + step]) for at in range(0, len(data), step)]
+        assert (any(early), last) == (False, (["line\nbreak"], body))
+
+
+def test_no_changed_byte_is_accepted():
+    data = ends()[0].encode("head", b"body")
+    for place in range(len(data)):
+        changed, receiver = bytearray(data), ends()[1]
+        changed[place] ^= 1
+        missing = max(0, int.from_bytes(changed[:4]) - int.from_bytes(data[:4]))
+        with pytest.raises(BadFrame):
+            receiver.feed(changed + bytes(missing))
+
+
+@pytest.mark.parametrize("place", [0, 2], ids=["replayed", "reordered"])
+def test_frame_out_of_turn_is_refused(place):
+    sender, receiver = ends()
+    frames = [sender.encode("same") for _ in range(3)]
+    assert receiver.feed(frames[0])
+    with pytest.raises(BadFrame):
+        receiver.feed(frames[place])
+
+
+@pytest.mark.parametrize(
+    "sender",
+    [
+        (b"other", A, B),
+        (b"secret", B, A),
+        (b"secret", A, ("b", b"3" * 16)),
+        (b"secret", ("c", A[1]), B),
+    ],
+    ids=["other secret", "sent back", "earlier stream", "other node"],
+)
+def test_frame_of_another_stream_is_refused(sender):
+    with pytest.raises(BadFrame):
+        ends()[1].feed(Frames(*sender).encode("head"))
+
+
+def test_frame_that_is_too_long_is_refused_before_it_arrives():
+    with pytest.raises(BadFrame):
+        ends()[1].feed(b"\xff" * 20)
