@@ -4,6 +4,7 @@ from cluster import selectors as cluster_selectors
 from cluster.core.node import NodeState
 from cluster.services import joining
 from replication.log.sending import lanes, link_breakers
+from replication.log.sending.lane_routes import PUSH_HEAD_START_SECONDS
 from replication.log.status import selectors
 from replication.regions.sync_status import version_status
 from replication.repair import eviction, read_repair, writer_ids
@@ -33,6 +34,12 @@ def on_state_changed(node_id: str, new: str) -> None:
 @cached_while_quiet
 def frontiers_for_gossip() -> dict[str, int]:
     return {str(actor): seq for actor, seq in selectors.frontiers().items()}
+
+
+@cached_while_quiet
+def urgent_frontiers() -> dict[str, int]:
+    """Return the frontiers while a member is behind: they tell it to ask others for keys."""
+    return frontiers_for_gossip() if lanes.is_any_member_behind(PUSH_HEAD_START_SECONDS) else {}
 
 
 def save_frontiers_from_gossip(node_id: str, section: object) -> None:

@@ -197,8 +197,10 @@ def _connect_gossip() -> None:
         last_use.SECTION: hooks.stored_section(last_use.gossip_section, last_use.save_from_gossip),
     }
     hooks.gossip_sections.update(sections)
-    # Clients see it as the replication status of their objects.
-    hooks.urgent_progress.connect(sections["regions"][0])
+    # Clients see "regions" as the replication status of their objects; the others are conditions.
+    urgent = [sections[name][0] for name in ("regions", "links", member_findings.SECTION)]
+    urgent.append(member_changes.urgent_frontiers)
+    hooks.urgent_progress.connect(lambda: [produce() for produce in urgent])
 
 
 def _connect_peer_secrets() -> None:

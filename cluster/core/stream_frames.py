@@ -1,8 +1,8 @@
 """The frames of a stream between two members.
 
-A frame is its length, a tag, and its content: a line of JSON and then a body. The tag is a GMAC of
-the content with the frame's number as its nonce. Each direction of each stream has a key of its
-own, so a frame that is changed, repeated, reordered or sent back is refused.
+A frame is two lengths, a head of JSON, and a body. AES-GCM seals the head and authenticates the
+body, with the frame's number as its nonce. Each direction of each stream has a key of its own, so a
+frame that is changed, repeated, reordered or sent back is refused.
 """
 
 import hmac
@@ -14,10 +14,12 @@ from typing import Any
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-# The largest body of a request, and room for its first line.
-CONTENT_BYTES_MAX = 33 * 2**20
+HEAD_BYTES_MAX = 256 * 1024
+BODY_BYTES_MAX = 32 * 2**20
 NONCE_BYTES = 16
-_PREFIX = struct.Struct("!I16s")
+# A larger body is not copied behind its head.
+JOINED_BYTES_MAX = 128 * 1024
+_LENGTHS = struct.Struct("!II")
 _NUMBER_BYTES = 12
 Frame = tuple[Any, bytes]
 
@@ -38,31 +40,38 @@ class Frames:
     def __init__(self, secret: bytes, own: tuple[str, bytes], other: tuple[str, bytes]) -> None:
         self._sending, self._receiving = _key(secret, own, other), _key(secret, other, own)
         self._sent, self._received = count(), count()
-        self._buffer = bytearray()
+        self._start, self._pieces, self._body_bytes = b"", list[bytes](), 0
 
-    def encode(self, head: object, body: bytes = b"") -> bytes:
-        content = b"%b\n%b" % (json.dumps(head).encode(), body)
-        tag = self._sending.encrypt(next(self._sent).to_bytes(_NUMBER_BYTES), b"", content)
-        return _PREFIX.pack(len(content), tag) + content
+    def encode(self, head: object, body: bytes = b"") -> list[bytes]:
+        """Return the next frame, in one or two pieces."""
+        number = next(self._sent).to_bytes(_NUMBER_BYTES)
+        sealed = self._sending.encrypt(number, json.dumps(head).encode(), body)
+        start = _LENGTHS.pack(len(sealed), len(body)) + sealed
+        return [start + body] if len(body) <= JOINED_BYTES_MAX else [start, body]
 
-    def feed(self, data: bytes | memoryview) -> Frame | None:
+    def feed(self, data: bytes) -> Frame | None:
         """Take received bytes; return the frame that they complete, or raise `BadFrame`."""
-        self._buffer += data
-        if len(self._buffer) < _PREFIX.size:
+        if not self._pieces:
+            self._start += data
+        if len(self._start) < _LENGTHS.size:
             return None
-        length, tag = _PREFIX.unpack_from(self._buffer)
-        missing_bytes = _PREFIX.size + length - len(self._buffer)
+        head_bytes, body_bytes = _LENGTHS.unpack_from(self._start)
+        if head_bytes > HEAD_BYTES_MAX or body_bytes > BODY_BYTES_MAX:
+            raise BadFrame("a frame is too long")
+        if len(self._start) < (head_end := _LENGTHS.size + head_bytes):
+            return None
+        self._pieces.append(data if self._pieces else self._start[head_end:])
+        self._body_bytes += len(self._pieces[-1])
+        if self._body_bytes < body_bytes:
+            return None
         # The two ends take turns, so nothing follows a frame before it is answered.
-        if length > CONTENT_BYTES_MAX or missing_bytes < 0:
-            raise BadFrame("a frame has a wrong length")
-        if missing_bytes:
-            return None
-        whole, self._buffer = self._buffer, bytearray()
-        view, number = memoryview(whole), next(self._received).to_bytes(_NUMBER_BYTES)
+        if self._body_bytes > body_bytes:
+            raise BadFrame("a frame is longer than it says")
+        sealed, body = self._start[_LENGTHS.size : head_end], b"".join(self._pieces)
+        self._start, self._pieces, self._body_bytes = b"", [], 0
+        number = next(self._received).to_bytes(_NUMBER_BYTES)
         try:
-            self._receiving.decrypt(number, tag, view[_PREFIX.size :])
-            end = whole.index(b"\n", _PREFIX.size)
-            return json.loads(whole[_PREFIX.size : end].decode()), bytes(view[end + 1 :])
+            return json.loads(self._receiving.decrypt(number, sealed, body).decode()), body
         except (InvalidTag, ValueError):
             raise BadFrame("a frame was changed, repeated or reordered") from None
 

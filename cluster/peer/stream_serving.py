@@ -17,7 +17,7 @@ from cluster.peer import auth
 from cluster.peer.auth import SignedRequest, error_response, signed
 from cluster.peer.serving import MalformedRequest
 from cluster.rpc.member_streams import KEY_PURPOSE, LIFETIME_SECONDS
-from rs3gw.common import clock, database, identity
+from rs3gw.common import clock, database, identity, stopping
 from rs3gw.common.background_tasks import clock_jumps
 from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.errors import Rs3gwError
@@ -81,18 +81,22 @@ def _start(request: SignedRequest, secret: str, frames: Frames, line: TakenConne
 def _serve(request: SignedRequest, secret: str, frames: Frames, line: TakenConnection) -> None:
     ends_at = clock.monotonic() + LIFETIME_SECONDS + LAST_FRAME_SECONDS
     while (frame := _receive(line, frames, ends_at)) and auth.is_still_allowed(request, secret):
+        if stopping.is_stopping():
+            # A node that stops waits for requests, but not for frames.
+            return
         (path, trace_parent), request.peer_body = frame
         request_ids.resume(trace_parent)
         response: Any = _respond(request, path) if path else HttpResponse()
         headers = {name.lower(): value for name, value in response.items()}
-        line.send(frames.encode([response.status_code, headers], response.content))
+        for piece in frames.encode([response.status_code, headers], response.content):
+            line.send(piece)
         answered.count += 1
         for closer in response._resource_closers:
             closer()
         database.release_connections()
         request_ids.end()
         # The next frame may take long to come.
-        del frame, response, request.peer_body
+        del frame, piece, response, request.peer_body
 
 
 def _receive(line: TakenConnection, frames: Frames, ends_at: float) -> Frame | None:
@@ -103,7 +107,7 @@ def _receive(line: TakenConnection, frames: Frames, ends_at: float) -> Frame | N
             continue
         if not data:
             break
-        if frame := frames.feed(data):
+        if frame := frames.feed(bytes(data)):
             return frame
     return None
 

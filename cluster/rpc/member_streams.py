@@ -33,7 +33,7 @@ OPEN_SECONDS_MAX = 2.0
 RETRY_SECONDS = 5.0
 # From one process to one member.
 STREAMS_MAX = 8
-RECEIVE_BYTES = 64 * 1024
+RECEIVE_BYTES = 120 * 1024
 REQUESTS = Counter(
     "rs3gw_member_requests_total",
     "Requests to members that a stream can carry: sent as a 'frame', or by 'http' without one.",
@@ -53,11 +53,14 @@ class Stream:
         self.ends_at = clock.monotonic() + LIFETIME_SECONDS
 
     def send(self, path: str, body: bytes, timeout_seconds: float) -> None:
-        frame = memoryview(self._frames.encode([path, request_ids.trace_parent()], body))
+        pieces = self._frames.encode([path, request_ids.trace_parent()], body)
         self._set_timeout(timeout_seconds)
         self._sent_at = clock.monotonic()
-        for start in range(0, len(frame), SEND_BYTES):
-            self._socket.sendall(frame[start : start + SEND_BYTES])
+        for piece in pieces:
+            # Unlike with `sendall`, the timeout is for each step, so a slow line does not fail.
+            rest = memoryview(piece)
+            while rest:
+                rest = rest[self._socket.send(rest[:SEND_BYTES]) :]
 
     def receive(self, timeout_seconds: float) -> PeerResponse:
         """Return the answer, and leave the stream to others. It can go on after `TimeoutError`."""

@@ -134,8 +134,10 @@ def _read_from_best_member(sha256: str, size_bytes: int) -> bytes | None:
         data = call(client, READ_BODY, (sha256, size_bytes))
     except transport.PeerError:
         return None
+    if len(data) != size_bytes:
+        return None
     recent_failures.record_response(node.node_id, clock.monotonic() - asked_at)
-    return data if len(data) == size_bytes else None
+    return data
 
 
 def _open_intact_file(

@@ -17,8 +17,8 @@ _MODELS = {
         partreference uploadpart versionattribute
     """,
     "replication": """
-        appliedactor delivery dropmark healingcount indexchange indexsum indexsumstate lane
-        linkcanary linksample memberfrontier nodesample replicationeventrecord toldarrival
+        appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate
+        lane linkcanary linksample memberfrontier nodesample replicationeventrecord toldarrival
         toldlinks upkeepcount
     """,
     "usage": "peercursor usageday",

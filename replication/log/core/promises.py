@@ -186,7 +186,8 @@ class HeldPromise(Structure):
         self.term = promise["term"]
         # Readers take no lock, so the time is set after the numbers that it vouches for.
         self.until = max(self.until, asked_at + (PROMISE_SECONDS if self.term else 0.0))
-        self.silent_since = self.asked_at if self.asked_at > asked_at else 0.0
+        is_newer_open = self.silent_since and self.asked_at > asked_at
+        self.silent_since = self.asked_at if is_newer_open else 0.0
         self.heard_at, self.was_retried = now, False
 
     def record_extra_promise(self, promise: Promise, asked_at: float, now: float) -> None:

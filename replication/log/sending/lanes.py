@@ -205,6 +205,12 @@ def due_lane_ids(head_start_seconds: float = 0.0) -> list[int]:
     return sorted({*due, *retrying.values_list("pk", flat=True).distinct()})
 
 
+def is_any_member_behind(seconds: float) -> bool:
+    """Return whether an event has waited for a member for so long."""
+    before = hlc.pack(clock.now_ms() - int(seconds * 1000))
+    return database.fetch_one(_NEXT_EVENT_BETWEEN, (0, before)) is not None
+
+
 def _available_filter(now: datetime) -> Q:
     """Return the condition that a lane is neither leased nor backing off.
 

@@ -37,6 +37,7 @@ from replication.log.transfers import body_offers
 from replication.log.visibility import promise_table
 from replication.log.visibility.promise_requests import Renewal, renewer
 from rs3gw.common import clock
+from rs3gw.common.database import release_connections
 from rs3gw.common.logs import request_ids
 from rs3gw.common.returning_writers import COUNT_MAX, ReturningWriters
 from rs3gw.storage import commit
@@ -296,6 +297,7 @@ class PeerPusher:
                             return
                     continue
                 self._deliver(batch)
+                release_connections()
         except BaseException:
             # The next write starts a new thread.
             with self._lock:
@@ -368,6 +370,8 @@ class PeerPusher:
             attached=attached,
             renews_promise=renewal.is_due,
         )
+        # PostgreSQL's pool has fewer connections than a large region has pushers.
+        release_connections()
         answer = event_transport.send_batch(sender.client, packed)
         self._deferral.record_answer(
             node.address, is_allowed=answer.may_defer and len(batch) < BATCH_EVENTS_MAX

@@ -8,6 +8,7 @@ from cluster.rpc import EMPTY, Endpoint, call_many, json_of
 from replication.log import bodies
 from replication.models import HealingItem, ItemKind
 from replication.repair.healing import body_requests
+from rs3gw.common import traffic_tables
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage import blobs
 from rs3gw.storage.core.copy_wanted import is_removed
@@ -83,6 +84,8 @@ def _read_missing(failed_disks: tuple[str, ...]) -> list[Body]:
 
 @cached_while_quiet
 def _not_here(wanted: frozenset[Body]) -> list[Body]:
+    # Any upload may bring one of these files back.
+    traffic_tables.record_use()
     return [body for body in wanted if not _is_here(body)]
 
 

@@ -77,8 +77,8 @@ def test_changed_frame_ends_the_stream_and_its_request_is_repeated(member, is_an
     encode = Frames.encode
 
     def change(frames, head, body=b""):
-        data = encode(frames, head, body)
-        return data[:-1] + b"?" if body and (body == DATA) == is_answer else data
+        data = b"".join(encode(frames, head, body))
+        return [data[:-1] + b"?" if body and (body == DATA) == is_answer else data]
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Frames, "encode", change)

@@ -152,3 +152,12 @@ def test_member_may_defer_events_unless_clients_have_just_needed_some():
     assert held.allow_deferral(10)
     held.awaited_until = 11
     assert [held.allow_deferral(now) for now in (10.5, 11.5)] == [False, True]
+
+
+def test_answer_that_another_has_overtaken_leaves_no_silence():
+    held, promise = HeldPromise(), {"term": 1, "writers": []}
+    held.record_request(10)
+    held.record_extra_promise(promise, 10.2, 10.3)
+    held.record_promise(promise, 10, 10.4)
+
+    assert held.silent_seconds(11) == 0

@@ -17,25 +17,24 @@ def ends():
 def test_frames_arrive_whole_in_pieces_of_any_size(bodies, step):
     sender, receiver = ends()
     for body in bodies:
-        data = sender.encode(["line\nbreak"], body)
+        data = sender.encode(["line\nbreak"], body)[0]
         *early, last = [receiver.feed(data[at : at + step]) for at in range(0, len(data), step)]
         assert (any(early), last) == (False, (["line\nbreak"], body))
 
 
 def test_no_changed_byte_is_accepted():
-    data = ends()[0].encode("head", b"body")
+    data = ends()[0].encode("head", b"body")[0]
     for place in range(len(data)):
         changed, receiver = bytearray(data), ends()[1]
         changed[place] ^= 1
-        missing = max(0, int.from_bytes(changed[:4]) - int.from_bytes(data[:4]))
         with pytest.raises(BadFrame):
-            receiver.feed(changed + bytes(missing))
+            receiver.feed(bytes(changed)) or receiver.feed(bytes(2**24))
 
 
 @pytest.mark.parametrize("place", [0, 2], ids=["replayed", "reordered"])
 def test_frame_out_of_turn_is_refused(place):
     sender, receiver = ends()
-    frames = [sender.encode("same") for _ in range(3)]
+    frames = [sender.encode("same")[0] for _ in range(3)]
     assert receiver.feed(frames[0])
     with pytest.raises(BadFrame):
         receiver.feed(frames[place])
@@ -53,7 +52,7 @@ def test_frame_out_of_turn_is_refused(place):
 )
 def test_frame_of_another_stream_is_refused(sender):
     with pytest.raises(BadFrame):
-        ends()[1].feed(Frames(*sender).encode("head"))
+        ends()[1].feed(Frames(*sender).encode("head")[0])
 
 
 def test_frame_that_is_too_long_is_refused_before_it_arrives():
