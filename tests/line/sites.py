@@ -87,6 +87,15 @@ class Site:
         self._process.wait()
         wait_until(lambda: not any(is_running(one.pid) for one in processes), 20, "the site ends")
 
+    @contextmanager
+    def frozen(self):
+        first = psutil.Process(self._process.pid)
+        with ExitStack() as thaw:
+            for process in [first, *first.children(recursive=True)]:
+                process.suspend()
+                thaw.callback(process.resume)
+            yield
+
     def has_bucket(self, bucket):
         try:
             return bool(self.s3.head_bucket(Bucket=bucket))

@@ -17,9 +17,9 @@ MARK = b"readable-on-the-wire"
 class TappedNodes(ExitStack):
     """Starts nodes, and is the line between them."""
 
-    def __init__(self):
+    def __init__(self, tap=Wiretap):
         super().__init__()
-        self.taps = []
+        self._tap, self.taps = tap, []
 
     def host(self, _):
         return "127.0.0.1"
@@ -28,10 +28,10 @@ class TappedNodes(ExitStack):
         return []
 
     def forward(self, _, port):
-        self.taps.append(self.enter_context(Wiretap(port)))
+        self.taps.append(self.enter_context(self._tap(port)))
         return self.taps[-1].address
 
-    def start(self, name, mode, *, side=NEAR, seed=None, token=None):
+    def start(self, name, mode, *, side=NEAR, seed=None, token=None, env=None):
         """Start a node, without waiting. It joins `seed` with the token or else with its secret."""
         node = Rs3gwSite(self, side)
         node.env |= {
@@ -39,6 +39,7 @@ class TappedNodes(ExitStack):
             "RS3GW_CLUSTER_TLS": mode,
             "RS3GW_WEB_PROCESSES": "1",
             "RS3GW_DRAIN_SECONDS": "0",
+            **(env or {}),
         }
         if seed:
             node.env["RS3GW_CLUSTER_SEED_NODES"] = seed.address

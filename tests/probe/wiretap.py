@@ -1,5 +1,6 @@
-"""A relay on loopback that keeps the bytes of each connection."""
+"""Relays on loopback that keep, count or cut what passes."""
 
+import re
 import select
 import socket
 import socketserver
@@ -32,15 +33,53 @@ class Wiretap(socketserver.ThreadingTCPServer):
 
     def finish_request(self, client, _):
         with suppress(OSError), socket.create_connection(("127.0.0.1", self.port)) as server:
-            is_tls = client.recv(1, socket.MSG_PEEK) == b"\x16"
-            ends = {client.fileno(): (client, server), server.fileno(): (server, client)}
-            poller = select.poll()
-            for sock in (client, server):
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                poller.register(sock, select.POLLIN)
-            while True:
-                source, target = ends[poller.poll()[0][0]]
-                if not (data := source.recv(65536)):
+            self.relay(client, _received(client, server))
+
+    def relay(self, client, pieces):
+        is_tls = client.recv(1, socket.MSG_PEEK) == b"\x16"
+        for data, target in pieces:
+            self._pieces.append((is_tls, data))
+            target.sendall(data)
+
+
+class StreamTap(Wiretap):
+    """Counts the HTTP requests to a member with TLS, and cuts its streams on demand.
+
+    It knows a stream by its first answer, a TLS record too short for the head of an HTTP response.
+
+    Attributes:
+        cut_every: If set, one in so many pieces of frames ends in its middle, with its stream.
+    """
+
+    SHORT_RECORD = re.compile(rb"\x17\x03\x03\x00[\x20-\x7f]")
+    http_requests = cut_every = cuts = _stream_pieces = 0
+
+    def relay(self, client, pieces):
+        is_stream, last_target, turns = False, client, 0
+        for data, target in pieces:
+            if is_stream and self.cut_every:
+                self._stream_pieces += 1
+                if self._stream_pieces % self.cut_every == 0:
+                    self.cuts += 1
+                    target.sendall(data[: len(data) // 2])
                     return
-                self._pieces.append((is_tls, data))
-                target.sendall(data)
+            if not is_stream and target is client and last_target is not client:
+                is_stream, turns = bool(self.SHORT_RECORD.match(data)), turns + 1
+                # The first turn is the handshake.
+                self.http_requests += turns > 1 and not is_stream
+            last_target = target
+            target.sendall(data)
+
+
+def _received(client, server):
+    """Yield what either end sends, with the other end, until one closes."""
+    ends = {client.fileno(): (client, server), server.fileno(): (server, client)}
+    poller = select.poll()
+    for sock in (client, server):
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        poller.register(sock, select.POLLIN)
+    while True:
+        source, target = ends[poller.poll()[0][0]]
+        if not (data := source.recv(65536)):
+            return
+        yield data, target
