@@ -18,8 +18,8 @@ _MODELS = {
     """,
     "replication": """
         appliedactor delivery dropmark healingcount healingjob indexchange indexsum indexsumstate
-        lane linkcanary linksample memberfrontier nodesample replicationeventrecord toldarrival
-        toldlinks upkeepcount
+        lane linkcanary linksample memberfrontier nodesample replicationeventrecord sitereport
+        toldarrival toldlinks upkeepcount
     """,
     "usage": "peercursor usageday",
     "alerts": "reading",

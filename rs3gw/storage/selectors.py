@@ -190,11 +190,6 @@ def search_buckets(part: str, *, limit: int, owners: Collection[str] | None = No
     return list(served_buckets(owners).filter(name__icontains=part)[:limit])
 
 
-def list_buckets_with_usage() -> list[Bucket]:
-    """Return the buckets that are served, by name, each with its `usage` where it was counted."""
-    return list(Bucket.objects.filter(state__in=SERVED_STATES).select_related("usage"))
-
-
 def find_buckets_with_usage(
     part: str, *, limit: int, owners: Collection[str] | None = None
 ) -> tuple[list[Bucket], int]:

@@ -10,6 +10,7 @@ the ids up to the newest one of the previous run.
 
 from dataclasses import astuple, dataclass
 from datetime import timedelta
+from functools import partial
 
 from django.conf import settings
 from django.db.models import Count, F, Min, Q, Sum
@@ -25,6 +26,7 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 STEP_ROWS = 20_000
 TURN_SECONDS = 2.0
+BUCKETS_PER_COMMIT = 100
 # A new conflict strategy can change the figures without adding a row.
 RECOUNT_AFTER = timedelta(days=1)
 _NEWEST = "SELECT COALESCE(MAX(id), 0) FROM storage_objectversion"
@@ -96,20 +98,39 @@ def _fetch_numbers(statement: str, *arguments: object) -> list[int]:
 
 def measure(*, seconds_max: float = TURN_SECONDS) -> int:
     """Count buckets, the least recently counted first; return how many were finished."""
-    started, done = clock.monotonic(), 0
+    ends_at, done = clock.monotonic() + seconds_max, 0
     _newest.before, _newest.now = _newest.now, newest_row_id()
     _mark_changed()
-    for bucket in _stale_buckets():
-        usage, _ = BucketUsage.objects.get_or_create(bucket=bucket)
+    stale = _stale_bucket_ids()
+    for start in range(0, len(stale), BUCKETS_PER_COMMIT):
+        page = stale[start : start + BUCKETS_PER_COMMIT]
+        done += _count_buckets(page, ends_at)
+        if done < start + len(page):
+            break
+    return done
+
+
+def _count_buckets(bucket_ids: list[int], ends_at: float) -> int:
+    """Count until a monotonic time, and save the progress; return how many were finished."""
+    stored = {one.bucket_id: one for one in BucketUsage.objects.filter(bucket__in=bucket_ids)}
+    begun: dict[int, BucketUsage] = {}
+    done = 0
+    while done < len(bucket_ids) and clock.monotonic() < ends_at:
+        pk = bucket_ids[done]
+        usage = begun[pk] = begun.get(pk) or stored.get(pk) or BucketUsage(bucket_id=pk)
         if not usage.next_key:
             usage.through_id, usage.counting_to_id = _newest.before, _newest.now
-        while clock.monotonic() - started < seconds_max:
-            if _count_next_batch(usage):
-                done += 1
-                break
-        else:
-            return done
+        done += _count_next_batch(usage)
+    if begun:
+        commit.run(partial(_save, list(begun.values())))
     return done
+
+
+def _save(usages: list[BucketUsage]) -> None:
+    fields = [one.name for one in BucketUsage._meta.fields if not one.unique]
+    BucketUsage.objects.bulk_create(
+        usages, update_conflicts=True, unique_fields=["bucket"], update_fields=fields
+    )
 
 
 def _mark_changed() -> None:
@@ -124,7 +145,7 @@ def _mark_changed() -> None:
         commit.run(lambda: counted.update(through_id=_newest.before))
 
 
-def _stale_buckets() -> list[Bucket]:
+def _stale_bucket_ids() -> list[int]:
     """Return the buckets whose figures are out of date."""
     served = Bucket.objects.filter(state__in=SERVED_STATES)
     is_old = Q(usage__measured_at__lt=clock.utcnow() - RECOUNT_AFTER)
@@ -133,7 +154,8 @@ def _stale_buckets() -> list[Bucket]:
         # Every count of an empty index ends at id 0.
         has_changed &= Q(usage__version_count__gt=0)
     due = served.filter(Q(usage__isnull=True) | has_changed | ~Q(usage__next_key="") | is_old)
-    return list(due.order_by(F("usage__measured_at").asc(nulls_first=True), "pk"))
+    due = due.order_by(F("usage__measured_at").asc(nulls_first=True), "pk")
+    return list(due.values_list("pk", flat=True))
 
 
 def _count_next_batch(usage: BucketUsage) -> bool:
@@ -157,7 +179,6 @@ def _count_next_batch(usage: BucketUsage) -> bool:
         _finish_count(usage, origins)
     else:
         usage.next_key, usage.counted_origins = end, astuple(origins)
-    commit.run(usage.save)
     return end is None
 
 

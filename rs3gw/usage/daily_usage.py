@@ -6,7 +6,7 @@ other's rows, and the history survives the loss of a node.
 
 import operator
 from collections import Counter, defaultdict
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from functools import partial
 from typing import Any, TypedDict
 
@@ -17,8 +17,17 @@ from cluster import transport
 from cluster.core.node import NodeInfo
 from cluster.peer.serving import Caller, serve
 from cluster.rpc import Endpoint, call, json_of, query_of
-from rs3gw.common import check_hours, clock, commit_detection, database, identity, process_state
+from rs3gw.common import (
+    cache,
+    check_hours,
+    clock,
+    commit_detection,
+    database,
+    identity,
+    process_state,
+)
 from rs3gw.storage import commit, selectors, short_transactions
+from rs3gw.storage.models import BucketUsage
 from rs3gw.usage import spool
 from rs3gw.usage.models import KEY_FIELDS, SIZE_FIELDS, SIZES, TRAFFIC_FIELDS, PeerCursor, UsageDay
 
@@ -27,10 +36,14 @@ _READ_TRAFFIC = (
     "SELECT id, requests, bytes_in, bytes_out FROM usage_usageday "
     'WHERE day = %s AND source = %s AND bucket = %s AND "user" = %s'
 )
-_INSERT_TRAFFIC = (
+_INSERT = (
     'INSERT INTO usage_usageday (day, source, bucket, "user", requests, bytes_in, bytes_out, '
-    "object_count, size_bytes, growth_bytes) VALUES (%s, %s, %s, %s, %s, %s, %s, 0, 0, 0)"
+    "object_count, size_bytes, growth_bytes) VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, %s)"
 )
+_DELETE = (
+    'DELETE FROM usage_usageday WHERE day = %s AND source = %s AND bucket = %s AND "user" = %s'
+)
+ROWS_PER_COMMIT = 200
 PAGE_ROWS = 1000
 FETCH_SECONDS_MAX = 5.0
 _FIELDS = (*KEY_FIELDS, *TRAFFIC_FIELDS, *SIZE_FIELDS)
@@ -61,6 +74,8 @@ USAGE = Endpoint(
 _cursors: dict[str, tuple[int, int]] = process_state.resettable({})
 # The last day for which sizes were recorded, with the commit marker from before.
 _recorded: dict[date, object] = process_state.resettable({})
+# When the newest count was made that those sizes include.
+_sizes_until: dict[object, datetime | None] = process_state.resettable({})
 
 
 def update() -> None:
@@ -76,8 +91,7 @@ def update() -> None:
                 commit.run(partial(_add_traffic, counts))
         for peer in peers:
             _fetch_from_peer(peer, today)
-        for row in _changed_sizes(today):
-            commit.run(partial(_replace_row, row))
+        _record_sizes(today)
         old = UsageDay.objects.filter(day__lt=today - timedelta(RETENTION_DAYS))
         short_transactions.delete_in_batches(old)
     _recorded.clear()
@@ -94,9 +108,15 @@ def _matching_local_rows(row: dict[str, Any]) -> Any:
     return UsageDay.objects.filter(**{name: row[name] for name in KEY_FIELDS})
 
 
-def _replace_row(row: dict[str, Any]) -> None:
-    _matching_local_rows(row).delete()
-    UsageDay.objects.create(**row)
+def _replace_rows(rows: list[dict[str, Any]]) -> None:
+    def replace(some: list[dict[str, Any]]) -> None:
+        for row in some:
+            values = (str(row["day"]), *(row[name] for name in _FIELDS[1:]))
+            database.execute(_DELETE, values[: len(KEY_FIELDS)])
+            database.execute(_INSERT, values)
+
+    for start in range(0, len(rows), ROWS_PER_COMMIT):
+        commit.run(partial(replace, rows[start : start + ROWS_PER_COMMIT]))
 
 
 def _add_traffic(counts: list[Any]) -> None:
@@ -109,20 +129,35 @@ def _add_traffic(counts: list[Any]) -> None:
         if before := database.fetch_one(_READ_TRAFFIC, key):
             traffic.update(dict(zip(TRAFFIC_FIELDS, before[1:], strict=True)))
             database.execute("DELETE FROM usage_usageday WHERE id = %s", before[:1])
-        database.execute(_INSERT_TRAFFIC, (*key, *(traffic[name] for name in TRAFFIC_FIELDS)))
+        database.execute(_INSERT, (*key, *(traffic[name] for name in TRAFFIC_FIELDS), 0, 0, 0))
 
 
-def _changed_sizes(today: date) -> list[dict[str, Any]]:
+def _record_sizes(today: date) -> None:
+    """Record the buckets that were counted since the last time; all on a new day."""
+    # The cache has another version when a bucket was deleted or has another owner.
+    basis = today, cache.version()
+    since = _sizes_until.get(basis)
+    newest = BucketUsage.objects.aggregate(at=Max("measured_at"))["at"]
+    is_whole = since is None or since > clock.utcnow()
+    _replace_rows(_changed_sizes(today, None if is_whole else since))
+    _sizes_until.clear()
+    _sizes_until[basis] = newest
+
+
+def _changed_sizes(today: date, counted_since: datetime | None) -> list[dict[str, Any]]:
     """Return today's rows of sizes that are missing or out of date."""
-    sizes = UsageDay.objects.filter(source=SIZES)
+    sizes, buckets = UsageDay.objects.filter(source=SIZES), selectors.served_buckets(None)
     last_day = sizes.filter(day__lt=today).aggregate(day=Max("day"))["day"]
+    if counted_since is not None:
+        buckets = buckets.filter(usage__measured_at__gte=counted_since)
+        sizes = sizes.filter(bucket__in=buckets.values("name"))
     known = {(row["bucket"], row["user"]): row for row in sizes.filter(day=today).values(*_FIELDS)}
     before = {name: row["size_bytes"] - row["growth_bytes"] for name, row in known.items()}
     for last in sizes.filter(day=last_day):
         before[last.bucket, last.user] = last.size_bytes
     # A deleted bucket gets a last row, in which it shrinks to nothing.
     now = {name: (0, 0) for name, size_bytes in before.items() if size_bytes or name in known}
-    for bucket in selectors.list_buckets_with_usage():
+    for bucket in buckets.select_related("usage"):
         name, usage = (bucket.name, bucket.owner), selectors.usage_of(bucket)
         if usage is None:
             now.pop(name, None)
@@ -176,8 +211,7 @@ def _fetch_from_peer(peer: NodeInfo, today: date) -> None:
     deadline = clock.monotonic() + FETCH_SECONDS_MAX
     while clock.monotonic() < deadline and (page := _next_page(peer))["rows"]:
         newer = [row for row in page["rows"] if _is_newer_than_local(row, today)]
-        for row in newer:
-            commit.run(partial(_replace_row, {name: row[name] for name in _FIELDS}))
+        _replace_rows(newer)
         source, row_id = _cursors[peer.node_id] = page["source"], page["rows"][-1]["id"]
         if newer or len(page["rows"]) == PAGE_ROWS:
             save = PeerCursor.objects.update_or_create

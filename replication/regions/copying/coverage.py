@@ -11,13 +11,13 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
+from functools import cached_property
 
 from django.conf import settings
 from django.db.models import Q, QuerySet, Sum
 
 from replication.core.index_digest import Cause
 from replication.core.rules import Rule
-from replication.log import registers
 from replication.log.status import rule_index
 from replication.models import (
     OPEN_STATES,
@@ -30,17 +30,15 @@ from replication.models import (
     LaneState,
 )
 from replication.regions.agreed import mirror_notices, mirror_terms, receipts
+from replication.regions.agreed.bucket_reads import cached_across_writes
 from replication.regions.agreed.mirror_notices import Kind
 from replication.regions.copying.copy_removal import former_rules
 from replication.regions.copying.receipt_tally import RECOUNT
 from replication.regions.core.receipt_values import Receipt, Statement
-from rs3gw.common import cache, clock, process_state
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
-# On PostgreSQL, a change may commit after one with a higher number.
-KEEP_SECONDS = 5.0
 _KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY, CopyKind.LEAVE)
 # Jobs that were stored up to 807d75d1 may have the first of these causes.
 _NOT_SENT = frozenset({"in_former_destination", Cause.REFUSED})
@@ -76,29 +74,27 @@ class RuleReceipt:
     is_valid: bool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class StoredReceipts:
     """The enabled rules that need a receipt, and the names of the other receipts."""
 
     by_rule: Mapping[str, RuleReceipt]
     unused: frozenset[str] = frozenset()
 
+    @cached_property
+    def regions(self) -> set[str]:
+        return {one.rule.region for one in self.by_rule.values()}
 
-_stored: dict[str, tuple[object, float, StoredReceipts]] = process_state.resettable({})
+    @cached_property
+    def are_all_equal(self) -> bool:
+        return all(one.is_valid and not one.receipt.differing for one in self.by_rule.values())
 
 
+@cached_across_writes
 def stored_receipts() -> StoredReceipts:
-    regions, rules = receipts.counting_regions(), rule_index.enabled_rules()
+    regions = receipts.counting_regions()
     if not regions:
         return StoredReceipts({})
-    version = regions, rules, cache.version(), registers.newest_revision_id()
-    now, known = clock.monotonic(), _stored.get("")
-    if known is None or known[0] != version or now - known[1] > KEEP_SECONDS:
-        known = _stored[""] = version, now, _read_receipts(regions)
-    return known[2]
-
-
-def _read_receipts(regions: Iterable[str]) -> StoredReceipts:
     stored, by_rule = receipts.RECEIPTS.read_all(), {}
     buckets = _served_buckets() if rule_index.enabled_rules() else []
     for region in regions:
@@ -119,12 +115,15 @@ def has_valid_receipts(region: str) -> bool:
 def incomplete_rules() -> list[tuple[Rule, Coverage]]:
     """Return the enabled rules whose coverage is not complete."""
     found = {rule.name: (rule, covered) for rule, covered in _incomplete_by_jobs()}
-    counted = stored_receipts().by_rule
-    regions = {one.rule.region for one in counted.values()}
+    stored = stored_receipts()
+    regions = stored.regions
     statements = {name: receipts.current_statement(name) or Statement() for name in regions}
     behind = set(filter(is_mirror_behind, regions))
     stopped = set(_stopped_regions()) if regions else set()
-    for name, one in counted.items():
+    is_all_there = not any(one.absent or one.unreadable for one in statements.values())
+    if stored.are_all_equal and is_all_there and not (found or behind or stopped):
+        return []
+    for name, one in stored.by_rule.items():
         rule, by_jobs = found.pop(name, (one.rule, Coverage.COMPLETE))
         has_missed = rule.region in stopped or (rule.is_mirror and rule.region in behind)
         if has_missed or not one.is_valid or by_jobs is Coverage.NOT_COPIED:
@@ -157,6 +156,7 @@ def unsent_buckets(region: str) -> set[str]:
     return names
 
 
+@cached_across_writes
 @prepared_for_arguments
 def _buckets_without_rule(region: str) -> QuerySet[Bucket]:
     rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)

@@ -19,6 +19,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.agreed import receipts
+from replication.regions.agreed.bucket_reads import cached_across_writes
 from replication.regions.copying import coverage, mirror_digests, receipt_tally
 from replication.regions.copying.coverage import RuleReceipt
 from replication.regions.core.drill_names import DRILL_PREFIX
@@ -50,14 +51,9 @@ def start_due() -> bool:
 
 def due_by_region() -> dict[str, list[RuleReceipt]]:
     """Return the rules that need a receipt, and have no job that will get one."""
-    known = coverage.stored_receipts().by_rule.values()
-    retired = receipt_tally.retired_writers() if known else set()
-    wanted = [
-        one
-        for one in known
-        if not (one.is_valid and retired.issubset(one.receipt.retired))
-        if not (one.rule.is_paused or one.rule.bucket.startswith(DRILL_PREFIX))
-    ]
+    if not coverage.stored_receipts().by_rule:
+        return {}
+    wanted = _without_current_receipt(frozenset(receipt_tally.retired_writers()))
     if not wanted:
         return {}
     jobs = CopyJob.objects.filter(kind__in=[CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.LEAVE])
@@ -75,6 +71,16 @@ def due_by_region() -> dict[str, list[RuleReceipt]]:
         if name not in cancelled_at or cancelled_at[name] < since[region]:
             due.setdefault(region, []).append(one)
     return due
+
+
+@cached_across_writes
+def _without_current_receipt(retired: frozenset[int]) -> list[RuleReceipt]:
+    return [
+        one
+        for one in coverage.stored_receipts().by_rule.values()
+        if not (one.is_valid and retired.issubset(one.receipt.retired))
+        if not (one.rule.is_paused or one.rule.bucket.startswith(DRILL_PREFIX))
+    ]
 
 
 def _recount(region: str, due: Sequence[RuleReceipt]) -> None:

@@ -10,6 +10,7 @@ from django.db.models import Count, Sum
 
 from replication.log import registers
 from replication.regions.agreed import mirror_notices, mirror_terms
+from replication.regions.agreed.bucket_reads import cached_across_writes
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.mirrors import missed_deletions, region_catch_up
@@ -67,8 +68,12 @@ def _settings_fingerprint() -> object:
 
 
 def _bucket_fingerprint(mirror: Mirror) -> object:
-    served = Bucket.objects.filter(state__in=SERVED_STATES)
-    return mirror, mirror_terms.main_region(mirror), served.aggregate(Count("pk"), Sum("pk"))
+    return mirror, mirror_terms.main_region(mirror), _sum_of_buckets()
+
+
+@cached_across_writes
+def _sum_of_buckets() -> object:
+    return Bucket.objects.filter(state__in=SERVED_STATES).aggregate(Count("pk"), Sum("pk"))
 
 
 def _compare_settings(mirror: Mirror, last: _LastComparison) -> None:

@@ -17,6 +17,7 @@ from replication.log.status import rule_index
 from replication.log.status.selectors import find_region
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts
+from replication.regions.agreed.bucket_reads import cached_across_writes
 from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.receipt_values import Receipt, Statement, bounded, is_listed
@@ -97,11 +98,19 @@ def _read_question(region: str) -> _Question | None:
     row = find_region(region)
     if row is None or region not in receipts.counting_regions():
         return None
+    buckets, received_count = _common_buckets(region)
+    blank = Statement(receiver=receipts.receiver_id(region), received_count=received_count)
+    return _Question(region=row, buckets=buckets, blank=blank, last=receipts.last_statement(region))
+
+
+@cached_across_writes
+def _common_buckets(region: str) -> tuple[dict[str, AskedBucket], int]:
+    """Return the buckets to ask a region about, and how many of them came from it."""
     buckets = {
         name: AskedBucket(name=name, incarnation=str(uuid), account=owner, created=(actor, seq))
         for name, uuid, owner, actor, seq in received_buckets(region)
     }
-    blank = Statement(receiver=receipts.receiver_id(region), received_count=len(buckets))
+    received_count = len(buckets)
     for one in coverage.stored_receipts().by_rule.values():
         rule = one.rule
         is_counted = rule.region == region and one.receipt.at_ms
@@ -113,7 +122,7 @@ def _read_question(region: str) -> _Question | None:
                 account=one.owner,
                 created=None,
             )
-    return _Question(region=row, buckets=buckets, blank=blank, last=receipts.last_statement(region))
+    return buckets, received_count
 
 
 def _ask(question: _Question) -> Statement:

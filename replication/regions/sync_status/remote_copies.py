@@ -26,6 +26,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.agreed import mirror_terms, receipts
+from replication.regions.agreed.bucket_reads import cached_across_writes
 from replication.regions.copying.coverage import (
     Coverage,
     incomplete_rules,
@@ -40,6 +41,7 @@ SETTING = "remote_copy"
 MIRROR_RULE_DELAY = timedelta(seconds=30)
 _EVERYTHING = ReplicationFilter()
 _SERVED_STATES = (BucketState.LIVE, BucketState.DELETE_CONFLICT)
+_SERVED = Bucket.objects.filter(state__in=_SERVED_STATES).exclude(name__startswith=DRILL_PREFIX)
 _refused_buckets = prepared(
     RefusedBucket.objects.values_list("region", "bucket", "destination_bucket")
 )
@@ -100,16 +102,14 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
     """
     regions = ReplicationRegion.objects.filter(**{"name": region} if region else {})
     paired = set(regions.exclude(sealed_pairing_key="").values_list("name", flat=True))
-    served = Bucket.objects.filter(state__in=_SERVED_STATES).exclude(name__startswith=DRILL_PREFIX)
-    homes = dict(served.values_list("name", "region"))
-    copies = _copies_by_rules(region)
+    homes, copies = _home_regions(), _copies_by_rules(region)
     for home in paired:
         for name, copy in _originals_in(home, [n for n in homes if homes[n] == home]).items():
             copies[name] = max(copies[name], copy)
     for name in received:
         if homes.get(name) not in paired:
             copies[name] = _Copy.COMPLETE
-    for name in _awaiting_mirror_rule(served, region):
+    for name in _awaiting_mirror_rule(region):
         copies[name] = copies[name] or _Copy.UNDER_WAY
     marked = _buckets_needing_no_copy()
     names: dict[_Copy | None, list[str]] = defaultdict(list)
@@ -134,6 +134,11 @@ def is_copied_in_part(bucket: Bucket, rules: Sequence[Rule]) -> bool:
         or (rule.since_hlc and not rule.is_mirror and bucket.region != rule.region)
         for rule in rules
     )
+
+
+@cached_across_writes
+def _home_regions() -> dict[str, str]:
+    return dict(_SERVED.values_list("name", "region"))
 
 
 def _originals_in(region: str, names: Sequence[str]) -> dict[str, _Copy]:
@@ -171,6 +176,7 @@ def _copies_by_rules(region: str) -> dict[str, _Copy]:
     return copies
 
 
+@cached_across_writes
 @prepared_for_arguments
 def _rules_to(region: str) -> QuerySet[BucketReplicationConfig, tuple[Any, ...]]:
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
@@ -182,12 +188,12 @@ def _rules_to(region: str) -> QuerySet[BucketReplicationConfig, tuple[Any, ...]]
     )
 
 
-def _awaiting_mirror_rule(served: QuerySet[Bucket], region: str) -> list[str]:
+def _awaiting_mirror_rule(region: str) -> list[str]:
     """Return the new buckets of a mirror, which get their rules within seconds."""
     mirrors = [mirror for mirror in mirror_terms.active_mirrors() if region in ("", mirror.region)]
     if not mirrors:
         return []
-    new = served.filter(created_at__gt=clock.utcnow() - MIRROR_RULE_DELAY)
+    new = _SERVED.filter(created_at__gt=clock.utcnow() - MIRROR_RULE_DELAY)
     return [
         bucket.name
         for bucket in new.exclude(name__in=RefusedBucket.objects.values("bucket"))
@@ -195,6 +201,7 @@ def _awaiting_mirror_rule(served: QuerySet[Bucket], region: str) -> list[str]:
     ]
 
 
+@cached_across_writes
 def _buckets_needing_no_copy() -> set[str]:
     """Return the marked buckets, with two queries however many they are."""
     writes = registers.BUCKET_SETTINGS.current(name=SETTING)

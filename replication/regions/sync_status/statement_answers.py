@@ -13,20 +13,17 @@ from cluster.rpc import Endpoint, json_of
 from replication.log.status import member_progress, rule_index
 from replication.log.status.selectors import frontiers
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
+from replication.regions.agreed.bucket_reads import cached_across_writes
 from replication.regions.copying import copy_answers, coverage
 from replication.regions.core.receipt_values import bounded
 from replication.regions.gate import destination_buckets
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common.commit_detection import cached_while_quiet
-from rs3gw.common.prepared_query import prepared
 from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES, find_bucket
 
 BUCKETS_MAX = 500
-_buckets_by_state = prepared(
-    Bucket.objects.order_by("state").values_list("state").annotate(Count("pk"), Max("create_hlc"))
-)
 
 
 class AskedBucket(TypedDict):
@@ -96,6 +93,12 @@ def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
         if query["buckets"]:
             _add_buckets(answer, caller.region, query["buckets"], lost)
     return answer
+
+
+@cached_across_writes
+def _buckets_by_state() -> object:
+    by_state = Bucket.objects.order_by("state").values_list("state")
+    return list(by_state.annotate(Count("pk"), Max("create_hlc")))
 
 
 @cached_while_quiet
