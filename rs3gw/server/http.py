@@ -18,7 +18,7 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from rs3gw.common import clock, shared_state
+from rs3gw.common import clock, crowd, shared_state
 from rs3gw.server.connection import Connection, ListenerState, NextStep
 from rs3gw.server.http_limits import ClientGoneError, ServerLimits, WsgiApp
 from rs3gw.server.request_admission import Admission
@@ -34,6 +34,8 @@ CLOSING_CONNECTIONS_MAX = 256
 ACCEPT_RETRY_SECONDS = 0.05
 # How long a process leaves a new connection to one that has fewer.
 YIELD_SECONDS = 0.005
+# With this many connections waiting to be accepted or read, long transfers make way.
+PILE_COUNT = 4
 POLL_SECONDS = 0.01
 JOIN_SECONDS = 1.0
 WARNING_SECONDS = 60.0
@@ -294,7 +296,10 @@ class Listener(ListenerState):
         # Taking strict turns would be too slow for a crowd that arrives.
         if self.open_count() <= fewest + max(1, fewest // 8):
             self._takeover_count = 1
-            self._accept(selector)
+            if not crowd.is_present():
+                self._accept(selector)
+            elif self._accept_up_to(selector, PILE_COUNT):
+                self.transfers.make_way()
         else:
             selector.unregister(self._socket)
             self._yielded = clock.monotonic() + YIELD_SECONDS, self._accepted[0]
@@ -424,6 +429,8 @@ class Listener(ListenerState):
             self._config.on_thread_end()
 
     def leave_pool(self) -> None:
+        if self.ready.qsize() >= PILE_COUNT:
+            self.transfers.make_way()
         with self._lock:
             self._aside.add(threading.get_ident())
             self._worker_count -= 1

@@ -12,6 +12,28 @@ from contextlib import suppress
 from rs3gw.common import clock
 
 CHECK_SECONDS = 0.01
+# For this long after `make_way`, only one turn begins in each interval.
+MAKE_WAY_SECONDS, MAKE_WAY_INTERVAL_SECONDS = 0.1, 0.05
+# A transfer that has waited this long makes way no longer.
+OVERDUE_SECONDS = 10.0
+
+
+class Ticket:
+    """A holder's place in the queue of its group."""
+
+    asked_at = 0.0
+
+    def __init__(self, holder: object, group: Hashable) -> None:
+        self.holder, self.group = holder, group
+        self._granted = threading.Lock()
+        self._granted.acquire()
+
+    def grant(self) -> None:
+        self._granted.release()
+
+    def wait(self, timeout_seconds: float) -> bool:
+        """Return whether the turn was granted in time; do not call it again after that."""
+        return self._granted.acquire(timeout=timeout_seconds)
 
 
 class Turns:
@@ -27,37 +49,49 @@ class Turns:
         self._lock = threading.Lock()
         # When each turn began, the oldest first.
         self._holders: dict[object, float] = {}
-        self._groups: dict[Hashable, deque[tuple[object, threading.Lock]]] = {}
+        self._groups: dict[Hashable, deque[Ticket]] = {}
         self._is_watched = False
+        self._granted_at = self._makes_way_until = 0.0
 
     @property
     def are_wanted(self) -> bool:
         return bool(self._groups)
 
-    def take(self, holder: object, group: Hashable, timeout_seconds: float) -> bool:
-        """Wait for a turn; return False after the timeout."""
+    def ask(self, ticket: Ticket) -> None:
+        """Grant a turn now or later. Any thread may ask for the one that waits."""
         with self._lock:
-            if not self._groups and self._has_room():
-                self._holders[holder] = clock.monotonic()
-                return True
-            granted = threading.Lock()
-            granted.acquire()
-            self._groups.setdefault(group, deque()).append((holder, granted))
-            was_watched, self._is_watched = self._is_watched, True
-        if not was_watched:
-            self._start_watching()
-        if granted.acquire(timeout=timeout_seconds):
+            ticket.asked_at = clock.monotonic()
+            self._groups.setdefault(ticket.group, deque()).append(ticket)
+            self._grant()
+            if self._is_watched or not self._groups:
+                return
+            self._is_watched = True
+        self._start_watching()
+
+    def wait(self, ticket: Ticket, timeout_seconds: float) -> bool:
+        """Wait for a turn; after the timeout, leave the queue and return False."""
+        if ticket.wait(timeout_seconds):
             return True
         with self._lock, suppress(KeyError, ValueError):
-            self._groups[group].remove((holder, granted))
-            if not self._groups[group]:
-                del self._groups[group]
-        return holder in self._holders
+            self._groups[ticket.group].remove(ticket)
+            if not self._groups[ticket.group]:
+                del self._groups[ticket.group]
+        return ticket.holder in self._holders
 
     def give_back(self, holder: object) -> None:
         with self._lock:
             del self._holders[holder]
             self._grant()
+
+    def make_way(self) -> None:
+        """Grant few turns for a moment, because other work is more urgent."""
+        self._makes_way_until = clock.monotonic() + MAKE_WAY_SECONDS
+
+    def _must_make_way(self) -> bool:
+        now = clock.monotonic()
+        if now >= min(self._makes_way_until, self._granted_at + MAKE_WAY_INTERVAL_SECONDS):
+            return False
+        return all(now - one[0].asked_at < OVERDUE_SECONDS for one in self._groups.values())
 
     def _has_room(self) -> bool:
         starts, now = list(self._holders.values()), clock.monotonic()
@@ -67,14 +101,14 @@ class Turns:
         return True
 
     def _grant(self) -> None:
-        while self._groups and self._has_room():
+        while self._groups and self._has_room() and not self._must_make_way():
             group = next(iter(self._groups))
             waiting = self._groups.pop(group)
-            holder, granted = waiting.popleft()
+            ticket = waiting.popleft()
             if waiting:
                 self._groups[group] = waiting
-            self._holders[holder] = clock.monotonic()
-            granted.release()
+            self._holders[ticket.holder] = self._granted_at = clock.monotonic()
+            ticket.grant()
 
     def _start_watching(self) -> None:
         try:

@@ -8,10 +8,12 @@ import math
 import select
 import socket
 from collections.abc import Callable
+from functools import partial
 
 from rs3gw.common import clock, crowd
 from rs3gw.server.http_limits import ClientGoneError
-from rs3gw.server.transfer_turns import Turns
+from rs3gw.server.socket_watch import SocketWatch
+from rs3gw.server.transfer_turns import Ticket, Turns
 
 # How long a request may send or receive before it steps aside.
 PATIENCE_SECONDS, PATIENCE_IN_CROWD_SECONDS = 0.05, 0.002
@@ -37,6 +39,7 @@ class Transfers:
     """What the transfers of one port share.
 
     Attributes:
+        starting: Turns to do the work that precedes a body, while others wait to move.
         moving: Turns to send or receive the next pieces, in a crowd.
         finishing: Turns to do the work that follows a complete body.
         release: Gives back what the calling thread does not need while it waits.
@@ -44,12 +47,19 @@ class Transfers:
         finished_at: Client and time of the complete bodies that wait for a turn, the oldest first.
     """
 
-    def __init__(self, finishing_max: int, release: Callable[[], None]) -> None:
+    def __init__(self, threads: int, release: Callable[[], None]) -> None:
+        self.starting = Turns({**MOVING_LIMITS, math.inf: threads})
         self.moving = Turns(MOVING_LIMITS)
-        self.finishing = Turns({math.inf: finishing_max})
+        self.finishing = Turns({math.inf: threads})
+        self.sockets = SocketWatch()
         self.release = release
         self.held_bytes: dict[Transfer, int] = {}
         self.finished_at: dict[Transfer, tuple[str, float]] = {}
+
+    def make_way(self) -> None:
+        """Call it while new connections pile up: any of them may have a small request."""
+        self.starting.make_way()
+        self.moving.make_way()
 
     def is_behind(self, client: str) -> bool:
         """Return whether the upload that has waited longest is this client's, and is overdue."""
@@ -85,6 +95,13 @@ class Transfer:
         self._client = client
         self._leave = leave
 
+    def begin_upload(self) -> None:
+        """Step aside at once if transfers wait, so that no small request queues behind this one."""
+        if self._port.moving.are_wanted or self._port.starting.are_wanted:
+            self.pause()
+            self._take(self._port.starting)
+            self._begin_turn()
+
     def wait(
         self, sock: socket.socket, event: int, timeout_seconds: float, delay_seconds: float = 0.0
     ) -> bool:
@@ -92,6 +109,11 @@ class Transfer:
         if not self.is_aside and is_ready(sock, event, min(timeout_seconds, self._patience())):
             return True
         self.pause()
+        if crowd.is_present():
+            ticket = self._new_ticket()
+            ask = partial(self._port.moving.ask, ticket)
+            if self._port.sockets.add(sock.fileno(), event, delay_seconds, ask):
+                return self._wait_for_watch(sock, ticket, delay_seconds + timeout_seconds)
         if delay_seconds:
             clock.sleep(delay_seconds)
         result = is_ready(sock, event, timeout_seconds)
@@ -124,8 +146,7 @@ class Transfer:
     def resume(self) -> None:
         if crowd.is_present():
             self._take(self._port.moving)
-        self._turn_count += 1
-        self._turn_ends = clock.monotonic() + TURN_SECONDS
+        self._begin_turn()
 
     def finish_body(self) -> None:
         """Call it when the request's body is complete."""
@@ -151,12 +172,32 @@ class Transfer:
         seconds = PATIENCE_IN_CROWD_SECONDS if crowd.is_present() else PATIENCE_SECONDS
         return max(0.0, self._began_at + seconds - now)
 
+    def _wait_for_watch(self, sock: socket.socket, ticket: Ticket, timeout_seconds: float) -> bool:
+        """Sleep until the socket is ready and has its turn; return False after the timeout."""
+        is_granted = ticket.wait(timeout_seconds)
+        if not is_granted and self._port.sockets.cancel(sock.fileno()):
+            self.resume()
+            return False
+        self._hold(self._port.moving, ticket, is_granted=is_granted)
+        self._begin_turn()
+        return True
+
+    def _begin_turn(self) -> None:
+        self._turn_count += 1
+        self._turn_ends = clock.monotonic() + TURN_SECONDS
+
+    def _new_ticket(self) -> Ticket:
+        return Ticket(self, (self._client, self._turn_count < FIRST_TURNS))
+
     def _take(self, turns: Turns) -> None:
-        group, asked_at = (self._client, self._turn_count < FIRST_TURNS), clock.monotonic()
-        if not turns.take(self, group, TURN_WAIT_SECONDS_MAX):
+        turns.ask(ticket := self._new_ticket())
+        self._hold(turns, ticket)
+
+    def _hold(self, turns: Turns, ticket: Ticket, *, is_granted: bool = False) -> None:
+        if not is_granted and not turns.wait(ticket, TURN_WAIT_SECONDS_MAX):
             raise ClientGoneError("the node is too busy to continue the transfer")
         self._turns = turns
-        self.queued_seconds += clock.monotonic() - asked_at
+        self.queued_seconds += clock.monotonic() - ticket.asked_at
 
     def _give_back(self) -> None:
         self._port.held_bytes.pop(self, None)

@@ -6,10 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from rs3gw.server import transfer_turns
 from rs3gw.server.app import access_key_of
 from rs3gw.server.http_limits import Request
 from rs3gw.server.request_admission import EXEMPT_CLIENT, Admission, AdmissionConfig, Outcome
-from rs3gw.server.transfer_turns import Turns
+from rs3gw.server.transfer_turns import Ticket, Turns
 
 
 def ask(admission, client):
@@ -72,17 +73,33 @@ def test_requests_are_grouped_by_access_key(target, authorization, key):
     assert access_key_of(Request(target=target, headers={"authorization": authorization})) == key
 
 
+def take(turns, holder, timeout_seconds):
+    turns.ask(ticket := Ticket(holder, ""))
+    return turns.wait(ticket, timeout_seconds)
+
+
 def test_wait_for_a_turn_ends_at_its_timeout():
     turns = Turns({math.inf: 1})
-    assert turns.take("first", "", 0)
-    assert not turns.take("second", "", 0.01)
+    assert take(turns, "first", 0)
+    assert not take(turns, "second", 0.01)
     turns.give_back("first")
-    assert turns.take("third", "", 0)
+    assert take(turns, "third", 0)
 
 
 def test_turn_that_hangs_does_not_stop_the_others():
     turns = Turns({0.02: 1})
-    assert all(turns.take(holder, "", 600) for holder in range(3))
+    assert all(take(turns, holder, 600) for holder in range(3))
+
+
+def test_turns_make_way_until_a_transfer_is_overdue(monkeypatch):
+    for name in ("MAKE_WAY_SECONDS", "MAKE_WAY_INTERVAL_SECONDS", "OVERDUE_SECONDS"):
+        monkeypatch.setattr(transfer_turns, name, 600)
+    turns = Turns({math.inf: 10})
+    assert take(turns, "first", 0)
+    turns.make_way()
+    assert not take(turns, "second", 0.02)
+    monkeypatch.setattr(transfer_turns, "OVERDUE_SECONDS", 0.01)
+    assert take(turns, "third", 60)
 
 
 def test_client_whose_uploads_wait_to_be_committed_cannot_begin_more():
