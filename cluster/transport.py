@@ -44,6 +44,7 @@ from cluster.http_messages import ResponseReader, ResponseTooLarge, request_head
 from cluster.request_signing import HEADER_NONCE, UNSIGNED_BODY, PeerRequest, body_sha256, sign
 from rs3gw.common import clock, crowd, database, identity, node_confirmation
 from rs3gw.common.errors import SettingError
+from rs3gw.common.file_ranges import FileRange
 from rs3gw.common.logs import request_ids
 from rs3gw.common.releases import CURRENT, Level
 from rs3gw.common.slots import Slot
@@ -126,10 +127,13 @@ class _Call:
     receiver: str | None = None
 
 
-def _as_chunked(chunks: Iterable[bytes]) -> Iterator[bytes]:
+def _as_chunked(chunks: Iterable[bytes | FileRange]) -> Iterator[bytes | FileRange]:
     """Yield chunks in HTTP's chunked encoding."""
     for chunk in filter(None, chunks):
-        yield b"%x\r\n%b\r\n" % (len(chunk), chunk)
+        if isinstance(chunk, FileRange):
+            yield from (b"%x\r\n" % len(chunk), chunk, b"\r\n")
+        else:
+            yield b"%x\r\n%b\r\n" % (len(chunk), chunk)
     yield b"0\r\n\r\n"
 
 
@@ -211,7 +215,7 @@ class PeerClient:
         self,
         method: str,
         path: str,
-        chunks: Iterable[bytes],
+        chunks: Iterable[bytes | FileRange],
         size_bytes: int | None,
         *,
         content_type: str = "application/octet-stream",
@@ -526,11 +530,14 @@ def _read_whole(connection: http.client.HTTPConnection) -> tuple[PeerResponse, b
 
 
 def _send_body(
-    chunks: Iterable[bytes], connection: http.client.HTTPConnection
+    chunks: Iterable[bytes | FileRange], connection: http.client.HTTPConnection
 ) -> tuple[PeerResponse, bool]:
     with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
         for chunk in chunks:
-            connection.send(chunk)
+            if isinstance(chunk, FileRange):
+                chunk.send_to(connection.sock)
+            else:
+                connection.send(chunk)
     return _read_whole(connection)
 
 

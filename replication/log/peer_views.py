@@ -64,7 +64,7 @@ from replication.log.transfers import span_streams
 from replication.log.transfers.stream_encoding import link_keys
 from replication.log.visibility import change_notes, promise_table
 from replication.log.writes import multipart_uploads
-from rs3gw.common import clock, database
+from rs3gw.common import clock, crowd, database
 from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
@@ -268,7 +268,8 @@ def forwarded_blob(request: SignedRequest) -> HttpResponse:
         message = "This node is receiving too many bodies. Send this one when it is complete."
         return _retry_later("Busy", message, BODY_RETRY_SECONDS)
     try:
-        staged = blobs.stage_raw(iter(partial(request.META["wsgi.input"].read, READ_BYTES), b""))
+        read = crowd.piece_reader(request.META["wsgi.input"])
+        staged = blobs.stage_raw(iter(partial(read, crowd.PIECE_BYTES_MAX), b""))
     except ConnectionError:
         return _error_response(400, "IncompleteBody", "The body was cut off, and is discarded.")
     finally:

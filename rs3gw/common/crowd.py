@@ -10,6 +10,8 @@ from typing import Any
 # More transfers than this are a crowd.
 FEW = 16
 PIECE_BYTES_MIN = 32 * 1024
+# For large bodies: each piece wakes several threads, which costs more than copying it.
+PIECE_BYTES_MAX = 2**20
 # The HTTP server adds and removes them.
 transfers: set[object] = set()
 
@@ -28,9 +30,9 @@ def piece_bytes(usual_bytes: int, *, at_least: int = PIECE_BYTES_MIN) -> int:
 
 
 def piece_reader(stream: Any) -> Callable[[int], bytes]:
-    """Return a `read` for `wsgi.input`. In a crowd it returns what has arrived, even if less."""
-    read_some = getattr(stream, "read1", stream.read)
-    return lambda size_bytes: (read_some if is_present() else stream.read)(size_bytes)
+    """Return a `read` for `wsgi.input` that may return less than it is asked for."""
+    read: Callable[[int], bytes] = getattr(stream, "read_piece", stream.read)
+    return read
 
 
 def report_kept(stream: Any, size_bytes: int) -> None:

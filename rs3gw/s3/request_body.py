@@ -158,7 +158,8 @@ def _read_plain_body(request: S3Request) -> Iterable[bytes]:
 
 def _read_chunks(request: S3Request, size_bytes: int | None) -> Iterator[bytes]:
     received, read = 0, crowd.piece_reader(request.environ["wsgi.input"])
-    while chunk := read(READ_BYTES):
+    is_large = (size_bytes or 0) >= LARGE_BODY_BYTES_MIN
+    while chunk := read(crowd.PIECE_BYTES_MAX if is_large else READ_BYTES):
         received += len(chunk)
         yield chunk
     if size_bytes is not None and received != size_bytes:

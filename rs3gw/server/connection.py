@@ -23,13 +23,13 @@ from rs3gw.server.http_limits import (
 )
 from rs3gw.server.http_parser import RequestParser
 from rs3gw.server.request_admission import Admission, Outcome
-from rs3gw.server.socket_io import RECEIVE_BYTES_MAX, Channel, HandshakeError
+from rs3gw.server.socket_io import Channel, HandshakeError
 from rs3gw.server.transfers import Transfer, Transfers
 from rs3gw.server.wsgi_exchange import Exchange
 
 logger = logging.getLogger(__name__)
 HEAD_RECEIVE_BYTES = 32 * 1024
-RECEIVE_BYTES_MIN = 64 * 1024
+RECEIVE_BYTES, RECEIVE_BYTES_MIN = 256 * 1024, 64 * 1024
 # In a crowd, a slow body is read when about this much has arrived, instead of packet by packet.
 GATHER_BYTES, GATHER_SECONDS_MAX = 48 * 1024, 0.25
 
@@ -200,6 +200,8 @@ class Connection:
         leave = partial(self._step_aside, listener, slots)
         transfer = self._channel.transfer = Transfer(listener.transfers, self.client, leave)
         try:
+            if slots and not request.is_complete and _is_large(request):
+                transfer.begin_upload()
             exchange = Exchange(self, request, transfer, keeps_alive=keeps_alive)
             keeps_alive = exchange.run(app, base, listener)
             if not keeps_alive or not (request.is_complete or self._drain(request)):
@@ -233,12 +235,12 @@ class Connection:
         assert transfer is not None
         transfer.let_others_go()
         try:
-            return channel.receive(0, _piece_bytes(), nonblocking=True)
+            return channel.receive(0, _piece_bytes(request), nonblocking=True)
         except BlockingIOError as error:
             if isinstance(error, IncompleteRecordError):
                 raise
         transfer.wait(channel.socket, select.POLLIN, timeout_seconds, _gather_seconds(request))
-        return channel.receive(0, _piece_bytes(), nonblocking=True)
+        return channel.receive(0, _piece_bytes(request), nonblocking=True)
 
     def _drain(self, request: Request) -> bool:
         """Discard the unread rest of a small body; return False for a large or slow one."""
@@ -333,8 +335,14 @@ class Connection:
         return self._channel.begin_close()
 
 
-def _piece_bytes() -> int:
-    return crowd.piece_bytes(RECEIVE_BYTES_MAX, at_least=RECEIVE_BYTES_MIN)
+def _is_large(request: Request) -> bool:
+    return request.content_length is None or request.content_length > RECEIVE_BYTES
+
+
+def _piece_bytes(request: Request) -> int:
+    if request.wanted_bytes >= crowd.PIECE_BYTES_MAX and not crowd.is_present():
+        return crowd.PIECE_BYTES_MAX
+    return crowd.piece_bytes(RECEIVE_BYTES, at_least=RECEIVE_BYTES_MIN)
 
 
 def _gather_seconds(request: Request) -> float:

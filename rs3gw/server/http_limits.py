@@ -71,6 +71,7 @@ class Request:
         underscored: Those with an underscore in their name, which WSGI would confuse with others.
         body: Pieces that have arrived and were not yet read.
         body_bytes: How much of the body has arrived.
+        wanted_bytes: The size of the pieces that the application reads, if it says so.
         waited_seconds: Total time spent waiting for the body.
         content_length: Declared length of the body; None when it is chunked.
     """
@@ -85,5 +86,6 @@ class Request:
     is_complete: bool = False
     body: deque[bytes] = field(default_factory=deque)
     body_bytes: int = 0
+    wanted_bytes: int = 0
     waited_seconds: float = 0.0
     content_length: int | None = 0

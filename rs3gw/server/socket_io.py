@@ -24,7 +24,6 @@ from rs3gw.server.http_limits import ClientGoneError
 from rs3gw.server.transfers import Transfer, is_ready
 
 logger = logging.getLogger(__name__)
-RECEIVE_BYTES_MAX = 256 * 1024
 # Decryption may add the rest of an earlier TLS record to the received bytes.
 TLS_OVERHANG_BYTES = 32 * 1024
 DISCARD_BYTES = 64 * 1024
@@ -54,7 +53,7 @@ class Buffers(threading.local):
             return self._spare.pop()
         except IndexError:
             # Only the pages that are written take memory.
-            size_bytes = RECEIVE_BYTES_MAX + TLS_OVERHANG_BYTES
+            size_bytes = crowd.PIECE_BYTES_MAX + TLS_OVERHANG_BYTES
             return memoryview(mmap.mmap(-1, size_bytes, flags=mmap.MAP_PRIVATE))
 
     def release(self) -> None:

@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import Any, Protocol
 from urllib.parse import unquote_to_bytes
 
-from rs3gw.common import clock
+from rs3gw.common import clock, crowd
 from rs3gw.common.web.taken_connections import TAKE_CONNECTION, ConnectionHandler
 from rs3gw.server.file_slice import FileSlice, file_wrapper
 from rs3gw.server.http_limits import ClientGoneError, Request, ServerLimits, WsgiApp
@@ -22,6 +22,7 @@ from rs3gw.server.transfers import Transfer
 
 logger = logging.getLogger(__name__)
 COALESCE_BYTES_MAX = 64 * 1024
+LARGE_PIECE_BYTES = 64 * 1024
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 FAILURE = b"500 Internal Server Error\n"
 KNOWN_NAMES_MAX = 1000
@@ -99,9 +100,19 @@ class Exchange:
             wanted -= len(piece)
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
-    def read1(self, size: int) -> bytes:
-        """Return up to `size` bytes, and wait only if none have arrived."""
-        return self.read(min(size, sum(map(len, self._request.body)))) if self._receive() else b""
+    def read_piece(self, size: int) -> bytes:
+        """Return up to `size` bytes. Large pieces stay as they arrived, which saves two copies.
+
+        Small ones are gathered, but in a crowd only those that have arrived.
+        """
+        self._request.wanted_bytes = size
+        if not self._receive():
+            return b""
+        body = self._request.body
+        if len(body[0]) >= LARGE_PIECE_BYTES:
+            return self.read(min(size, len(body[0])))
+        least_bytes = 0 if crowd.is_present() else LARGE_PIECE_BYTES
+        return self.read(min(size, max(least_bytes, sum(map(len, body)))))
 
     def readline(self, size: int | None = -1) -> bytes:
         """Return one line with its end, `size` bytes of it at most."""

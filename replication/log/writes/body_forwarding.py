@@ -9,6 +9,7 @@ This only saves time. The write still asks each holder for the body, and sends i
 
 import contextlib
 import logging
+import math
 import os
 import threading
 from collections.abc import Iterator
@@ -25,6 +26,7 @@ from replication.log.transfers import body_offers
 from replication.log.transfers.transfer_locks import LARGE_BODY_BYTES_MIN, TransferLock
 from replication.log.writes import bucket_consistency
 from rs3gw.common import identity
+from rs3gw.common.file_ranges import FileRange
 from rs3gw.storage.blobs import StagedBody
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.disks.body_folders import BodyFile
@@ -32,7 +34,9 @@ from rs3gw.storage.errors import BodyMissing
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
-READ_BYTES = 512 * 1024
+PIECE_BYTES = 2**20
+# Each piece wakes a thread here and one at the holder, so a stream waits this long for a whole one.
+GATHER_SECONDS = 0.05
 # A holder does not wait longer for the next bytes either.
 PAUSE_SECONDS_MAX = 30.0
 # No more than a peer has threads, so that no stream waits behind those of slow clients.
@@ -61,8 +65,9 @@ class Forwarding:
     def on_write(self, file: BodyFile, written_bytes: int) -> None:
         """Record that the temporary file has grown; the first call starts the streams."""
         with self._changed:
+            if written_bytes // PIECE_BYTES > self._written_bytes // PIECE_BYTES:
+                self._changed.notify_all()
             self._written_bytes = written_bytes
-            self._changed.notify_all()
         if not self._has_started:
             self._has_started = True
             for node in _other_holders(self._bucket, self._sha256):
@@ -114,27 +119,28 @@ class Forwarding:
                 lock.release()
         _stream_slots.release()
 
-    def _follow(self, file: BodyFile) -> Iterator[bytes]:
+    def _follow(self, file: BodyFile) -> Iterator[bytes | FileRange]:
         """Yield the file as it grows, until the body is complete."""
         offset = 0
         while available_bytes := self._wait_for_bytes_after(offset):
-            read = partial(os.pread, file.fileno(), min(READ_BYTES, available_bytes), offset)
-            chunk = file.run(read)
-            if not chunk:
-                raise UploadAbandoned
-            offset += len(chunk)
-            yield chunk
+            piece = FileRange(file.fileno(), offset, min(PIECE_BYTES, available_bytes))
+            offset += len(piece)
+            # One of several disks may hang, so only its own threads read it.
+            yield piece if file.folder.disk is None else file.run(partial(bytes, piece))
 
     def _wait_for_bytes_after(self, offset: int) -> int:
         """Return how many bytes can be read after `offset`; 0 at the end of a valid body."""
         with self._changed:
-            has_news = self._changed.wait_for(
-                lambda: self._written_bytes > offset or self._is_complete or self._is_aborted,
-                PAUSE_SECONDS_MAX,
-            )
-            if self._is_aborted or not has_news:
-                raise UploadAbandoned
-            return self._written_bytes - offset
+            for _ in range(math.ceil(PAUSE_SECONDS_MAX / GATHER_SECONDS)):
+                self._changed.wait_for(partial(self._is_piece_due, offset), GATHER_SECONDS)
+                if self._is_aborted:
+                    break
+                if self._written_bytes > offset or self._is_complete:
+                    return self._written_bytes - offset
+        raise UploadAbandoned
+
+    def _is_piece_due(self, offset: int) -> bool:
+        return self._written_bytes >= offset + PIECE_BYTES or self._is_complete or self._is_aborted
 
 
 def send_part(bucket: Bucket, body: StagedBody, *, is_encrypted: bool) -> None:

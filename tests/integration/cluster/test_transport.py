@@ -11,6 +11,7 @@ from cluster.request_signing import HEADER_ACTOR, HEADERS, UNSIGNED_BODY, verify
 from cluster.transport import PeerClient, PeerRefused, PeerUnreachable
 from rs3gw.common import clock, identity
 from rs3gw.common.allowed_addresses import refusal_reason
+from rs3gw.common.file_ranges import FileRange
 from tests.servers import free_port, patience
 
 
@@ -215,6 +216,13 @@ def test_request_body_is_streamed(client, server):
     _, _, headers, body = server.seen[0]
     assert len(body) == 300_000
     assert headers["X-Rs3gw-Body"] == UNSIGNED_BODY
+
+
+def test_ranges_of_a_file_arrive_between_other_pieces(client, tmp_path):
+    (tmp_path / "file").write_bytes(b"0123456789")
+    with (tmp_path / "file").open("rb") as file:
+        pieces = [FileRange(file.fileno(), 2, 3), b"-", FileRange(file.fileno(), 8, 2)]
+        assert client.send_stream("PUT", "/echo", pieces, None).body == b"echo:234-89"
 
 
 def test_body_of_unknown_size_is_chunked_without_content_length(client, server):

@@ -101,6 +101,25 @@ def test_waiting_downloads_hold_no_slot_or_thread(start, app, admission, path, h
     wait_until(lambda: admission.aside_count == admission.running_count == 0, "all have ended")
 
 
+def test_small_request_passes_uploads_that_wait_to_begin(start, app, admission, monkeypatch):
+    may_begin, body = threading.Event(), PIECE * 5
+    monkeypatch.setattr(transfers.Turns, "are_wanted", True)
+
+    def slow_to_begin(environ, start_response):
+        assert environ["REQUEST_METHOD"] == "GET" or may_begin.wait(PATIENCE_SECONDS)
+        return app(environ, start_response)
+
+    connect = start(slow_to_begin, admission=admission)
+    uploads = [connect(put(len(body))) for _ in range(3)]
+    wait_until(lambda: admission.aside_count == len(uploads), "all have stepped aside")
+    assert connect(get("/echo")).answer().status == 200
+    may_begin.set()
+    for client in uploads:
+        client.send(body)
+        assert client.answer().body == body
+    wait_until(lambda: admission.aside_count == admission.running_count == 0, "all have ended")
+
+
 @pytest.mark.parametrize("has_tls", [False, True])
 @pytest.mark.parametrize("is_limited", [False, True])
 def test_waiting_uploads_hold_no_slot_or_thread(start, app, admission, is_limited, has_tls):

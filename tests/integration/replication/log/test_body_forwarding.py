@@ -76,7 +76,7 @@ class Holder:
             digest = hashlib.sha256()
             for chunk in chunks:
                 assert self.may_receive.wait(30)
-                digest.update(chunk)
+                digest.update(bytes(chunk))
                 self.received_bytes += len(chunk)
             self.bodies.add(digest.hexdigest())
         finally:
