@@ -129,7 +129,7 @@ class _Call:
 
 def _as_chunked(chunks: Iterable[bytes | FileRange]) -> Iterator[bytes | FileRange]:
     """Yield chunks in HTTP's chunked encoding."""
-    for chunk in filter(None, chunks):
+    for chunk in (one for one in chunks if one):
         if isinstance(chunk, FileRange):
             yield from (b"%x\r\n" % len(chunk), chunk, b"\r\n")
         else:

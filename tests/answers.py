@@ -47,6 +47,7 @@ def own_response(method, target, body=b"", *, sender="east-2", scope="cluster", 
         peer=SimpleNamespace(node_id=sender, scope=scope),
         peer_body=body,
         GET=dict(parse_qsl(query)),
+        META={},
         content_type=content_type,
     )
     match = resolve(path, urlconf="rs3gw.peer_urls")
