@@ -20,8 +20,10 @@ from rs3gw.common.environment.systemd_node import (
     HOMES,
     SECRET_BYTES,
     SETTINGS,
+    SYSTEM_FOLDERS,
     UNITS,
     USER,
+    is_within,
 )
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.installation import HOME, management_command_line
@@ -29,8 +31,6 @@ from rs3gw.common.text_files import decode_text
 from rs3gw.storage.disks import disk_list
 
 UNIT_DIR = Path("/etc/systemd/system")
-# Writable for a node that has a disk there, so that more can be added while the services run.
-MOUNTS = Path("/mnt")
 BACKUPS = Path("/var/backups/rs3gw")
 _WRITABLE_LINE = re.compile(r"^[ \t]*(ReadWritePaths *= *\S(?:.*\\\n)*.*)", re.MULTILINE)
 
@@ -62,7 +62,7 @@ def _writable_lines(name: str) -> str:
 
 
 def _folders() -> list[str]:
-    """Return the folders of the node that the services run, and the disks of this process.
+    """Return the data directory and disks, of the services or this process, in `SYSTEM_FOLDERS`.
 
     The services' settings are not loaded as a whole: they name secrets that may not exist yet.
     """
@@ -72,11 +72,8 @@ def _folders() -> list[str]:
     for folder in (data_dir, settings.RS3GW_DATA_DIR):
         with suppress(OSError):
             paths += [disk.path for disk in disk_list.all_disks(folder)]
-    disks = [Path(path.strip()) for path in paths]
-    folders = [data_dir, BACKUPS, *disks]
-    if any(disk.is_relative_to(MOUNTS) for disk in disks):
-        folders.append(MOUNTS)
-    return [str(folder) for folder in folders if folder.is_absolute() and folder != DATA_DIR]
+    folders = [data_dir, *(Path(path.strip()) for path in paths)]
+    return [str(folder) for folder in folders if is_within(folder, SYSTEM_FOLDERS)]
 
 
 def _setting(values: Mapping[str, str], name: str) -> str:
@@ -92,8 +89,8 @@ def install() -> None:
     """
     if os.geteuid() != 0:
         raise CannotInstall("Only root can install services: sudo rs3gw systemd --install")
-    for place in {Path(sys.prefix).resolve(), Path(sys.base_prefix).resolve()}:
-        if any(place.is_relative_to(home) for home in HOMES):
+    for place in (Path(sys.prefix), Path(sys.base_prefix)):
+        if is_within(place, HOMES):
             raise CannotInstall(
                 f"Services cannot read {place}, which holds this rs3gw or its Python. Install it "
                 "for all users (docs/guide/install.md), and run the command from there."
@@ -116,7 +113,9 @@ def _make_user() -> None:
         pwd.getpwnam(USER)
     except KeyError:
         home = ["--home-dir", str(DATA_DIR), "--no-create-home"]
-        args = ["useradd", "--system", *home, "--shell", "/usr/sbin/nologin", USER]
+        # After `su` without `-`, the PATH lacks /usr/sbin.
+        program = shutil.which("useradd") or "/usr/sbin/useradd"
+        args = [program, "--system", *home, "--shell", "/usr/sbin/nologin", USER]
         subprocess.run(args, check=True)  # noqa: S603  (no user input)
 
 

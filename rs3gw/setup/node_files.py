@@ -10,14 +10,12 @@ from pathlib import Path
 from typing import Self
 
 from rs3gw.common.environment import env_file, folder_node, systemd_node
-from rs3gw.common.environment.systemd_node import HOMES, SECRET_BYTES, USER
+from rs3gw.common.environment.systemd_node import HIDDEN_FROM_SERVICES, SECRET_BYTES, USER
 from rs3gw.common.identity import FILE_NAME as IDENTITY_FILE_NAME
 from rs3gw.common.installation import HOME
 from rs3gw.common.private_file import write_durably
 from rs3gw.common.text_files import decode_text
 from rs3gw.setup.core.choices import SetupError
-
-HIDDEN_FROM_SERVICES = (*HOMES, Path("/tmp"), Path("/var/tmp"))  # noqa: S108
 
 
 @dataclass(frozen=True, slots=True)

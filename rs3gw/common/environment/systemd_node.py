@@ -5,6 +5,7 @@ Root switches to the node's user, so that the node can read the files that the c
 
 import os
 import pwd
+from collections.abc import Iterable
 from pathlib import Path
 
 from rs3gw.common.installation import IS_INSTALLED
@@ -15,6 +16,9 @@ USER = "rs3gw"
 UNITS = ("rs3gw-web.service", "rs3gw-worker.service")
 # `ProtectHome` hides them from the services. `Path.expanduser` fails where passwd lacks the user.
 HOMES = (Path("/home"), Path(os.path.expanduser("~root")), Path("/run/user"))  # noqa: PTH111
+HIDDEN_FROM_SERVICES = (*HOMES, Path("/tmp"), Path("/var/tmp"))  # noqa: S108
+# `ProtectSystem` makes them read-only.
+SYSTEM_FOLDERS = (Path("/usr"), Path("/boot"), Path("/efi"), Path("/etc"))
 SECRET_BYTES = {
     "secret_key": 32,
     "cluster_secret": 32,
@@ -25,6 +29,21 @@ SECRET_BYTES = {
 }
 # These commands do not act on an existing node.
 OTHER_COMMANDS = frozenset({"systemd", "demo"})
+
+
+def is_within(path: Path, folders: Iterable[Path]) -> bool:
+    """Return whether an absolute path, or the place that it links to, is in one of the folders."""
+    places = (path, Path(os.path.realpath(path))) if path.is_absolute() else ()
+    return any(place.is_relative_to(folder) for folder in folders for place in places)
+
+
+def is_beside_services() -> bool:
+    """Return whether this is a command for the services' node, which sees more than they do."""
+    try:
+        is_their_user = pwd.getpwnam(USER).pw_uid == os.geteuid()
+    except KeyError:
+        return False
+    return is_their_user and os.access(SETTINGS, os.R_OK) and "STATE_DIRECTORY" not in os.environ
 
 
 def use_node_settings(command: str) -> None:

@@ -7,6 +7,11 @@ from pathlib import Path
 from django.conf import settings
 
 from rs3gw.common import clock, identity
+from rs3gw.common.environment.systemd_node import (
+    HIDDEN_FROM_SERVICES,
+    is_beside_services,
+    is_within,
+)
 from rs3gw.storage.core.disk_states import Disk, DiskState, DiskUse, why_refused
 from rs3gw.storage.disks import blind_periods, disk_list, disk_probes
 from rs3gw.storage.disks.body_folders import disk_folder
@@ -96,6 +101,11 @@ def _set_up(path: str, old: Disk | None) -> Disk:
         raise DiskError("Give the absolute path of the disk's folder, such as /mnt/d.")
     if len(disk_list.all_disks()) >= DISKS_MAX:
         raise DiskError(f"A node has at most {DISKS_MAX} disks. Remove one first.")
+    if is_beside_services() and is_within(Path(path), HIDDEN_FROM_SERVICES):
+        raise DiskError(
+            f"The services cannot see {path}: systemd hides home directories and temporary "
+            "folders from them. Mount the disk elsewhere, such as below /mnt."
+        )
     path = str(Path(path))
     others = [d for d in disk_list.all_disks() if d.has_marker and (not old or d.id != old.id)]
     if any(disk.path == path for disk in others):

@@ -86,7 +86,7 @@ def _set_up_listed(disk: Disk, node_id: str) -> None:
 
 
 def why_not_written(error: OSError) -> str:
-    """Return the cause as a sentence; to a service, all folders but its own are read-only."""
+    """Return the cause as a sentence; to a service, the system's folders are read-only."""
     hint = " Under systemd, the services may lack this folder: see docs/reference/disks.md."
     return f"{error.strerror}.{hint if error.errno == errno.EROFS else ''}"
 

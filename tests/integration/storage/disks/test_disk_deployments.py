@@ -17,7 +17,10 @@ def machine(tmp_path, monkeypatch):
     monkeypatch.setattr(systemd, "UNIT_DIR", tmp_path)
 
 
-def test_services_may_write_to_the_folders_of_their_settings_file_and_to_added_disks(tmp_path):
+def test_services_may_write_to_the_folders_of_their_settings_file_and_to_added_disks(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(systemd, "SYSTEM_FOLDERS", (tmp_path, Path("/srv")))
     data = tmp_path / "elsewhere"
     data.mkdir()
     added = {"id": "c", "path": "/srv/added", "use": "in_use", "state": "ok"}
@@ -30,10 +33,9 @@ def test_services_may_write_to_the_folders_of_their_settings_file_and_to_added_d
             assert f'\nReadWritePaths="-{path}"\n' in systemd.unit(name)
 
 
-@pytest.mark.parametrize("disk", ["", "/srv/a", "/mnt/a"])
-def test_only_a_node_with_a_disk_below_mnt_may_write_there(disk):
-    systemd.SETTINGS.write_text(f"RS3GW_BODY_DIRS={disk}\n")
-    assert ('ReadWritePaths="-/mnt"' in systemd.unit(systemd.UNITS[0])) == (disk == "/mnt/a")
+def test_disk_outside_the_system_folders_is_not_mounted_again_for_the_services():
+    systemd.SETTINGS.write_text("RS3GW_BODY_DIRS=/mnt/a\n")
+    assert "ReadWritePaths=" not in systemd.unit(systemd.UNITS[0])
 
 
 def test_upgrade_keeps_the_folders_that_a_service_may_write_to(tmp_path):
@@ -47,9 +49,9 @@ def test_upgrade_keeps_the_folders_that_a_service_may_write_to(tmp_path):
 
 
 def test_services_may_write_to_each_disk_and_start_without_one(settings):
-    settings.RS3GW_BODY_DIRS = ["/mnt/a", "/mnt/100% new"]
+    settings.RS3GW_BODY_DIRS = ["/usr/a", "/usr/100% new"]
     for name in systemd.UNITS:
-        assert 'ReadWritePaths="-/mnt/a"\nReadWritePaths="-/mnt/100%% new"\n' in systemd.unit(name)
+        assert 'ReadWritePaths="-/usr/a"\nReadWritePaths="-/usr/100%% new"\n' in systemd.unit(name)
 
 
 def test_compose_mounts_a_volume_at_each_body_directory():
