@@ -3,6 +3,10 @@
 # What exists in /etc/rs3gw and /var/lib/rs3gw is left alone. It starts nothing.
 set -eu
 cd "$(dirname "$0")/../.."
+if [ "$(id -u)" != 0 ]; then
+    echo "Only root can install the services: sudo sh docker/systemd/install.sh" >&2
+    exit 1
+fi
 
 # Releases before 0.2 had their code there.
 for part in cluster replication rs3gw templates docs manage.py CHANGELOG.md; do
@@ -10,4 +14,4 @@ for part in cluster replication rs3gw templates docs manage.py CHANGELOG.md; do
 done
 sh docker/build.sh /opt/rs3gw/venv
 ln -sf /opt/rs3gw/venv/bin/rs3gw /usr/local/bin/rs3gw
-rs3gw systemd --install
+/usr/local/bin/rs3gw systemd --install

@@ -152,4 +152,7 @@ def delete_channel(name: str, *, author: str) -> None:
 
 
 def test_channel(name: str) -> None:
+    if not AlertChannel.objects.filter(name=name).exists():
+        # The other site may have added or changed it a moment ago.
+        mirror_channels.exchange_all()
     alert_delivery.send_test(channel_list.find(name))

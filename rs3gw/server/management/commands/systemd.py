@@ -36,6 +36,8 @@ class Command(NodeCommand):
             raise CommandError(str(error)) from error
         names = " ".join(name.removesuffix(".service") for name in UNITS)
         self.stdout.write(
-            f"The settings are in {SETTINGS}. Start the node with:\n"
+            "The services are installed. For a new node, go on with: rs3gw setup --systemd\n"
+            f"After an upgrade: systemctl daemon-reload && systemctl restart {names}\n"
+            f"Or write the settings into {SETTINGS} yourself, and start the node with:\n"
             f"systemctl daemon-reload && systemctl enable --now {names}"
         )

@@ -92,6 +92,18 @@ def take_over(region):
     region.api("POST", "failover/promote", {"region": region.region, "force": True})
 
 
+def test_standby_tests_a_channel_that_has_not_reached_it_yet(sites, network, hook):
+    us, eu = sites
+    standby = network.sites.pop(EU)
+    add(us, f"{hook.url}/new", name="new")
+    network.sites[EU] = standby
+    assert f"new@{US}" not in channels(eu)
+
+    eu.api("POST", f"alert-channels/new@{US}/test/")
+
+    assert json.loads(hook.taken[-1][1])["region"] == EU
+
+
 def test_standby_reports_loss_of_main_region_by_webhook_and_mail(sites, network, hook, smtp):
     us, eu = sites
     assert add(us, "ops@example.com", smtp=smtp.url)["regions_without_recipient"] == []
