@@ -34,6 +34,7 @@ def client_ssl_context() -> ssl.SSLContext:
     """Return a new context that checks a server's certificate and name."""
     made = ssl.create_default_context()
     _load_bundle(made)
+    _accept_plain_authorities(made)
     return made
 
 
@@ -47,6 +48,7 @@ def has_extra_cas() -> bool:
 def add_extra_cas(other: ssl.SSLContext) -> ssl.SSLContext:
     """Add the operator's authorities to a context that was made elsewhere, and return it."""
     _load_bundle(other)
+    _accept_plain_authorities(other)
     for variable, argument in (("SSL_CERT_FILE", "cafile"), ("SSL_CERT_DIR", "capath")):
         if path := os.environ.get(variable):
             with suppress(OSError):  # OpenSSL too ignores these variables when they are unusable.
@@ -100,6 +102,11 @@ def _with_tls_options(url: str) -> str:
         if path := ca_bundle_path():
             options.setdefault("ssl_ca_certs", path)
     return f"{address}?{urlencode(options)}"
+
+
+def _accept_plain_authorities(context: ssl.SSLContext) -> None:
+    """Check as curl does. From 3.13 on, Python demands extensions that `openssl req` leaves out."""
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
 
 def _load_bundle(into: ssl.SSLContext) -> None:

@@ -6,6 +6,7 @@ import re
 import socket
 import socketserver
 import ssl
+import subprocess
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -33,6 +34,7 @@ from rs3gw.s3.sts import oidc_token_checks
 from rs3gw.server.devcluster import dev_authority
 from rs3gw.storage.s3_body_client import S3Endpoint
 from tests.integration.alerts.receivers import MailServer, serving
+from tests.programs import program
 
 ROOT = Path(__file__).parents[3]
 BACKEND = "rs3gw.alerts.mail_backend.EmailBackend"
@@ -212,6 +214,37 @@ def test_refused_connection_has_readable_error(name, monkeypatch):
         ON_SCREEN[name](closed.getsockname()[1], monkeypatch)
     assert "connection was refused." in failure.value.message
     assert not PYTHON_VALUE.search(failure.value.message)
+
+
+@pytest.fixture(scope="module")
+def plain_authority(tmp_path_factory):
+    """A folder with an authority and its certificate, made as most tutorials make them."""
+    openssl, folder = program("openssl", Path("/usr/bin")), tmp_path_factory.mktemp("plain")
+    script = f"""
+        {openssl} req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.crt -subj /CN=ca
+        echo subjectAltName=IP:127.0.0.1 > names
+        {openssl} req -newkey rsa:2048 -nodes -keyout key -subj /CN=server |
+            {openssl} x509 -req -CA ca.crt -CAkey ca.key -extfile names -out crt
+    """
+    subprocess.run(["sh", "-ec", script], cwd=folder, check=True, capture_output=True)
+    return folder
+
+
+@pytest.mark.needs("openssl")
+@pytest.mark.parametrize("name", sorted(CLIENTS.keys() - {"nats"}))
+def test_authority_without_key_usage_is_trusted_or_its_lack_is_named(
+    name, plain_authority, monkeypatch
+):
+    context, failure = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ""
+    context.load_cert_chain(plain_authority / "crt", plain_authority / "key")
+    monkeypatch.setenv(trusted_authorities.SETTING, str(plain_authority / "ca.crt"))
+    with serving(Handshake, context=context, greeting=b"", trusted=[]) as server:
+        try:
+            CLIENTS[name](server.port, monkeypatch)
+        except Exception as error:  # The server speaks none of the protocols.
+            failure = str(error)
+    makes_own_context = name in ("amqp", "redis", "broker", "limits")
+    assert server.trusted or (makes_own_context and "key usage" in failure), failure
 
 
 def test_every_module_that_opens_connections_uses_the_shared_ca_bundle():
