@@ -16,6 +16,7 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   stop_grace_period: 1m
+  pids_limit: 16384
   depends_on:
     postgres: { condition: service_healthy }
     redis: { condition: service_healthy }

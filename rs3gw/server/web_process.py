@@ -17,7 +17,7 @@ from cluster.services import joining
 from replication.repair import catch_up
 from rs3gw.common import clock, database, live_columns, stopping
 from rs3gw.common.background_tasks import clock_jumps, declarations, status_socket
-from rs3gw.common.environment.cpu_cores import Affinity
+from rs3gw.common.environment.cpu_cores import Affinity, tasks_max
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.stopping import StopSignals
 from rs3gw.monitoring import process_metrics
@@ -58,6 +58,20 @@ def _raise_open_file_limit(count: int) -> None:
         resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
 
 
+def warn_of_task_limit() -> None:
+    """Warn if the connections of both ports could need more threads than the node may have."""
+    allowed, connections_max = tasks_max(), settings.RS3GW_CONNECTIONS_MAX
+    if allowed is not None and allowed <= 2 * connections_max:
+        logger.warning(
+            "this node may have %d threads, too few for %d slow clients on each port. Allow %d "
+            "with --pids-limit, pids_limit, podPidsLimit or TasksMax, or lower "
+            "RS3GW_CONNECTIONS_MAX",
+            allowed,
+            connections_max,
+            4 * connections_max,
+        )
+
+
 def open_ports(certificate: Certificate | None) -> HttpServer:
     """Load the code and open the ports, once for all web processes."""
     for urls in (app.HEALTH_URLS, "rs3gw.peer_urls"):
@@ -67,6 +81,7 @@ def open_ports(certificate: Certificate | None) -> HttpServer:
     process_metrics.create_wakeup_fds(settings.RS3GW_WEB_PROCESSES)
     # Two ports, and the files and outgoing connections of their requests.
     _raise_open_file_limit(6 * settings.RS3GW_CONNECTIONS_MAX + 4096)
+    warn_of_task_limit()
     limits = ServerLimits(connections_max=settings.RS3GW_CONNECTIONS_MAX)
     host, _, port = settings.RS3GW_BIND_ADDR.rpartition(":")
     spare_threads = settings.RS3GW_HTTP_THREADS - settings.RS3GW_PROCESS_REQUESTS_MAX

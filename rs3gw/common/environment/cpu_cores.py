@@ -1,4 +1,4 @@
-"""How many web processes a machine or container has room for, and on which cores they run."""
+"""How many web processes and threads a machine or container has room for, and on which cores."""
 
 import contextlib
 import math
@@ -36,12 +36,18 @@ def default_web_processes(*, has_postgresql: bool) -> int:
     return max(1, min(limits))
 
 
+def tasks_max() -> int | None:
+    """Return how many processes and threads this process's control groups allow, if limited."""
+    limits = (limit for group in _control_groups() for limit in _numbers(group / "pids.max"))
+    return min(limits, default=None)
+
+
 def _control_groups() -> Iterator[Path]:
     """Yield the folders of this process's groups and all their parents, in version 1 or 2."""
     with contextlib.suppress(OSError, ValueError):
         for line in OWN_GROUPS.read_text(encoding="utf-8").splitlines():
             _, controllers, name = line.split(":", 2)
-            if {"", "cpu", "memory"}.intersection(controllers.split(",")):
+            if {"", "cpu", "memory", "pids"}.intersection(controllers.split(",")):
                 group = Path(name.lstrip("/"))
                 yield from (GROUPS / controllers / one for one in (group, *group.parents))
 
