@@ -18,6 +18,7 @@ from django.apps import apps
 from django.conf import settings
 from django.utils.functional import SimpleLazyObject
 from kombu import Queue as BrokerQueue
+from kombu.exceptions import OperationalError
 from kombu.transport import TRANSPORT_ALIASES
 
 from rs3gw.common import trusted_authorities
@@ -25,6 +26,7 @@ from rs3gw.common.background_tasks import declarations, message_threads, run_rec
 from rs3gw.common.background_tasks.broker_fallback import BrokerFallback
 from rs3gw.common.background_tasks.declarations import Declaration, Queue
 from rs3gw.common.database import release_connections
+from rs3gw.common.environment.broker_url import socket_path
 from rs3gw.common.environment.socket_directory import socket_directory
 from rs3gw.common.logs import request_ids
 
@@ -56,9 +58,17 @@ class NodeApp(Celery):
     ) -> Any:
         publish = partial(super().send_task, name, args, kwargs, **options)
         if self.fallback is None:
+            _require_socket(self.conf.broker_url)
             return publish()
         delay_seconds = options.get("countdown") or 0.0
         return self.fallback.send(publish, self.tasks[name], kwargs or {}, delay_seconds)
+
+
+def _require_socket(broker_url: str) -> None:
+    """Fail before Redis's client is loaded, if no worker has started the embedded broker yet."""
+    path = socket_path(settings.RS3GW_DATA_DIR)
+    if broker_url == f"redis+socket://{path}" and not path.exists():
+        raise OperationalError(f"No broker listens at {path}.")
 
 
 def make_app(name: str) -> Celery:

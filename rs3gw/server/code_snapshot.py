@@ -6,10 +6,12 @@ tenth of the memory that they take once imported.
 
 import contextlib
 import marshal
+import os
+import struct
 import sys
 from collections.abc import Iterable, Iterator
 from importlib.machinery import ModuleSpec, SourceFileLoader
-from importlib.util import spec_from_file_location
+from importlib.util import MAGIC_NUMBER, cache_from_source, spec_from_file_location
 from pathlib import Path
 from types import CodeType
 
@@ -20,11 +22,20 @@ SKIPPED_FOLDERS = frozenset({"management", "migrations", "devcluster", "__pycach
 
 
 class _KeptModule(SourceFileLoader):
-    def __init__(self, name: str, path: str) -> None:
+    def __init__(self, name: str, path: str, compressor: zstandard.ZstdCompressor) -> None:
         super().__init__(name, path)
-        compressed = zstandard.compress(marshal.dumps(super().get_code(name)), 1)
+        compressed = compressor.compress(self._cached() or marshal.dumps(super().get_code(name)))
         # A copy, because zstandard's result occupies as much memory as its input.
         self._compressed = bytes(memoryview(compressed))
+
+    def _cached(self) -> bytes:
+        """Return the code in `__pycache__`, unparsed, if it is that of the source (PEP 552)."""
+        with contextlib.suppress(OSError, struct.error):
+            source, stored = self.path_stats(self.path), self.get_data(cache_from_source(self.path))
+            header = MAGIC_NUMBER + struct.pack("<3I", 0, int(source["mtime"]), source["size"])
+            if stored.startswith(header):
+                return stored.removeprefix(header)
+        return b""
 
     def get_code(self, fullname: str) -> CodeType:
         code: CodeType = marshal.loads(zstandard.decompress(self._compressed))  # noqa: S302  (our own)
@@ -36,24 +47,25 @@ class CodeSnapshot:
 
     def __init__(self, packages: Iterable[Path]) -> None:
         self._modules: dict[str, _KeptModule] = {}
+        compressor = zstandard.ZstdCompressor(level=1)
         for package in packages:
-            for name, path in _find_modules(package, package.name):
+            for name, path in _find_modules(str(package), package.name):
                 if name not in sys.modules:
                     # The import reports the error, if the module is ever needed.
                     with contextlib.suppress(OSError, SyntaxError):
-                        self._modules[name] = _KeptModule(name, str(path))
+                        self._modules[name] = _KeptModule(name, path, compressor)
 
     def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
         kept = self._modules.get(name)
         return None if kept is None else spec_from_file_location(name, kept.path, loader=kept)
 
 
-def _find_modules(folder: Path, package: str) -> Iterator[tuple[str, Path]]:
-    for path in folder.iterdir():
-        if path.suffix == ".py":
-            yield package if path.stem == "__init__" else f"{package}.{path.stem}", path
-        elif path.name not in SKIPPED_FOLDERS and (path / "__init__.py").exists():
-            yield from _find_modules(path, f"{package}.{path.name}")
+def _find_modules(folder: str, package: str) -> Iterator[tuple[str, str]]:
+    for entry in list(os.scandir(folder)):
+        if entry.name.endswith(".py"):
+            yield f"{package}.{entry.name[:-3]}".removesuffix(".__init__"), entry.path
+        elif entry.name not in SKIPPED_FOLDERS and Path(entry, "__init__.py").exists():
+            yield from _find_modules(entry.path, f"{package}.{entry.name}")
 
 
 def install() -> None:

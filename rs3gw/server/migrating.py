@@ -1,11 +1,14 @@
 """Database migrations at startup: the web process runs them, and the worker waits for it."""
 
 import logging
+from pathlib import Path
 
+from django.apps import apps
 from django.core.management import call_command
 from django.db import DatabaseError, connection
 from django.db.migrations import Migration
 from django.db.migrations.executor import MigrationExecutor
+from django.db.migrations.recorder import MigrationRecorder
 
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
@@ -32,7 +35,7 @@ class TablesNewer(Rs3gwError):
 
 def ensure_tables() -> None:
     """Run the pending migrations."""
-    if pending():
+    if not MigrationRecorder(connection).has_table() or pending():
         call_command("migrate", verbosity=0, interactive=False)
 
 
@@ -77,12 +80,23 @@ def _are_tables_ready() -> bool:
         connection.close()
 
 
+def migration_names() -> set[tuple[str, str]]:
+    """Return the app and name of each migration of this release, without importing it."""
+    return {
+        (app.label, path.stem)
+        for app in apps.get_app_configs()
+        for path in Path(app.path, "migrations").glob("[!_~.]*.py")
+    }
+
+
 def pending() -> list[Migration]:
     """Return the pending migrations in order.
 
     Raises:
         TablesNewer: This release is older than the tables.
     """
+    if MigrationRecorder(connection).applied_migrations().keys() == migration_names():
+        return []
     executor = MigrationExecutor(connection)
     loader = executor.loader
     known = loader.disk_migrations.keys() | loader.replacements.keys()

@@ -31,7 +31,9 @@ UNUSED_BY_REDIS = "opentelemetry.sdk.metrics"
 LAZY_PROCESSES_MAX = 2
 
 
-def preload_for_web_processes() -> None:
+def preload(*, has_worker: bool) -> None:
+    if has_worker:
+        preload_for_worker()
     import_module("encodings.idna")
     if settings.RS3GW_WEB_PROCESSES > LAZY_PROCESSES_MAX:
         import_module(settings.ROOT_URLCONF)

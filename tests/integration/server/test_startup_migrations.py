@@ -2,6 +2,7 @@
 
 import pytest
 from django.db import connection
+from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from rs3gw.server import migrating
@@ -28,3 +29,7 @@ def test_older_release_refuses_newer_schema(db):
     for start in (migrating.ensure_tables, migrating.check, migrating.wait_for_tables):
         with pytest.raises(migrating.TablesNewer, match=r"storage\.0999_of_a_newer_release"):
             start()
+
+
+def test_names_of_migrations_are_those_that_django_finds():
+    assert migrating.migration_names() == MigrationLoader(None).disk_migrations.keys()

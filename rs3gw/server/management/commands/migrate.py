@@ -7,14 +7,13 @@ from django.core.checks import Tags
 from django.core.management.commands import migrate
 from django.core.management.sql import emit_post_migrate_signal
 from django.db import connection
-from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.recorder import MigrationRecorder
 
 from rs3gw.common import clock
 from rs3gw.common.management_command import NodeCommand, ReportCommand
 from rs3gw.s3.accounts.core.checks import ROOT
 from rs3gw.s3.models import S3User
-from rs3gw.server import database_checks
+from rs3gw.server import database_checks, migrating
 
 # With one of these, the caller asks for something other than the newest tables.
 _OTHER_OPTIONS = ("app_label", "fake", "plan", "check_unapplied", "prune")
@@ -45,7 +44,7 @@ def _create_tables() -> None:
     changes. Rows that a migration puts into an empty database must be added here too.
     """
     applied: Any = MigrationRecorder.Migration
-    names = sorted(MigrationLoader(None).disk_migrations)
+    names = sorted(migrating.migration_names())
     with connection.schema_editor() as editor:
         for model in (applied, *apps.get_models()):
             if model._meta.can_migrate(connection):

@@ -13,7 +13,7 @@ from django.core.management.base import CommandError, CommandParser
 from django.db import connection, connections
 
 from cluster import certificates
-from rs3gw.common import data_location
+from rs3gw.common import data_location, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.management_command import NodeCommand
 from rs3gw.server import (
@@ -49,6 +49,7 @@ class Command(NodeCommand):
         # Without any settings, this one command starts a whole node.
         is_all_in_one = settings.RS3GW_HAS_OWN_KEY
         has_worker = options["worker"] or is_all_in_one
+        is_new_and_alone = not settings.RS3GW_CLUSTER_ENABLED and not identity.path().exists()
         try:
             first_buckets.check()
             certificate = _certificate()
@@ -67,9 +68,10 @@ class Command(NodeCommand):
             for number in range(settings.RS3GW_WEB_PROCESSES)
         ]
         if has_worker:
-            preloading.preload_for_worker()
             children.append(Child("worker", partial(_run_worker, server), is_web=False))
-        preloading.preload_for_web_processes()
+        # Set-up jobs give a new node a few seconds, so it saves memory only from its next start on.
+        if not is_new_and_alone:
+            preloading.preload(has_worker=has_worker)
         code_snapshot.install()
         main = Supervisor(children, on_hangup=partial(web_process.reload_certificates, certificate))
         self._print(f"serving on {settings.RS3GW_BIND_ADDR}")
@@ -135,6 +137,7 @@ def _join() -> None:
 def _run_worker(server: HttpServer) -> None:
     """Run `rs3gw worker` in this fork, which shares the loaded code with the web processes."""
     server.close()
+    preloading.preload_for_worker()
     connection.settings_dict["OPTIONS"] = settings.WORKER_DATABASE["OPTIONS"]
     settings.LOGGING["formatters"]["json"]["process"] = "worker"
     logging.config.dictConfig(settings.LOGGING)
