@@ -5,7 +5,7 @@ COPY . /src
 ARG COMMIT=""
 RUN echo "$COMMIT" >/src/COMMIT && sh /src/docker/build.sh /opt/rs3gw/venv
 
-FROM python:3.14-slim-bookworm
+FROM python:3.14-slim-bookworm AS node
 # The worker's private broker, and curl for the health checks of compose files.
 RUN apt-get update && apt-get install -y --no-install-recommends curl redis-server && rm -rf /var/lib/apt/lists/*
 # Any user may run it: one that the image does not know is in group 0.
@@ -26,3 +26,18 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=2m CMD ["python", "/opt/r
 ENTRYPOINT ["rs3gw"]
 # The whole node. Where `serve --init` is the command instead, another container runs `worker`.
 CMD ["serve", "--init", "--worker"]
+
+# For MinIO's compose files: docker build -f docker/Dockerfile --target in-place-of-minio -t rs3gw:minio .
+# It starts as root, gives a volume of root to the user 10001, and runs the node as the volume's owner.
+FROM node AS in-place-of-minio
+USER 0
+RUN ln -s /opt/rs3gw/minio/minio /opt/rs3gw/minio/silo /opt/rs3gw/minio/mc /usr/bin/ \
+    && ln -s minio /usr/bin/docker-entrypoint.sh
+ENV RS3GW_VOLUME_USER=10001 \
+    RS3GW_DATA_DIR=/data
+WORKDIR /
+VOLUME /data
+CMD ["server", "/data"]
+
+# Without --target, the last stage is built: the one that is never root.
+FROM node

@@ -18,7 +18,7 @@ def address() -> str:
         command = os.fsdecode(Path("/proc/1/cmdline").read_bytes()).replace("\0", " ")
     except OSError:
         return usual
-    if not re.search(r"(rs3gw|minio) server ", command):
+    if not re.search(r"(rs3gw|minio|silo) server ", command):
         return usual
     named = re.search(r""" --?address[ ='"]+(\S*:\d+)""", command)
     return named[1] if named else os.environ.get("MINIO_ADDRESS", usual)

@@ -62,6 +62,9 @@ _usual_data_dir = (Path.cwd() if IS_INSTALLED else HOME) / "data"
 #: Where this node keeps its identity, bodies and embedded database.
 #: Default: `data` in the checkout; after an installation, in the current folder
 RS3GW_DATA_DIR = Path(envstr("RS3GW_DATA_DIR", str(_usual_data_dir))).resolve()
+#: For a container that starts as root: the number of the user who gets a data directory that
+#: belongs to root. The node then runs as the directory's owner. Not read from a file of settings.
+RS3GW_VOLUME_USER = envint("RS3GW_VOLUME_USER", 0, minimum=0, maximum=2**31)
 #: Where S3, the admin, the API and metrics listen.
 RS3GW_BIND_ADDR = envstr(
     "RS3GW_BIND_ADDR", "127.0.0.1:9000", pattern=_HOST_PORT, allowed=_HOST_PORT_ALLOWED
@@ -104,6 +107,13 @@ RS3GW_TRUSTED_PROXIES = RS3GW_NAMED_PROXIES or parse_networks("", _usual_proxies
 #: s3cmd make them by default. `false` accepts version 4 only
 #: ([why](security.md#presigned-urls-of-signature-version-2)).
 RS3GW_SIGNATURE_V2_URLS = envbool("RS3GW_SIGNATURE_V2_URLS", default=True)
+#: Whether clients may sign for any region, such as `auto`, and name any as a new bucket's location.
+#: Default: `false`; with `server`, `true` unless `MINIO_REGION` is set
+RS3GW_ACCEPT_ANY_REGION = envbool("RS3GW_ACCEPT_ANY_REGION", default=False)
+#: Comma-separated origins, such as `https://*.example.com` or `*`, whose pages may send S3 requests
+#: for buckets without CORS rules. The requests still need their permissions.
+#: Default: none; with `server`, `MINIO_API_CORS_ALLOW_ORIGIN` or `*`
+RS3GW_CORS_ORIGINS = envlist("RS3GW_CORS_ORIGINS")
 #: Whether other machines may send the encryption keys of their objects (SSE-C) [without
 #: TLS](security.md#keys-of-clients).
 RS3GW_SSE_C_OVER_HTTP = envbool("RS3GW_SSE_C_OVER_HTTP", default=False)

@@ -1,5 +1,6 @@
 """Imports from MinIO, or does a dry run. A second run adds only what is missing."""
 
+from collections.abc import Iterator
 from contextlib import suppress
 
 from django.conf import settings
@@ -63,7 +64,8 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
         region_writes.save_s3_region(
             name=spec.name, endpoints=endpoints, options=options, author=spec.author
         )
-    _import_account(spec, report, _permission_notes(config) if iam.keys else [])
+    notes = list(_client_notes(spec, config or ServerConfig.parse("")))
+    _import_account(spec, report, notes + (_permission_notes(config) if iam.keys else []))
     names = target_names(
         files["notification.xml"] for files in buckets.values() if "notification.xml" in files
     )
@@ -103,6 +105,28 @@ def _read_minio(spec: ImportRequest, endpoint: str) -> tuple[set[str], ServerCon
     return {str(bucket.get("Name")) for bucket in answer["Buckets"]}, config
 
 
+def _client_notes(spec: ImportRequest, config: ServerConfig) -> Iterator[str]:
+    """Say which requests MinIO accepts by its configuration, and this node refuses."""
+    origins = (config.get("api", "cors_allow_origin") or "*").replace(" ", "")
+    ours = set(settings.RS3GW_CORS_ORIGINS)
+    if "*" not in ours and not ours.issuperset(origins.split(",")):
+        yield (
+            f"MinIO answers web pages of {'any origin' if origins == '*' else origins}. If pages "
+            "upload or fetch objects, give their buckets CORS rules here, or set "
+            f"RS3GW_CORS_ORIGINS='{origins}' on all nodes."
+        )
+    if settings.RS3GW_ACCEPT_ANY_REGION:
+        return
+    advice = (
+        f"change their region to {settings.RS3GW_REGION}, unless you set "
+        "RS3GW_ACCEPT_ANY_REGION=true on all nodes."
+    )
+    if (config.region or spec.signing_region) not in ("us-east-1", settings.RS3GW_REGION):
+        yield f"Clients must {advice}"
+    elif not config.region:
+        yield f"MinIO accepts any region. Clients that sign for one like auto must {advice}"
+
+
 def _permission_notes(config: ServerConfig | None) -> list[str]:
     notes = list(GENERAL_DIFFERENCES)
     if config is None:
@@ -137,6 +161,4 @@ def _import_account(spec: ImportRequest, report: Report, notes: list[str]) -> No
         users.create_user(user_id=spec.name, author=spec.author)
     with report.item("account", spec.name) as item:
         item.result = Result.NEW if is_new else Result.EXISTS
-        if spec.signing_region not in ("us-east-1", settings.RS3GW_REGION):
-            item.notes.append(f"Clients must change their region to {settings.RS3GW_REGION}.")
         item.notes += notes

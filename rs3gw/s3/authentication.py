@@ -297,7 +297,7 @@ def _signing_key(
     sealed_secret: str, scope: str, service: str, *, is_presigned: bool = False
 ) -> bytes:
     """Check a scope, and return its signing key."""
-    regions = (settings.RS3GW_REGION, CLASSIC_REGION)
+    regions = None if settings.RS3GW_ACCEPT_ANY_REGION else (settings.RS3GW_REGION, CLASSIC_REGION)
     signature_v4.check_scope(scope, regions=regions, service=service, is_presigned=is_presigned)
     return signature_v4.signing_key(_decrypt_secret(sealed_secret), scope)
 

@@ -3,10 +3,11 @@
 import contextlib
 from collections.abc import Sequence
 
-from django.db import OperationalError
+from django.db import DatabaseError, OperationalError
 from django.http import HttpResponse
 from django.http.response import HttpResponseBase
 
+from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.plain_response import add_headers
 from rs3gw.s3 import access_log_lines, bucket_settings
 from rs3gw.s3.buckets.setting_writes import put_json_setting
@@ -17,6 +18,7 @@ from rs3gw.s3.request import AccessLogEntry, S3Request, decode_header_utf8
 from rs3gw.s3.request_body import read_document
 from rs3gw.s3.response import S3Response, xml_response
 from rs3gw.storage import selectors
+from rs3gw.storage.models import Bucket
 
 SETTING = "cors"
 REQUEST_HEADERS_MAX = 100
@@ -34,13 +36,14 @@ def put_cors(request: S3Request) -> HttpResponse:
     return put_json_setting(request, SETTING, cors_rules.to_json(rules))
 
 
-def preflight(request: S3Request) -> HttpResponse:
-    """Respond to a browser's CORS preflight (OPTIONS) request."""
+def preflight(request: S3Request, default_origins: Sequence[str] = ()) -> HttpResponse:
+    """Respond to a browser's OPTIONS request. `default_origins` apply where there are no rules."""
     origin = request.headers.get("origin", "")
     if not origin:
         raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
-    snapshot = history_reads.resolve_snapshot(request.target.bucket)
-    bucket = snapshot[0] if snapshot else selectors.find_bucket(request.target.bucket)
+    bucket = _find_bucket(request)
+    if default_origins and not _has_rules(bucket):
+        return _default_preflight(request, default_origins)
     if bucket is None:
         raise S3Error("AccessForbidden", "CORSResponse: Bucket not found")
     config = bucket_settings.for_bucket(bucket)
@@ -64,12 +67,18 @@ def preflight(request: S3Request) -> HttpResponse:
     return S3Response(headers=cors_headers)
 
 
-def add_cors_headers(request: S3Request, response: HttpResponseBase) -> None:
+def add_cors_headers(
+    request: S3Request, response: HttpResponseBase, default_origins: Sequence[str] = ()
+) -> None:
     """Add CORS headers to any response, errors too.
 
     Without an Origin header, or when no rule matches, the response is unchanged: the browser then
     hides it from the script.
     """
+    if request.method == "OPTIONS":
+        return
+    if default_origins:
+        _add_default_headers(request, response, default_origins)
     headers = request.headers
     # Do not look it up: the request may have failed because the database is down.
     bucket = vars(request).get("bucket")
@@ -80,6 +89,42 @@ def add_cors_headers(request: S3Request, response: HttpResponseBase) -> None:
         add_headers(
             response, _cors_headers(request, bucket_settings.for_bucket(bucket).cors, method) or {}
         )
+
+
+def _add_default_headers(
+    request: S3Request, response: HttpResponseBase, origins: Sequence[str]
+) -> None:
+    """Let pages of these origins read a response, unless its bucket has rules of its own."""
+    # Otherwise a browser would give a script the copy without headers that an <img> has cached.
+    response.headers.setdefault("Vary", "Origin")
+    headers = cors_rules.default_headers(
+        origins, origin=request.headers.get("origin", ""), response_headers=response.headers
+    )
+    with contextlib.suppress(DatabaseError, Rs3gwError):
+        if headers and not _has_rules(vars(request).get("bucket") or _find_bucket(request)):
+            add_headers(response, headers)
+
+
+def _default_preflight(request: S3Request, origins: Sequence[str]) -> HttpResponse:
+    headers = cors_rules.default_headers(
+        origins, origin=request.headers["origin"], request_headers=_requested_headers(request)
+    )
+    if headers is None:
+        raise S3Error(
+            "AccessForbidden",
+            "CORSResponse: This bucket has no CORS rules, and the origin is not in "
+            "RS3GW_CORS_ORIGINS or MINIO_API_CORS_ALLOW_ORIGIN.",
+        )
+    return S3Response(headers=headers)
+
+
+def _find_bucket(request: S3Request) -> Bucket | None:
+    snapshot = history_reads.resolve_snapshot(request.target.bucket)
+    return snapshot[0] if snapshot else selectors.find_bucket(request.target.bucket)
+
+
+def _has_rules(bucket: Bucket | None) -> bool:
+    return bucket is not None and bool(bucket_settings.for_bucket(bucket).cors)
 
 
 def _requested_headers(request: S3Request) -> list[str]:

@@ -32,6 +32,7 @@ from rs3gw.s3 import (
 )
 from rs3gw.s3.core import known_headers, name_checks, operation_routing, signature_v4
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
+from rs3gw.s3.core.minio_admin_calls import minio_admin_advice
 from rs3gw.s3.iam import iam_endpoint
 from rs3gw.s3.notifications import operations as notifications
 from rs3gw.s3.objects import history_reads
@@ -77,7 +78,7 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
             operation, response = service.handle_request(s3_request)
         elif s3_request.method == "OPTIONS":
             operation = PREFLIGHT
-            response = cors.preflight(s3_request)
+            response = cors.preflight(s3_request, settings.RS3GW_CORS_ORIGINS)
         else:
             operation = s3_request.operation
             try:
@@ -89,8 +90,6 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
     except Exception as error:  # noqa: BLE001  (logged there if it is unexpected)
         _count_failed_write(s3_request, operation, error)
         response = exception_response(s3_request, error)
-    if "origin" in s3_request.headers and s3_request.method != "OPTIONS":
-        cors.add_cors_headers(s3_request, response)
     headers = {"x-amz-request-id": s3_request.request_id, "x-amz-id-2": identity.load().node_id}
     if ids.written:
         headers[SESSION_HEADER] = ",".join(starmap("{}:{}".format, sorted(ids.written.items())))
@@ -98,6 +97,8 @@ def endpoint(request: HttpRequest) -> HttpResponseBase:
         headers[LAG_HEADER] = s3_request.lag_seconds
     headers |= s3_request.source_headers if response.status_code != 403 else {}
     add_headers(response, headers)
+    if "origin" in s3_request.headers or settings.RS3GW_CORS_ORIGINS:
+        cors.add_cors_headers(s3_request, response, settings.RS3GW_CORS_ORIGINS)
     traffic.record_request(s3_request, operation, response, clock.monotonic() - started)
     log_when_sent(s3_request, operation, response, started)
     return response
@@ -250,7 +251,7 @@ def exception_response(request: S3Request, error: Exception) -> HttpResponse:
 
 def _error_response(request: S3Request, error: Rs3gwError) -> HttpResponse:
     if request.raw_path.startswith(("/minio/admin/v3/", "/minio/admin/v4/")):
-        error = S3Error("NotImplemented", "rs3gw has no MinIO admin API. Use /admin/ or `rs3gw`.")
+        error = S3Error("NotImplemented", minio_admin_advice(request.raw_path))
     status = status_of(error)
     request.error_code = error.code
     response = S3Response(status=status)

@@ -8,13 +8,14 @@ import sys
 from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from rs3gw.common import terminal
 from rs3gw.common.environment import folder_node, offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import catalog, help_page, routing
-from rs3gw.server import dataclass_cache, minio_command
+from rs3gw.server import data_volume, dataclass_cache, minio_command
 from rs3gw.server.devcluster import demo_node
 
 if TYPE_CHECKING:
@@ -28,6 +29,8 @@ def run_on_machine(args: list[str]) -> None:
     args = routing.management_words(minio_command.translate(args))
     if not offline_commands.is_offline(args):
         folder_node.use_node_settings(args[0])
+    if _starts_node(args) and (folder := os.environ.get("RS3GW_DATA_DIR")):
+        data_volume.prepare(Path(folder))
     is_demo_shell = demo_node.is_active()
     demo_node.use_node_settings(args)
     if routing.uses_api(args):
@@ -49,6 +52,10 @@ def fill_dataclass_cache() -> None:
     django.setup()
     _load_urls()
     import_module("rs3gw.server.management.commands.serve")
+
+
+def _starts_node(args: list[str]) -> bool:
+    return args[:1] in (["serve"], ["worker"]) and routing.HELP.isdisjoint(args)
 
 
 def _prepare_django(args: list[str], *, is_demo_shell: bool) -> None:

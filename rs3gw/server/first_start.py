@@ -18,6 +18,7 @@ from rs3gw.common import identity
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import env, join_grant
 from rs3gw.common.errors import SealError, SettingError
+from rs3gw.people.password_hasher import hash_random_password
 from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.accounts import users as accounts_users
 from rs3gw.s3.models import AccessKey
@@ -81,9 +82,11 @@ def prepare() -> FirstStart:
     unconfirmed_start.detect_restore_or_copy()
     admin_user, admin_password = _ensure_admin()
     created = FirstStart(node_id=node.node_id, admin_user=admin_user, admin_password=admin_password)
-    if not minio_user:
+    if minio_user:
+        (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).unlink(missing_ok=True)
+    else:
         _note_ignored_minio_key()
-    if _has_access_key():
+    if _has_access_key(settings.RS3GW_INIT_ACCESS_KEY or minio_user):
         _warn_of_changed_secret()
         return created
     if keys_of_region := _region_keys_message():
@@ -105,7 +108,8 @@ def _key_from_minio() -> tuple[str, str]:
 
     An empty node of a cluster cannot know that its region is new: the others may just be down.
     """
-    is_new = not identity.path().exists() and not cluster_conf.is_enabled()
+    is_awaited = (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).exists()
+    is_new = (is_awaited or not identity.path().exists()) and not cluster_conf.is_enabled()
     has_own = settings.RS3GW_INIT_ACCESS_KEY or settings.RS3GW_INIT_SECRET_KEY
     return minio_root_key.read() if is_new and not has_own else ("", "")
 
@@ -156,14 +160,14 @@ def _ensure_admin() -> tuple[str, str]:
     # The same settings give the same hash on all nodes, so they recognise the same user.
     secret = settings.RS3GW_CLUSTER_SECRET
     salt = secretbox.derive_key(secret, f"first-admin/{name}").hex()[:32] if secret else None
-    fields = {"password": make_password(password, salt), "is_staff": True, "is_superuser": True}
+    hashed = hash_random_password(password) if generated else make_password(password, salt)
+    fields = {"password": hashed, "is_staff": True, "is_superuser": True}
     # Hashing takes a while, and the worker may have received this user from the region meanwhile.
     _, is_new = users.get_or_create(username=name, defaults=fields)
     return (str(name), generated) if is_new else ("", "")
 
 
-def _has_access_key() -> bool:
-    wanted = settings.RS3GW_INIT_ACCESS_KEY
+def _has_access_key(wanted: str) -> bool:
     keys = AccessKey.objects.filter(access_key_id=wanted) if wanted else AccessKey.objects.all()
     return keys.exists()
 

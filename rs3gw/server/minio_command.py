@@ -8,40 +8,47 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-from rs3gw.common.environment import env
+from rs3gw.common.environment import env, env_file
+from rs3gw.common.errors import SettingError
+from rs3gw.server import data_volume, minio_root_key
 from rs3gw.storage.core.bucket_name_rules import check_new_bucket_name
 
+# Silo is a fork of MinIO.
+_WITH_PROGRAM = (["minio", "server"], ["silo", "server"])
+_REGION_VARIABLES = ("MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME")
+_KEY_VARIABLES = (*minio_root_key.VARIABLES, "RS3GW_INIT_ACCESS_KEY", "RS3GW_INIT_SECRET_KEY")
 # Each counts only if the variable on the right is not set.
 _EQUIVALENTS = {
     "MINIO_ACCESS_KEY": "MINIO_ROOT_USER",
     "MINIO_ACCESS_KEY_FILE": "MINIO_ROOT_USER_FILE",
     "MINIO_SECRET_KEY": "MINIO_ROOT_PASSWORD",
     "MINIO_SECRET_KEY_FILE": "MINIO_ROOT_PASSWORD_FILE",
-    "MINIO_SITE_REGION": "RS3GW_REGION",
-    "MINIO_REGION": "RS3GW_REGION",
-    "MINIO_REGION_NAME": "RS3GW_REGION",
-    "MINIO_DOMAIN": "RS3GW_S3_DOMAIN",
+    **dict.fromkeys(_REGION_VARIABLES, "RS3GW_REGION"),
+    "MINIO_API_CORS_ALLOW_ORIGIN": "RS3GW_CORS_ORIGINS",
 }
-_OTHERS_IN_USE = ("MINIO_ADDRESS", "MINIO_VOLUMES", "MINIO_DEFAULT_BUCKETS")
+_OTHERS_IN_USE = ("MINIO_ADDRESS", "MINIO_VOLUMES", "MINIO_DEFAULT_BUCKETS", "MINIO_DOMAIN")
 
 
 def translate(words: Sequence[str]) -> list[str]:
     """Return our command for MinIO's, and set its variables; any other command stays as it is."""
-    if "server" not in words[:1] and list(words[:2]) != ["minio", "server"]:
+    if "server" not in words[:1] and list(words[:2]) not in _WITH_PROGRAM:
         return list(words)
     options = _parser().parse_intermixed_args(words[words.index("server") + 1 :])
     _refuse_silent_loss_of_tls(options.certs_dir)
+    for theirs, ours in _EQUIVALENTS.items():
+        _set_default(ours, os.environ.get(theirs, ""))
     folder = _data_directory(options.folder or os.environ.get("MINIO_VOLUMES", "").split())
     os.environ["RS3GW_DATA_DIR"] = str(folder)
     if address := options.address or os.environ.get("MINIO_ADDRESS"):
         os.environ["RS3GW_BIND_ADDR"] = f"0.0.0.0{address}" if address[0] == ":" else address  # noqa: S104
     if options.json:
         _set_default("RS3GW_LOG_FORMAT", "json")
-    for theirs, ours in _EQUIVALENTS.items():
-        _set_default(ours, os.environ.get(theirs, ""))
-    _set_default("RS3GW_INIT_BUCKETS", ",".join(_first_buckets(folder)))
+    _set_default("RS3GW_S3_DOMAIN", os.environ.get("MINIO_DOMAIN", "").partition(",")[0])
+    _allow_what_minio_allows()
+    _set_first_buckets(folder)
+    _ask_for_root_user(folder)
     for note in _notes(has_console=bool(options.console_address)):
-        sys.stderr.write(f"rs3gw: {note}\n")
+        _say(note)
     return ["serve", "--init", "--worker"]
 
 
@@ -81,23 +88,52 @@ def _data_directory(folders: Sequence[str]) -> Path:
             f"{folder} holds MinIO's data, which rs3gw cannot read and has not touched. Give rs3gw "
             "an empty volume, run MinIO beside it, and use Buckets > Move from MinIO in the admin."
         )
-    with suppress(OSError):
-        folder.mkdir(mode=0o700, parents=True)
-    if not os.access(f"{folder}/.", os.R_OK | os.W_OK):
-        _refuse(
-            f"The user {os.geteuid()} cannot write to the folder {folder}. Give it to that user "
-            "with chown, or name its owner under `user:` in the compose file."
-        )
+    data_volume.prepare(folder)
     return folder
 
 
-def _first_buckets(folder: Path) -> Iterator[str]:
-    for item in os.environ.get("MINIO_DEFAULT_BUCKETS", "").replace(";", ",").split(","):
-        yield from item.partition(":")[0].split()
-    # MinIO takes folders for buckets, so many compose files begin with `mkdir /data/photos`.
-    found = sorted(folder.iterdir())
-    if all(path.is_dir() or path.name.startswith(".") for path in found):
-        yield from (path.name for path in found if not check_new_bucket_name(path.name))
+def _allow_what_minio_allows() -> None:
+    """Allow all origins and regions, unless a setting says otherwise, also an empty one."""
+    named = set(os.environ)
+    # The settings report a file that cannot be used.
+    with suppress(SettingError):
+        if file := env.raw_value(env_file.VARIABLE):
+            named.update(env_file.read(file))
+    is_any = "false" if any(map(os.environ.get, _REGION_VARIABLES)) else "true"
+    for name, value in (("RS3GW_CORS_ORIGINS", "*"), ("RS3GW_ACCEPT_ANY_REGION", is_any)):
+        if named.isdisjoint((name, f"{name}_FILE")):
+            os.environ[name] = value
+
+
+def _is_new(folder: Path) -> bool:
+    return all(path.is_dir() or path.name.startswith(".") for path in folder.iterdir())
+
+
+def _set_first_buckets(folder: Path) -> None:
+    items = os.environ.get("MINIO_DEFAULT_BUCKETS", "").replace(";", ",").split(",")
+    names = [name for item in items for name in item.partition(":")[0].split()]
+    if _is_new(folder):
+        # MinIO takes folders for buckets, so many compose files begin with `mkdir /data/photos`.
+        names += sorted({path.name for path in folder.glob("[!.]*")} - {"lost+found"})
+    problems = {name: check_new_bucket_name(name) for name in names}
+    for name in filter(problems.get, problems):
+        _say(
+            f"The bucket {name} is not created. {problems[name]} Rename it in the compose file "
+            "and in your application, and list the new name in MINIO_DEFAULT_BUCKETS."
+        )
+    _set_default("RS3GW_INIT_BUCKETS", ",".join(name for name in problems if not problems[name]))
+
+
+def _ask_for_root_user(folder: Path) -> None:
+    mark = folder / minio_root_key.AWAITED_MARK
+    if not any(map(env.is_set, _KEY_VARIABLES)) and (mark.exists() or _is_new(folder)):
+        mark.touch()
+        _say(
+            "There is no default password, so minioadmin is refused. Add these two lines under "
+            "`environment:`, with the key that your clients use, and start the container again:\n"
+            "  MINIO_ROOT_USER: your-access-key\n"
+            "  MINIO_ROOT_PASSWORD: your-secret-key"
+        )
 
 
 def _notes(*, has_console: bool) -> Iterator[str]:
@@ -105,6 +141,8 @@ def _notes(*, has_console: bool) -> Iterator[str]:
         yield "There is no console port. The admin is at /admin/ on the port of S3."
     if ":" in os.environ.get("MINIO_DEFAULT_BUCKETS", ""):
         yield "The buckets of MINIO_DEFAULT_BUCKETS start private. `mc anonymous set` opens one."
+    if "," in os.environ.get("MINIO_DOMAIN", ""):
+        yield "Only the first domain of MINIO_DOMAIN has buckets in its host names."
     used = {*_EQUIVALENTS, *_EQUIVALENTS.values(), *_OTHERS_IN_USE}
     if ignored := sorted(name for name in os.environ.keys() - used if name.startswith("MINIO_")):
         yield f"These variables have no effect: {', '.join(ignored)}."
@@ -113,6 +151,10 @@ def _notes(*, has_console: bool) -> Iterator[str]:
 def _set_default(name: str, value: str) -> None:
     if value and not env.is_set(name.removesuffix("_FILE")):
         os.environ[name] = value
+
+
+def _say(note: str) -> None:
+    sys.stderr.write(f"rs3gw: {note}\n")
 
 
 def _refuse(message: str) -> NoReturn:

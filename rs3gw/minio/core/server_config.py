@@ -39,6 +39,12 @@ class ServerConfig:
             variable, section = f"{variable}_{target_id}", f"{section}:{target_id}"
         return self.variables.get(variable) or self.sections.get(section, {}).get(key, "")
 
+    @property
+    def region(self) -> str:
+        """The only region that clients may sign for; "" if they may sign for any."""
+        named = self.get("site", "region") or self.get("region", "name")
+        return named or self.variables.get("MINIO_REGION", "")
+
     def target(self, kind: str, target_id: str, notes: list[str]) -> dict[str, Any] | None:
         """Return the fields of a target here; None if its kind or its address is not known."""
 

@@ -25,6 +25,8 @@ from rs3gw.storage.errors import BucketAlreadyOwnedByYou
 from rs3gw.storage.models import Bucket
 
 CLASSIC_REGION = "us-east-1"
+# What clients send when nobody has told them a region.
+DEFAULT_LOCATIONS = ("", "EU", "US", "aws-global", CLASSIC_REGION)
 
 
 def create_bucket(request: S3Request, defaults: Mapping[str, str]) -> HttpResponse:
@@ -32,7 +34,10 @@ def create_bucket(request: S3Request, defaults: Mapping[str, str]) -> HttpRespon
     name = request.target.bucket
     name_checks.check_bucket_name(name)
     location, tags = xml.parse_bucket(read_document(request), tags_max=xml.BUCKET_TAGS_MAX)
-    if location not in ("", "EU", settings.RS3GW_REGION, CLASSIC_REGION):
+    if (
+        location not in (*DEFAULT_LOCATIONS, settings.RS3GW_REGION)
+        and not settings.RS3GW_ACCEPT_ANY_REGION
+    ):
         raise S3Error(
             "InvalidLocationConstraint",
             f"This node is in region {settings.RS3GW_REGION}; it cannot create a bucket elsewhere.",

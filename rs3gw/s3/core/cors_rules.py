@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from typing import Any
 from xml.etree.ElementTree import Element
 
@@ -157,6 +158,23 @@ def match_request(
         ):
             return _response_headers(rule, WILDCARD if allowed == WILDCARD else origin, requested)
     return None
+
+
+def default_headers(
+    patterns: Iterable[str],
+    *,
+    origin: str,
+    request_headers: Sequence[str] = (),
+    response_headers: Iterable[str] = (),
+) -> dict[str, str] | None:
+    """Return headers that allow an origin all methods and headers; None if no pattern matches."""
+    requested = [name.strip().lower() for name in request_headers if name.strip()]
+    # Not `fnmatch` alone: brackets are part of an IPv6 address.
+    texts = (text.lower().rstrip("/").replace("[", "[[]") for text in patterns)
+    if not origin or not any(fnmatchcase(origin.lower(), text) for text in texts):
+        return None
+    rule = CorsRule(origins=(), methods=tuple(sorted(METHODS)), exposed=tuple(response_headers))
+    return _response_headers(rule, origin, requested)
 
 
 def _response_headers(rule: CorsRule, origin: str, requested: Sequence[str]) -> dict[str, str]:

@@ -223,14 +223,14 @@ def malformed_credential(problem: str, *, is_presigned: bool, region: str = "") 
 
 
 def check_scope(
-    scope: str, *, regions: Sequence[str], service: str = SERVICE, is_presigned: bool = False
+    scope: str, *, regions: Sequence[str] | None, service: str = SERVICE, is_presigned: bool = False
 ) -> None:
-    """Refuse a scope of another service or region. The error names the first of `regions`."""
+    """Refuse a scope of another service or region; None allows all. The error names the first."""
     _, region, given_service, _ = scope.split("/")
     if given_service != service:
         raise malformed_credential(f"the service must be {service}", is_presigned=is_presigned)
     # Clients sign for STS with any region, or with none.
-    if service == SERVICE and region not in regions:
+    if service == SERVICE and regions is not None and region not in regions:
         raise malformed_credential(
             f"the region '{region}' is wrong; expecting '{regions[0]}'",
             is_presigned=is_presigned,

@@ -67,6 +67,8 @@ def test_dry_run_changes_nothing_and_reports_import_plan(move):
         "current version only",
         "static is used",
         "Admin",
+        "RS3GW_CORS_ORIGINS='*'",
+        "MinIO accepts any region",
     ):
         assert words in notes
     assert move.start(bucket_export=export) == plan

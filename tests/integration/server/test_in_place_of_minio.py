@@ -95,3 +95,46 @@ def test_what_cannot_work_is_refused_with_advice(tmp_path, monkeypatch, words, a
     monkeypatch.chdir(tmp_path)
     with pytest.raises(SystemExit, match=advice):
         command_start.run_on_machine(["server", *words.split()])
+
+
+@pytest.mark.parametrize(
+    ("given", "origins", "is_any_region"),
+    [
+        ({}, "*", "true"),
+        ({"MINIO_API_CORS_ALLOW_ORIGIN": "https://a.example"}, "https://a.example", "true"),
+        ({"MINIO_SITE_REGION": "eu-1"}, "*", "false"),
+        ({"RS3GW_CORS_ORIGINS": "", "RS3GW_ACCEPT_ANY_REGION": "no"}, "", "no"),
+    ],
+)
+def test_variables_narrow_what_minio_allows(variables, tmp_path, given, origins, is_any_region):
+    variables.update(given)
+    minio_command.translate(["silo", "server", str(tmp_path)])
+    assert variables["RS3GW_CORS_ORIGINS"] == origins
+    assert variables["RS3GW_ACCEPT_ANY_REGION"] == is_any_region
+
+
+def test_bucket_with_a_reserved_name_is_left_out_and_named(variables, tmp_path, capsys):
+    (tmp_path / "api").mkdir()
+    variables["MINIO_DEFAULT_BUCKETS"] = "static,media"
+    minio_command.translate(["server", str(tmp_path)])
+    assert variables["RS3GW_INIT_BUCKETS"] == "media"
+    notes = capsys.readouterr().err
+    assert all(f"The bucket {name} is not created" in notes for name in ("static", "api"))
+
+
+def test_node_that_awaits_its_root_user_takes_it_once(new_node, variables, settings):
+    (settings.RS3GW_DATA_DIR / minio_root_key.AWAITED_MARK).touch()
+    with mock.patch.dict(variables, MINIO_ROOT_USER="", MINIO_ROOT_PASSWORD=""):
+        assert first_start.prepare().access_key != "minioadmin"
+    assert first_start.prepare().access_key == "a-b"
+    AccessKey.objects.filter(access_key_id="a-b").delete()
+    assert not first_start.prepare().access_key
+
+
+def test_login_leaves_the_hash_of_a_random_password_alone(new_node, settings, django_user_model):
+    settings.RS3GW_HAS_OWN_KEY = True
+    password = first_start.prepare().admin_password
+    admin = django_user_model.objects.get()
+    hashed = admin.password
+    assert admin.check_password(password) and not admin.check_password(password[1:])
+    assert admin.password == hashed
