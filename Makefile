@@ -38,10 +38,10 @@ fmt: setup ## format the code
 
 ##@ Static checks, and more tests
 
-test-all: setup all-clients image .venv-3.14/.installed .venv-lowest/.installed ## what `make test` leaves out; needs root and micromamba
+test-all: setup all-clients .venv-3.14/.installed .venv-lowest/.installed ## what `make test` leaves out; needs root and micromamba
 	@$(BIN)/python -m tests.run $@
 
-test-ci: setup all-clients image .venv-3.14/.installed ## the part of that which CI has time for
+test-ci: setup all-clients .venv-3.14/.installed ## the part of that which CI has time for
 	@$(BIN)/python -m tests.run $@
 
 lint: style ## format, style, types, layers, migrations
@@ -75,8 +75,11 @@ integration: setup apt programs ## integration tests on SQLite
 integration-postgres: setup apt programs ## integration tests on a temporary PostgreSQL server
 	$(PYTEST) tests/integration --database postgres
 
-probe: setup apt programs image ## end-to-end tests with real node processes
+probe: setup apt programs ## end-to-end tests with real node processes
 	$(PYTEST) tests/probe
+
+machines: setup debian ## the guide, the images and compose files on Debian with systemd and Podman, as root
+	$(PYTEST) tests/machines $(WORDS)
 
 browser: setup apt ## the admin in a real browser
 	$(PYTEST) tests/browser
@@ -94,7 +97,7 @@ coverage: setup apt programs ## write a coverage report to .coverage-html
 
 ##@ Longer tests, not in CI
 
-test-repeats: all-clients image .venv-3.14/.installed ## on real nodes, what CI tests in one process or in fewer ways
+test-repeats: all-clients .venv-3.14/.installed ## on real nodes, what CI tests in one process or in fewer ways
 	@$(BIN)/python -m tests.run $@
 
 foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: moto, SeaweedFS
@@ -217,16 +220,13 @@ lock: setup ## pin the dependencies of pyproject.toml and the clients from PyPI
 	$(COMPILE) pyproject.toml --generate-hashes --constraint requirements.txt --extra dev --output-file requirements-dev.txt
 	$(COMPILE) tests/clients/requirements.in --no-annotate --output-file tests/clients/requirements.txt
 
-image: setup programs ## build the container image's files in .image, without a container engine
-	UV_COMPILE_BYTECODE=1 PYTHON=.programs/bin/python3.14 bash .ci/install.sh .image/venv requirements.txt
-	sh docker/build.sh .image/venv
-	cp docker/health.py .image/
+debian: .machines/.installed ## make the file systems of Debian that `make machines` boots, as root
 
 release: setup programs ## wheel, chart, archives for machines without a network, images and checksums, into dist/
 	bash docker/release.sh
 
 clean: ## remove environments, caches and build output
-	rm -rf $(VENV) .venv-3.14 .venv-lowest .test-logs .image dist .venv-bench .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
+	rm -rf $(VENV) .venv-3.14 .venv-lowest .test-logs .machines dist .venv-bench .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
 
 # Lists the targets of the groups whose titles match.
 list = awk -F ':.*\#\# ' '/^\#\#@ / { shown = /$(1)/; if (shown) printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
@@ -251,6 +251,10 @@ $(VENV)/.installed: requirements.txt requirements-dev.txt
 
 .venv-3.14/.installed: requirements.txt requirements-dev.txt | programs
 	@PYTHON=.programs/bin/python3.14 bash .ci/install.sh .venv-3.14 $^
+	@touch $@
+
+.machines/.installed: .ci/debian.sh requirements.txt | apt .venv-3.14/.installed
+	@bash $<
 	@touch $@
 
 $(CLIENTS)/.installed: tests/clients/requirements.txt | $(VENV)/.installed

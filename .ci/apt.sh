@@ -4,8 +4,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-declare -A wanted=([redis-server]=redis-server [s3cmd]=s3cmd [bwrap]=bubblewrap [zsh]=zsh [fish]=fish
-    [chromium]=chromium [chromium-headless-shell]=chromium-headless-shell [node]=nodejs [npm]=npm)
+declare -A wanted=([redis-server]=redis-server [s3cmd]=s3cmd [zsh]=zsh [fish]=fish
+    [chromium]=chromium [chromium-headless-shell]=chromium-headless-shell [node]=nodejs [npm]=npm
+    [mmdebstrap]=mmdebstrap [dpkg-scanpackages]=dpkg-dev [ip]=iproute2)
 missing=()
 for program in "${!wanted[@]}"; do
     command -v "$program" >/dev/null || missing+=("${wanted[$program]}")

@@ -21,7 +21,8 @@ Left to `make test`: types, properties, integration tests, real nodes and client
 Left to `make test-all`, which needs root and micromamba:
   - {deselected} tests in these folders that are long, or need a program that PyPI does not have:
     Redis, NATS, RabbitMQ, MinIO, Terraform, clients from Debian and npm, all clients over TLS
-  - real nodes with failures, proxies, upgrades, the image and the chart (tests/probe)
+  - real nodes with failures, proxies and upgrades (tests/probe)
+  - the guide, the images and the chart on Debian with systemd and Podman (tests/machines)
   - the admin in a browser (tests/browser)
   - simulations, and properties of the protocols (tests/property/cluster and replication)
   - mirrors, and copies to and from other S3 servers (`MIRRORS`, `OTHER_STORES` in lanes.py)

@@ -57,7 +57,8 @@ LOST_SITES = probes("rebuilt_sites", "two_sites", "failover")
 LOST_NODES = probes("node_lifecycle", "crash", "disks", "region_restore")
 UPGRADES = probes("releases")
 TLS_AND_PROXIES = probes("auto_tls_life", "auto_tls_rollout", "proxies", "site_recipes", "memory")
-INSTALLATIONS = probes("installed", "image", "chart", "systemd", "setup", "guide")
+INSTALLATIONS = probes("installed", "setup")
+MACHINES = ("tests/machines",)
 COPIES = probes("minio", "region_behind_a_balancer", "round_trips", "storage_classes")
 TERRAFORM = ("tests/clients/test_terraform.py",)
 BROWSER = ("tests/browser",)
@@ -75,7 +76,7 @@ CHAOS = ("tests/chaos",)
 
 _WITHOUT_CLUSTER = UNIT + S3_UNIT + PROPERTIES + ADMIN + S3 + REPLICATION + NODE
 _STORIES = LOST_SITES + LOST_NODES + UPGRADES + TLS_AND_PROXIES + INSTALLATIONS + COPIES
-_NAMED = (*_WITHOUT_CLUSTER, *README, *CLIENTS, *PROBES, *BROWSER, *SIMULATIONS)
+_NAMED = (*_WITHOUT_CLUSTER, *README, *CLIENTS, *PROBES, *MACHINES, *BROWSER, *SIMULATIONS)
 _NAMED += (*PROTOCOL_PROPERTIES, *MIRRORS, *OTHER_STORES, *_STORIES, *TERRAFORM, *CHAOS)
 
 
@@ -187,6 +188,7 @@ _BUILT_ON_PACKAGES = (
 TEST_ALL = [
     _node_lane("Upgrades", UPGRADES, cores=2),
     _node_lane("Lost sites", LOST_SITES, cores=2),
+    _after_make("debian", _node_lane("Machines", MACHINES)),
     _node_lane("Browser", BROWSER),
     _node_lane("Other real nodes", PROBES, f"{ALL} and not shared_cluster"),
     _node_lane("TLS and proxies", TLS_AND_PROXIES),
@@ -225,4 +227,5 @@ TEST_CI = [lane for lane in TEST_ALL if lane.name not in NOT_IN_CI]
 TEST_REPEATS = [
     _node_lane("Repeats on real nodes", PROBES, REPEATS, cores=2),
     _node_lane("Other repeats", BROWSER + CLIENTS + README + _STORIES, REPEATS),
+    _after_make("debian", _node_lane("Repeats on machines", MACHINES, REPEATS)),
 ]

@@ -1,24 +1,20 @@
 """The Helm chart: Helm renders it, and its pods run here as containers of the image."""
 
 import base64
-import contextlib
 import re
+import shlex
 import subprocess
 from pathlib import Path
 
-import boto3
 import pytest
-import requests
 import yaml
 
 from rs3gw.version import VERSION
-from tests.probe import image
-from tests.probe.cluster import free_base_port, wait_until
+from tests.machines.debian import s3_curl
 from tests.programs import program
 from tests.setting_names import read_settings
 
 CHART = Path(__file__).resolve().parents[2] / "docker" / "helm" / "rs3gw"
-START_SECONDS = 90
 EXAMPLES = {
     "defaults": {},
     "one node": {"replicas": 1, "storage": {"className": "fast"}},
@@ -130,92 +126,58 @@ def test_chart_version_matches_release():
 
 
 class Pods:
-    """The pods of a StatefulSet, each with a volume and ports of its own on this machine."""
+    """The pods of a StatefulSet as containers, with the names that Kubernetes would give them."""
 
-    def __init__(self, objects, folder):
-        self._objects, self._folder = objects, folder
-        [(_, self.name)] = [key for key in objects if key[0] == "StatefulSet"]
-        self.replicas = objects["StatefulSet", self.name]["spec"]["replicas"]
-        self._base = free_base_port(self.replicas)
-        self._secrets = folder / "secrets"
-        self._secrets.mkdir()
-        for key, value in objects["Secret", self.name]["data"].items():
-            (self._secrets / key).write_bytes(base64.b64decode(value))
-
-    def secret(self, key):
-        return (self._secrets / key).read_text()
+    def __init__(self, objects, host):
+        self._host, self._pod = host, pod_of(objects)
+        [self._node] = self._pod["containers"]
+        [(_, self._name)] = [key for key in objects if key[0] == "StatefulSet"]
+        self.numbers = range(objects["StatefulSet", self._name]["spec"]["replicas"])
+        stored = objects["Secret", self._name]["data"]
+        secrets = {key: base64.b64decode(value).decode() for key, value in stored.items()}
+        for key, value in secrets.items():
+            host.write(f"/root/secrets/{key}", value)
+        self.curl = s3_curl(secrets["access-key"], secrets["secret-key"])
+        host.run("docker network create pods")
 
     def url(self, number):
-        return f"http://127.0.0.1:{self._base + 10 * number}"
-
-    def _address(self, number):
-        return f"127.0.0.1:{self._base + 10 * number + 1}"
+        return f"http://127.0.0.1:{9000 + number}"
 
     def _environment(self, number):
-        """Return what the pod's process finds: names of pods are addresses of this machine here."""
         found = {}
-        for variable in pod_of(self._objects)["containers"][0]["env"]:
-            value = variable.get("value", f"{self.name}-{number}")
-            value = re.sub(r"\$\((\w+)\)", lambda match: found[match[1]], value)
-            found[variable["name"]] = re.sub(
-                rf"{self.name}-(\d)\.{self.name}-nodes\.data\.svc:9001",
-                lambda match: self._address(int(match[1])),
-                value,
-            )
-        return found | {
-            "RS3GW_BIND_ADDR": self.url(number).removeprefix("http://"),
-            "RS3GW_CLUSTER_BIND_ADDR": self._address(number),
-        }
+        for variable in self._node["env"]:
+            value = variable.get("value", f"{self._name}-{number}")
+            found[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda match: found[match[1]], value)
+        return found
 
     def start(self, number):
-        pod = pod_of(self._objects)
-        [node] = pod["containers"]
-        volume = self._folder / f"data-{number}"
-        volume.mkdir(exist_ok=True)
-        [mount] = [m["mountPath"] for m in node["volumeMounts"] if m["name"] == "secrets"]
-        return image.start(
-            volume,
-            self._folder / f"log-{number}",
-            node["args"],
-            {mount: self._secrets},
-            **self._environment(number),
-        )
+        mounts = {mount["name"]: mount["mountPath"] for mount in self._node["volumeMounts"]}
+        words = [f"--name=pod-{number}", f"--publish={9000 + number}:9000", "--network=pods"]
+        words += [f"--network-alias={self._name}-{number}.{self._name}-nodes.data.svc"]
+        words += [f"--volume=/root/secrets:{mounts['secrets']}:ro"]
+        words += [f"--volume=data-{number}:{mounts['data']}", "--read-only", "--cap-drop=all"]
+        words += [f"--env={name}={value}" for name, value in self._environment(number).items()]
+        self._host.run(f"docker run --detach {shlex.join([*words, 'rs3gw', *self._node['args']])}")
 
-    def answers(self, number, probe):
-        """Return whether a pod answers one of its probes."""
-        path = pod_of(self._objects)["containers"][0][probe]["httpGet"]["path"]
-        return requests.get(self.url(number) + path, timeout=10).ok
-
-    def s3(self, number):
-        return boto3.client(
-            "s3",
-            endpoint_url=self.url(number),
-            region_name="us-east-1",
-            aws_access_key_id=self.secret("access-key"),
-            aws_secret_access_key=self.secret("secret-key"),
-        )
+    def wait_for(self, number, probe):
+        url = self.url(number) + self._node[probe]["httpGet"]["path"]
+        self._host.wait_for(f"curl -fsS {url} || ! docker logs --tail 20 pod-{number}")
 
 
-def test_pods_form_region_and_survive_rolling_upgrade(tmp_path):
-    pods = Pods(render({"buckets": ["photos"], "settings": {"RS3GW_DRAIN_SECONDS": 1}}), tmp_path)
-    numbers = range(pods.replicas)
-    running = [pods.start(number) for number in numbers]
-    try:
-        for number in numbers:
-            for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
-                what = f"{probe} of pod {number}"
-                wait_until(lambda n=number, p=probe: pods.answers(n, p), START_SECONDS, what)
-        wait_until(lambda: pods.s3(0).list_buckets()["Buckets"], START_SECONDS, "the bucket")
-        pods.s3(0).put_object(Bucket="photos", Key="a", Body=b"x" * 100_000)
+@pytest.mark.timeout(1800)
+def test_pods_form_region_and_survive_rolling_upgrade(host):
+    pods = Pods(render({"buckets": ["photos"], "settings": {"RS3GW_DRAIN_SECONDS": 1}}), host)
+    for number in pods.numbers:
+        pods.start(number)
+    for number in pods.numbers:
+        for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
+            pods.wait_for(number, probe)
+    host.wait_for(f"{pods.curl} {pods.url(0)}/photos")
+    host.run(f"{pods.curl} -T requirements.txt {pods.url(0)}/photos/")
 
-        assert image.stop(running[2]) == 0
-        pods.s3(1).put_object(Bucket="photos", Key="b", Body=b"meanwhile")
-        running[2] = pods.start(2)
-        wait_until(lambda: pods.answers(2, "readinessProbe"), START_SECONDS, "the pod is ready")
-        for key in "ab":
-            assert pods.s3(2).get_object(Bucket="photos", Key=key)["Body"].read()
-    finally:
-        for process in running:
-            with contextlib.suppress(ProcessLookupError):
-                process.kill()
-            process.wait()
+    assert host.run("docker stop --time 120 pod-2 > /dev/null; docker wait pod-2") == "0"
+    host.run(f"docker rm pod-2; {pods.curl} -T README.md {pods.url(1)}/photos/")
+    pods.start(2)
+    pods.wait_for(2, "readinessProbe")
+    for name in ("requirements.txt", "README.md"):
+        host.run(f"{pods.curl} {pods.url(2)}/photos/{name} | cmp {name}")

@@ -1,0 +1,53 @@
+#!/usr/bin/env bash
+# Make the file systems that tests/machines boots, in .machines. Needs root.
+#   server   Debian 12 with systemd, Podman and aws. Like a new server, it has Python without python3-venv.
+#   python   takes the place of the image python:3.14-slim-bookworm, so that no registry of images is needed.
+# The machines have no way out, so each holds the packages that an installation will ask for.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+((EUID == 0)) || { echo "Only root can make machines. 'make test' runs without root." >&2; exit 1; }
+rm -rf --one-file-system .machines
+mkdir -m 700 .machines
+export server=$PWD/.machines/server python=$PWD/.machines/python
+
+# Runs in mmdebstrap, once the server has what both have. apt uses the settings of this machine's network there.
+add_packages() {
+    export APT_CONFIG=$MMDEBSTRAP_APT_CONFIG
+    mkdir -p "$python" "$server/srv/debs/partial"
+    tar -cC "$server" --exclude={'./dev/*','./proc/*','./sys/*','./tmp/*','./var/cache/apt/*','./var/lib/apt/lists/*',00mmdebstrap} . |
+        tar -xC "$python" --numeric-owner
+    apt-get install -qq --download-only -o Dir::Cache::Archives="$python/srv/debs" curl redis-server
+    apt-get install -qq -o DPkg::Chroot-Directory="$server" systemd-sysv dbus iproute2 ca-certificates curl python3 awscli \
+        podman podman-compose crun catatonit netavark aardvark-dns iptables
+    apt-get install -qq --download-only -o Dir::Cache::Archives="$server/srv/debs" python3-venv
+}
+
+# offer_packages ROOT PYTHON_VERSION
+offer_packages() {
+    (cd "$1/srv/debs" && dpkg-scanpackages . >Packages)
+    echo 'deb [trusted=yes] file:/srv/debs ./' >"$1/etc/apt/sources.list"
+    local download=(.venv-3.14/bin/python -m pip download -qq --only-binary :all: --python-version "$2" --dest "$1/srv/wheels")
+    "${download[@]}" --no-deps --requirement .machines/requirements.txt
+    "${download[@]}" hatchling
+    printf '[global]\nno-index = true\nfind-links = /srv/wheels\n' >"$1/etc/pip.conf"
+    : >"$1/etc/resolv.conf"
+}
+
+# In a namespace, its mounts end with it, however it ends.
+HOOK="$(declare -f add_packages); add_packages" unshare --mount mmdebstrap --mode=root --variant=apt --include=netbase \
+    --hook-dir=/usr/share/mmdebstrap/hooks/merged-usr --aptopt='Acquire::Retries "5"' --dpkgopt=force-unsafe-io \
+    --dpkgopt=path-exclude=/usr/share/{doc,locale}/'*' --customize-hook='bash -eo pipefail -c "$HOOK"' \
+    bookworm "$server" </dev/null &>.machines/log || { tail -n 40 .machines/log >&2; exit 1; }
+
+micromamba create --yes --quiet --always-copy --prefix "$python/opt/python" --relocate-prefix /opt/python \
+    --override-channels --channel conda-forge python=3.14
+rm -rf "$python"/opt/python/{conda-meta,include,share}
+for name in python python3; do
+    ln -s /opt/python/bin/python3.14 "$python/usr/local/bin/$name"
+done
+
+# pip would compare these markers with its own Python.
+sed -E 's/ ; python_full_version[^\\]*/ /' requirements.txt >.machines/requirements.txt
+offer_packages "$server" 3.11
+offer_packages "$python" 3.14
+echo "Made the machines' file systems in $SECONDS s."

@@ -1,0 +1,1 @@
+"""Debian machines with a real systemd and a real container engine, in namespaces."""

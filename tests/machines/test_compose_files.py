@@ -1,0 +1,65 @@
+"""The usual kinds of MinIO's compose files, with our `image:` and a set-up job of MinIO's `mc`."""
+
+import shutil
+
+import pytest
+import yaml
+
+from tests.programs import program
+
+pytestmark = [pytest.mark.timeout(1800), pytest.mark.repeats("machines/test_containers.py")]
+USER, PASSWORD = "storage", "a-long-password"
+USUAL = {
+    "image": "rs3gw:minio",
+    "container_name": "minio",
+    "command": "server /data --console-address :9001",
+    "environment": {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": PASSWORD},
+    "volumes": ["data:/data"],
+    "ports": ["9000:9000"],
+    "healthcheck": {"test": ["CMD", "mc", "ready", "local"]},
+}
+KINDS = {
+    "named volume": {},
+    "the image that is never root": {"image": "rs3gw"},
+    "folder of root": {"volumes": ["./data:/data"]},
+    "volume below /data": {"command": "minio server /data/s3", "volumes": ["data:/data/s3"]},
+    "another user": {"user": "1000"},
+    "read-only, with init": {"read_only": True, "tmpfs": ["/tmp"], "init": True},
+    "former variables": {
+        "environment": {"MINIO_ACCESS_KEY": USER, "MINIO_SECRET_KEY": PASSWORD},
+        "healthcheck": {"test": ["CMD", "curl", "-f", "http://localhost:9000/minio/health/live"]},
+    },
+    "shell": {
+        "entrypoint": ["sh", "-c"],
+        "command": ["mkdir -p /data/files /data/static && /usr/bin/minio server --quiet /data"],
+        "volumes": ["./data:/data"],
+    },
+    "entry script": {"entrypoint": ["/usr/bin/docker-entrypoint.sh", "silo"]},
+    "domains and buckets": {
+        "environment": USUAL["environment"]
+        | {"MINIO_DOMAIN": "minio,localhost", "MINIO_DEFAULT_BUCKETS": "static,files"}
+    },
+}
+SET_UP = f"""
+    until /mc alias set s3 http://minio:9000 {USER} {PASSWORD}; do sleep 1; done
+    /mc mb --ignore-existing s3/files
+    /mc anonymous set download s3/files
+    /mc admin user add s3 app app-password || true
+    echo hello | /mc pipe s3/files/a
+"""
+
+
+@pytest.mark.parametrize("differences", KINDS.values(), ids=KINDS)
+def test_node_starts_and_its_set_up_job_succeeds(network, host, differences):
+    shutil.copy(program("mc"), network.share)
+    job = {"image": "rs3gw", "entrypoint": ["sh", "-ec", SET_UP], "volumes": ["/share/mc:/mc"]}
+    services = {"minio": USUAL | differences, "job": job | {"container_name": "job"}}
+    folder = host.run("mktemp -d")
+    file = yaml.safe_dump({"services": services, "volumes": {"data": {}}})
+    host.write(f"{folder}/compose.yaml", file)
+
+    host.run(f"cd {folder}; podman-compose --project-name app up --detach")
+
+    host.wait_for("docker logs minio; docker healthcheck run minio")
+    host.wait_for("docker logs job; curl -sS http://127.0.0.1:9000/files/a | grep -x hello")
+    assert "rs3gw users" in host.run("docker logs job")
