@@ -29,15 +29,20 @@ def prepare(folder: Path) -> None:
             why = f"The node cannot give up root's rights for {folder}: {error.strerror}."
             advice = _advice(folder, user)
             sys.exit(f"rs3gw: {why} Start the container with `user: '{user}'`. {advice}")
-    if not os.access(f"{folder}/.", os.R_OK | os.W_OK):
+    # A node reports by itself that its disk has turned read-only.
+    has_failed = _is_read_only(folder) and os.access(folder / "identity.json", os.R_OK)
+    if not has_failed and not os.access(f"{folder}/.", os.R_OK | os.W_OK):
         why = f"The user {os.geteuid()} cannot write to the folder {folder}."
         sys.exit(f"rs3gw: {why} {_advice(folder, os.geteuid())}")
 
 
+def _is_read_only(folder: Path) -> bool:
+    return os.access(folder, os.F_OK) and bool(os.statvfs(folder).f_flag & os.ST_RDONLY)
+
+
 def _advice(folder: Path, user: int) -> str:
-    with suppress(OSError):
-        if os.statvfs(folder).f_flag & os.ST_RDONLY:
-            return "The folder is read-only: mount a volume there that can be written."
+    if _is_read_only(folder):
+        return "The folder is read-only: mount a volume there that can be written."
     return (
         f"As root, give the folder to that user: chown -R {user} {shlex.quote(str(folder))}\n"
         "For a container, run this on its host, with the container's volume and image:\n"

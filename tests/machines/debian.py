@@ -4,6 +4,7 @@ import os
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 from contextlib import ExitStack, contextmanager, suppress
@@ -53,10 +54,18 @@ class Network:
         self.layers = [folder / "checkout", SYSTEMS / "server"]
         _copy_checkout(folder / "checkout/root/rs3gw")
 
-    def plug_in(self, pid):
-        cable = f"cable{next(_cables)}"
-        words = f"ip link add {cable} up master switch type veth peer name eth0 netns {pid}".split()
-        subprocess.run(["nsenter", f"--target={self._switch.pid}", "--net", *words], check=True)
+    def plug_in(self, pid, address):
+        """Return the name of the cable. An address keeps its MAC, which others have cached."""
+        cable, mac = f"cable{next(_cables)}", f"02:00:{socket.inet_aton(address).hex(':')}"
+        self._link(f"add {cable} up master switch type veth peer eth0 address {mac} netns {pid}")
+        return cable
+
+    def unplug(self, cable):
+        self._link(f"delete {cable}")
+
+    def _link(self, line):
+        words = ["nsenter", f"--target={self._switch.pid}", "--net", "ip", "link", *line.split()]
+        subprocess.run(words, check=True)
 
     @contextmanager
     def machine(self, name, address, layers=()):
@@ -93,7 +102,7 @@ class Debian:
         self.folder, self.address, self.variables = folder, address, dict(VARIABLES)
         self._network, self._layers = network, layers
         self._group = _own_control_group() / f"rs3gw-{folder.parent.name}"
-        self._parent = self._systemd = None
+        self._parent = self._systemd = self._cable = None
 
     def boot(self):
         self._group.mkdir()
@@ -105,7 +114,7 @@ class Debian:
             streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
             self._parent = psutil.Popen(words, env=VARIABLES, start_new_session=True, **streams)
         wait_until(self._find_systemd, seconds=SECONDS, what="the start of systemd")
-        self._network.plug_in(self._systemd.pid)
+        self._cable = self._network.plug_in(self._systemd.pid, self.address)
         self.run(f"ip address add {self.address}/14 dev eth0 && ip link set eth0 up")
         self.wait_for("systemctl is-active multi-user.target")
 
@@ -115,7 +124,14 @@ class Debian:
         self._systemd = found[0] if found else None
         return bool(found)
 
+    def _unplug(self):
+        """Otherwise its network would live on with its last sockets, and answer for its address."""
+        if self._cable:
+            self._network.unplug(self._cable)
+        self._cable = None
+
     def reboot(self):
+        self._unplug()
         # To systemd, this signal is the power button.
         self._systemd.send_signal(signal.SIGRTMIN + 4)
         self._parent.wait(SECONDS)
@@ -125,6 +141,7 @@ class Debian:
     def cut_power(self):
         if self._parent is None:
             return
+        self._unplug()
         with suppress(psutil.NoSuchProcess):
             (self._systemd or self._parent).kill()
         self._parent.wait(SECONDS)

@@ -165,10 +165,11 @@ class TestOneNode:
         assert has_object(machine, key, "old")
         assert not machine.run("systemd-analyze verify --man=no rs3gw-{web,worker}.service")
 
-    def test_second_setup_restarts_nothing(self, upgraded):
+    def test_reload_and_second_setup_restart_nothing(self, upgraded):
         machine, _ = upgraded
         started = "systemctl show --property InvocationID rs3gw-web rs3gw-worker"
         before = machine.run(started)
+        machine.run("systemctl reload rs3gw-web")
         assert "is set up already" in machine.run("rs3gw setup --region home --address 10.0.0.9")
         assert machine.run(started) == before
 
