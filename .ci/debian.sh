@@ -41,7 +41,7 @@ HOOK="$(declare -f add_packages); add_packages" unshare --mount mmdebstrap --mod
 
 micromamba create --yes --quiet --always-copy --prefix "$python/opt/python" --relocate-prefix /opt/python \
     --override-channels --channel conda-forge python=3.14
-rm -rf "$python"/opt/python/{conda-meta,include,share}
+rm -rf "$python"/opt/python/{conda-meta,include}
 for name in python python3; do
     ln -s /opt/python/bin/python3.14 "$python/usr/local/bin/$name"
 done
