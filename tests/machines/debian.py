@@ -90,7 +90,7 @@ def new_network():
     with ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="run-", dir=SYSTEMS))
         words = ["unshare", "--net", "sh", "-c", script]
-        switch = stack.enter_context(subprocess.Popen(words, **pipes))
+        switch = stack.enter_context(subprocess.Popen(words, start_new_session=True, **pipes))
         assert switch.stdout.readline(), "this machine cannot make network namespaces"
         yield Network(Path(folder), switch)
 
