@@ -14,6 +14,7 @@ from enum import StrEnum
 
 from cluster.core.config import ADDRESS, NODE_ID
 from cluster.core.membership import MalformedMessage, parse_int_field, parse_text_field
+from rs3gw.common import pasted_text
 from rs3gw.common.errors import Rs3gwError
 
 PREFIX = "rs3gw-join"
@@ -115,19 +116,23 @@ def merge(ours: JoinToken, theirs: JoinToken) -> JoinToken:
     return max(ours, theirs, key=JoinToken.order_key)
 
 
+def _match_token(text: str) -> re.Match[str]:
+    if match := _TOKEN.fullmatch(pasted_text.token(text, PREFIX)):
+        return match
+    if "rs3gw-pair-" in text:
+        raise BadToken("This token connects two regions. Give it to `rs3gw setup TOKEN`.")
+    raise BadToken
+
+
 def parse_token(text: str) -> tuple[str, str]:
     """Return the id and the secret of a token; raises `BadToken`."""
-    match = _TOKEN.fullmatch(text.strip())
-    if match is None:
-        raise BadToken
+    match = _match_token(text)
     return match[1], match[2]
 
 
 def region_and_seeds(text: str) -> tuple[str, list[str]]:
     """Return where a token can be used; "" and no seeds if it does not say."""
-    match = _TOKEN.fullmatch(text.strip())
-    if match is None:
-        raise BadToken
+    match = _match_token(text)
     if match[3] is None:
         return "", []
     try:

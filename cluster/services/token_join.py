@@ -27,6 +27,7 @@ from rs3gw.common.environment import env, join_grant
 from rs3gw.common.environment.join_grant import Grant
 from rs3gw.common.errors import SealError
 from rs3gw.common.private_file import write_durably
+from rs3gw.common.typed_addresses import address_problem
 
 KEY_FILE_NAME = "join-key.json"
 POLL_SECONDS = 1.0
@@ -68,6 +69,8 @@ def join_with_token(token: str, seeds: Sequence[str], *, report: Report) -> Gran
         raise ClusterConflict(
             "Give the address of a member: --seed host:port, or RS3GW_CLUSTER_SEED_NODES."
         )
+    if problem := next(filter(None, map(address_problem, seeds)), ""):
+        raise ClusterConflict(problem)
     advertised = settings.RS3GW_CLUSTER_ADVERTISE_ADDR
     if conf.remote_seed_hosts(advertised, seeds):
         raise ClusterConflict(

@@ -5,6 +5,8 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from rs3gw.common.typed_addresses import address_problem
+
 _NODE_ADDRESS = re.compile(r"(https?://)?(\[[0-9a-fA-F:.]+\]|[^\s:/,]+):\d{1,5}")
 
 
@@ -32,9 +34,11 @@ class ReplicationRegion:
         object.__setattr__(self, "endpoint", endpoints[0])
 
 
-def is_node_address(text: str) -> bool:
-    """Return whether a text can be the cluster address of a node: `host:port`, or its URL."""
-    return _NODE_ADDRESS.fullmatch(text) is not None
+def node_address_problem(text: str) -> str:
+    """Return why a text cannot be the cluster address of a node; "" if it can."""
+    if _NODE_ADDRESS.fullmatch(text):
+        return address_problem(text)
+    return f"{text} is not an address. Write host:port or http(s)://host:port."
 
 
 def by_priority(regions: Iterable[ReplicationRegion]) -> list[ReplicationRegion]:

@@ -10,6 +10,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
 from rs3gw.backup.core.backup_format import BackupDamaged, BackupError
+from rs3gw.common import pasted_text
 from rs3gw.common.crypto.secretbox import derive_key
 from rs3gw.common.text_files import BOM, decode_text
 from rs3gw.storage.core import encrypted_bodies
@@ -35,6 +36,12 @@ class BackupKey:
 
     secret: str
     is_passphrase: bool
+
+    def refusal(self, message: str) -> WrongKey:
+        """Return the error for a backup that it does not open. Any character can be in a key."""
+        if not self.is_passphrase and pasted_text.token(self.secret) != self.secret:
+            message += " The key has quotes, spaces, line breaks or invisible marks. Remove them."
+        return WrongKey(message)
 
     def derive(self, salt: bytes) -> bytes:
         """Return the key of one backup."""
@@ -100,7 +107,7 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
     except encrypted_bodies.DecryptionFailed as error:
         if is_open:
             raise BackupDamaged(str(error)) from None
-        raise WrongKey("The key is wrong, or the beginning of the backup is damaged.") from None
+        raise key.refusal("The key is wrong, or the beginning of the backup is damaged.") from None
 
 
 def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:

@@ -17,6 +17,8 @@ _ADVICE = {
     BOM: "save the file as UTF-8 without a byte order mark",
     "\xa0": "replace this non-breaking space with a plain one",
     **dict.fromkeys("'‘’“”„", 'use straight double quotes (")'),
+    "\u200b": "remove the invisible character here",
+    "`": "remove the backticks around the text",
     **dict.fromkeys("/#", "JSON has no comments"),
 }
 

@@ -5,6 +5,7 @@ Text with two possible meanings, such as `1.500 GB` or `03/04/2027`, is refused 
 
 import re
 import unicodedata
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from decimal import Decimal
@@ -88,11 +89,15 @@ def size(text: str) -> int:
     return int(number(match[1]) * 1024 ** ("kmgtp".index(match[2]) + 1))
 
 
-def size_with_unit(text: str) -> int:
-    """Read a size in a form, where people seldom mean bytes by a bare number."""
+def require_unit(text: str, units: Sequence[str]) -> None:
+    """Refuse a bare number but 0: in a form, people seldom mean bytes or seconds by it."""
     bare = normalize(text)
-    if re.fullmatch(_NUMBER, bare) and bare.strip("0"):
-        raise Unreadable(f"Add a unit, such as {bare} GiB or {bare} MiB; B for bytes.")
+    if units and re.fullmatch(_NUMBER, bare) and bare.strip("0"):
+        raise Unreadable(f"Add a unit, such as {' or '.join(f'{bare} {one}' for one in units)}.")
+
+
+def size_with_unit(text: str) -> int:
+    require_unit(text, ("GiB", "MiB", "B"))
     return size(text)
 
 

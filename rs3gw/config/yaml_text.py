@@ -138,6 +138,8 @@ def _describe_error(error: yaml.MarkedYAMLError, text: str) -> str:
         )
     if text[mark.index : mark.index + 1] == "\t":
         problem = "YAML does not allow a tab here; use spaces"
+    elif text.startswith("```", mark.index):
+        problem = "remove the backticks around the text"
     elif began is not None and began.line != mark.line:
         problem = f"{problem} ({error.context} at {_format_position(began)})"
     return f"{_format_position(mark)}: {problem}"

@@ -1,5 +1,6 @@
 """The page "Nodes": their state, approval of new ones, and draining or removing them."""
 
+import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -36,6 +37,7 @@ from replication.regions.outages import node_removal
 from replication.regions.outages.core.removal_effects import Step
 from replication.repair.healing import healing_jobs
 from rs3gw.common import clock
+from rs3gw.common.environment import systemd_node
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.common.web.buttons import Button, changelist_button
 from rs3gw.common.web.pages import errors_as_messages, page, respond
@@ -163,10 +165,14 @@ def nodes_page(request: HttpRequest) -> HttpResponse:
 @page("nodes/maintenance/", "maintenance")
 def maintenance_page(request: HttpRequest) -> HttpResponse:
     """Show the steps that are done on a node's own machine."""
+    # There, root's commands run as the service's user, who cannot use root's folder.
+    is_service = os.access(systemd_node.SETTINGS, os.R_OK)
     context = {
         "title": "Replace a disk, back up, upgrade",
         "nodes": node_facts(selectors.members()),
         "data_dir": settings.RS3GW_DATA_DIR,
+        "is_service": is_service,
+        "key_file": systemd_node.SETTINGS.with_name("backup.key") if is_service else "backup.key",
     }
     return respond(request, "console/maintenance.html", context)
 

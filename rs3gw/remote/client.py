@@ -1,6 +1,7 @@
 """HTTP client for the REST API of another node, with the standard library, which loads fastest."""
 
 import json
+import re
 import ssl
 from collections.abc import Mapping
 from http.client import HTTPException, HTTPMessage
@@ -9,9 +10,10 @@ from urllib.error import HTTPError, URLError
 from urllib.parse import urlencode, urlsplit
 from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
-from rs3gw.common import clock, trusted_authorities
+from rs3gw.common import clock, pasted_text, trusted_authorities
 from rs3gw.common.connection_errors import failure_reason
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.typed_addresses import address_problem
 
 RESPONSE_BYTES_MAX = 2**28
 CHUNK_BYTES = 2**16
@@ -65,6 +67,11 @@ class Client:
     """A client with an address and a token; "" for none."""
 
     def __init__(self, url: str, *, token: str, ca_file: str, timeout_seconds: float) -> None:
+        # People copy the address from their browser.
+        url = re.sub(r"(?<=[^/])/admin(/.*)?$", "", pasted_text.unwrap(url))
+        token = pasted_text.unwrap(token)
+        if problem := address_problem(url):
+            raise RemoteError(problem)
         parts = urlsplit(url)
         if parts.scheme not in ("http", "https") or not parts.hostname or parts.username:
             raise RemoteError(

@@ -3,6 +3,7 @@
 import gc
 import logging
 import os
+import shlex
 import signal
 import sys
 from functools import partial
@@ -86,7 +87,7 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
     _prepare_django(command.split(), is_demo_shell=is_demo_shell)
     refusal = click.ClickException if catalog.has_management_name(command) else click.UsageError
     if not routing.is_on_node(os.environ):
-        raise refusal(_no_node_here())
+        raise refusal(_no_node_here(command, click.get_current_context().params.get("token_", "")))
     from rs3gw.common import data_location, data_owner, identity
 
     try:
@@ -108,9 +109,15 @@ def _open_local_api(command: str, *, is_demo_shell: bool) -> "LocalNode":
     return LocalApi(command)
 
 
-def _no_node_here() -> str:
+def _no_node_here(command: str, token: str) -> str:
     if os.access(systemd_node.SETTINGS.parent, os.F_OK):
         advice = "For this machine's service, use sudo and set no RS3GW_ variable."
+    elif command == "mirror join":
+        advice = (
+            "To make this machine the second site, run as root:\n"
+            f"rs3gw setup {shlex.quote(token)} --systemd\n"
+            "Without --systemd, the node is made in this folder."
+        )
     else:
         advice = "Run this in the folder of a node; `rs3gw setup` makes one."
     return (

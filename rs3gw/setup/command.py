@@ -1,5 +1,6 @@
 """The flags of `rs3gw setup`, and the order of its steps."""
 
+import re
 import subprocess
 import sys
 import textwrap
@@ -104,7 +105,7 @@ def main(argv: list[str]) -> int:
 def _choices(flags: dict[str, Any]) -> Choices:
     token = flags["token_argument"] if flags["token"] is None else flags["token"]
     if token == "-":  # noqa: S105
-        token = sys.stdin.readline().strip()
+        token = questions.read_pasted()
     if token == "":
         raise SetupError("The token is empty. Leave it out to start a new region.")
     settings = dict(map(parse_setting, flags["settings"]))
@@ -136,7 +137,9 @@ def _files(folder: str | None, *, is_service: bool) -> NodeFiles:
 
 
 def _say(texts: Iterable[str], *, is_error: bool = False) -> None:
-    """Print wrapped text. Indented lines are for copying, and stay whole."""
+    """Print wrapped text. Indented lines and commands are for copying, and stay whole."""
     wrapper = textwrap.TextWrapper(COLUMNS, break_long_words=False, break_on_hyphens=False)
     for line in "\n".join(texts).split("\n"):
-        click.echo(line if line.startswith(" ") else wrapper.fill(line), err=is_error)
+        glued = re.sub("`[^`]*`", lambda command: command[0].replace(" ", "\0"), line)
+        whole = wrapper.fill(glued).replace("\0", " ")
+        click.echo(line if line.startswith(" ") else whole, err=is_error)

@@ -1,13 +1,16 @@
 """Asks a person on a terminal for what the flags leave open."""
 
 import socket
+import sys
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
 import click
 
+from rs3gw.common.text_files import UnreadableFile, read_text
 from rs3gw.setup import host_network
 from rs3gw.setup.core.choices import (
     DEFAULT_REGION,
@@ -29,7 +32,9 @@ def complete(choices: Choices) -> Choices:
         return choices
     if not choices.region:
         question = "Token of a region or mirror to join (Enter starts a new region)"
-        choices = replace(choices, token=_ask(question, "", parse_token))
+        choices = replace(
+            choices, token=_ask(question, "", lambda line: parse_token(_with_further_lines(line)))
+        )
     if not choices.region and not choices.join_token:
         choices = replace(choices, region=_ask_region(choices))
     address = choices.address or _ask(
@@ -39,6 +44,28 @@ def complete(choices: Choices) -> Choices:
     )
     question = "Folders of the disks for objects, with commas (Enter uses the data directory)"
     return replace(choices, address=address, disks=choices.disks or _ask(question, "", parse_disks))
+
+
+def read_pasted() -> str:
+    """Return a token from standard input, which may have been broken into several lines."""
+    if sys.stdin.isatty():
+        return _with_further_lines(sys.stdin.readline().strip())
+    try:
+        return read_text(sys.stdin.buffer).strip()
+    except UnreadableFile as error:
+        raise SetupError(f"The token cannot be read: {error}") from None
+
+
+def _with_further_lines(text: str) -> str:
+    """Ask for more while a token is not whole: a terminal hands over a paste line by line."""
+    while "rs3gw-" in text:
+        with suppress(SetupError):
+            return Token.parse(text).text
+        rest = click.prompt("Rest of the token (Enter if there is none)", "", show_default=False)
+        if not rest.strip():
+            break
+        text = rest if "rs3gw-" in rest else f"{text}\n{rest}"
+    return text
 
 
 def parse_token(text: str) -> Token | None:

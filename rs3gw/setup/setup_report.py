@@ -37,6 +37,10 @@ def summary(files: NodeFiles, outcome: Outcome) -> Iterator[str]:
         yield f"  S3 key    access key {key} secret {secret}"
     yield f"  settings  {files.settings}"
     yield f"  secrets   {files.secrets}"
+    proxies = {"HTTPS_PROXY", "https_proxy"}
+    if files.is_service and proxies.isdisjoint(values) and (names := proxies & set(os.environ)):
+        yield "This shell has a proxy. If alerts and backups need it, give it to the service:"
+        yield f'  rs3gw setup --set HTTPS_PROXY="${min(names)}"'
 
 
 def warnings(choices: Choices) -> Iterator[str]:

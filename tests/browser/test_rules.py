@@ -117,7 +117,7 @@ def test_new_rule_needs_only_a_bucket_and_a_destination(busy_node, open_page, mo
 def test_concurrent_rule_edit_shows_both_versions(rule, open_page):
     page = open_page(form_of(rule))
     rule_writes.pause_rule(rule, author="vera")
-    page.fill("#id_rpo_seconds", "900")
+    page.fill("#id_rpo_seconds", "15 min")
     page.click("input[name=_save]")
     both = page.locator(".both-sides")
     assert "vera changed this rule" in both.inner_text()

@@ -38,7 +38,7 @@ class Command(ReportCommand):
             seeds = options["seed"] or settings.RS3GW_CLUSTER_SEED_NODES
             token_join.join_with_token(token, seeds, report=self.progress)
             if options["verbosity"]:
-                self.progress("Start the node now: rs3gw serve --init, and rs3gw worker.")
+                self.progress("Start the node now: rs3gw serve --init --worker")
             return
         if settings.RS3GW_CLUSTER_ENABLED and not settings.RS3GW_CLUSTER_SECRET:
             raise CommandError(

@@ -42,6 +42,7 @@ from rs3gw.common import clock
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.errors import SealError
 from rs3gw.common.logs import audit_trail
+from rs3gw.common.typed_addresses import address_problem
 
 PAIRING_KEY_BYTES = 32
 _REGION_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
@@ -276,6 +277,8 @@ def check_s3_region(endpoints: Sequence[str], options: S3Options) -> None:
                 f"{endpoint} is not an S3 endpoint. Write http(s)://host or http(s)://host:port, "
                 "without a bucket."
             )
+        if problem := address_problem(endpoint):
+            raise ControlError(problem)
     if not SIGNING_REGION.fullmatch(options.signing_region):
         raise ControlError("A signing region is a short name such as us-east-1.")
     if options.addressing not in Addressing.values:

@@ -10,6 +10,8 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from rs3gw.common import pasted_text
+
 PREFIX = "rs3gw-pair-"
 # Begins the secret of a region that accepts only TLS. 807d75d1 refuses a token with more fields.
 TLS_MARK = "tls."
@@ -41,10 +43,13 @@ class PairingToken:
 
     @classmethod
     def from_text(cls, text: str) -> "PairingToken":
-        """Parse the output of `to_text`, ignoring surrounding spaces; raises `BadToken`."""
-        packed = text.strip().removeprefix(PREFIX)
+        """Parse the output of `to_text`, as people paste it; raises `BadToken`."""
+        text = pasted_text.token(text, PREFIX)
+        if "rs3gw-join." in text:
+            raise BadToken("This token adds a node to a region. Give it to `rs3gw setup TOKEN`.")
+        packed = text.removeprefix(PREFIX)
         try:
-            if not text.strip().startswith(PREFIX) or len(packed) > TOKEN_CHARS_MAX:
+            if not text.startswith(PREFIX) or len(packed) > TOKEN_CHARS_MAX:
                 raise ValueError
             fields = json.loads(base64.urlsafe_b64decode(packed + "=" * (-len(packed) % 4)))
             invite_id, secret, region, endpoint = map(str, fields)

@@ -175,7 +175,11 @@ def _token_page(request: HttpRequest, invitation: mirror_steps.MirrorInvitation)
             "In the admin of the other region, open Mirrors, choose “Enter a token” and paste "
             "this token. It works once, within 24 hours."
         ),
-        "values": [("Token", invitation.token), ("Or run on a node there", invitation.command)],
+        "values": [
+            ("Token", invitation.token),
+            ("Or run on a node there", invitation.command),
+            ("Or run as root on an empty machine", f"rs3gw setup {invitation.token} --systemd"),
+        ],
         "continue_url": reverse("admin:mirrors"),
     }
     return secret_page(request, admin.site, context)

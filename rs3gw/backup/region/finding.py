@@ -50,7 +50,7 @@ class Found:
 def by_name(location: Location, file: str) -> Found:
     for name in HeadName.among([file]):
         if not _opens(location.key, name):
-            raise WrongKey(f"The key is wrong: {file} was made with another one.")
+            raise location.key.refusal(f"The key is wrong: {file} was made with another one.")
         backup = RegionBackup(
             Store(location.destination, location.key.secret, name.schedule_id), name
         )
@@ -66,7 +66,7 @@ def newest(location: Location, at: datetime | None = None, region: str = "") -> 
     opened, of_nodes = [n for n in heads if _opens(location.key, n)], list(node_files(location))
     if not opened and not of_nodes:
         if heads or any(file.endswith(SUFFIX) for file in files):
-            raise WrongKey(f"The key is wrong, or no backup in {where} can be read.")
+            raise location.key.refusal(f"The key is wrong, or no backup in {where} can be read.")
         raise BackupError(f"There are no backups in {where}.")
     last = {name.schedule_id: str(name) for name in opened if not at or name.made_at <= at}
     try:

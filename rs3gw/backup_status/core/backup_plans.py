@@ -8,8 +8,9 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from rs3gw.backup_status.core.retention import Promise
-from rs3gw.common import typed_values
+from rs3gw.common import pasted_text, typed_values
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.typed_addresses import address_problem
 
 DEFAULT_NAME = "default"
 DAY_SECONDS = 86_400
@@ -193,9 +194,11 @@ def with_valid_destination(plan: Plan) -> Plan:
     if not plan.is_s3:
         folder, usual = str(PurePosixPath(place)), Plan.signing_region
         return replace(plan, destination=folder, endpoint="", access_key="", signing_region=usual)
-    endpoint = _ENDPOINT.fullmatch(plan.endpoint.rstrip("/"))
+    endpoint = _ENDPOINT.fullmatch(pasted_text.unwrap(plan.endpoint).rstrip("/"))
     if endpoint is None or int(endpoint[2] or 0) >= 2**16:
         raise BadPlan("endpoint", "Give the endpoint's address, such as https://s3.example.com.")
+    if problem := address_problem(endpoint[0]):
+        raise BadPlan("endpoint", problem)
     if not re.fullmatch(r"[!-~]{1,256}", plan.access_key):
         raise BadPlan("access_key", "Give an access key of the endpoint.")
     if not re.fullmatch(r"[A-Za-z0-9-]{1,63}", plan.signing_region):

@@ -27,6 +27,8 @@ class TypedField(forms.Field):
 
     read: Any
     write: Any = str
+    # What a bare number could mean. If there are any, the field asks.
+    units: tuple[str, ...] = ()
     largest: Any = 2**63 - 1
 
     def __init__(self, *, min_value: Any = None, max_value: Any = None, **options: Any) -> None:
@@ -42,6 +44,7 @@ class TypedField(forms.Field):
         if len(text) > TEXT_CHARS_MAX:
             raise forms.ValidationError(f"Write at most {TEXT_CHARS_MAX} characters.")
         try:
+            typed_values.require_unit(text, self.units)
             return self.read(text) if text.strip() else None
         except typed_values.Unreadable as error:
             raise forms.ValidationError(str(error), code="invalid") from None
@@ -80,6 +83,7 @@ class RateField(TypedField):
     """Bytes per second; 0 for no limit."""
 
     read = staticmethod(typed_values.rate)
+    units = ("MB/s", "Mbit/s")
     write = staticmethod(format_exact_rate)
 
 
@@ -87,6 +91,7 @@ class DurationField(TypedField):
     """Seconds, as a float."""
 
     read = staticmethod(typed_values.duration)
+    units = ("s", "min", "h")
     write = staticmethod(format_exact_duration)
     largest = 100 * 365 * 86_400
 

@@ -1,6 +1,6 @@
 """Remote regions. Their secrets are never exported."""
 
-from replication.core.region import is_node_address
+from replication.core.region import node_address_problem
 from replication.models import RegionKind, ReplicationRegion
 from replication.regions.connections import region_writes
 from replication.regions.connections.api.regions import RegionSerializer
@@ -37,10 +37,8 @@ def _validate_fields(name: str, fields: Fields) -> Fields:
         check_s3_region(endpoints, S3Options(**{n: fields[n] for n in _S3_FIELDS}))
         return {**fields, "endpoints": [endpoint.rstrip("/") for endpoint in endpoints]}
     for endpoint in endpoints:
-        if not is_node_address(endpoint):
-            raise ValueError(
-                f"{endpoint} is not an address; write host:port or http(s)://host:port"
-            )
+        if problem := node_address_problem(endpoint):
+            raise ValueError(problem)
     for option in (*_S3_FIELDS, _ACCESS_KEY):
         if fields[option] != _DEFAULTS[option]:
             raise ValueError(f"{option} is for regions of kind s3")

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.typed_addresses import address_problem
 
 EVERY_ACCOUNT = "*"
 S3, MINIO, MINIO_ACCESS = "s3", "minio", "minio_access"
@@ -140,6 +141,8 @@ def _check_url(text: str) -> str:
     if not is_valid or not re.fullmatch(r"[!-~]{1,2000}", text):
         schemes = ", ".join(f"{scheme}://" for scheme in SCHEMES)
         raise BadTarget(f"Enter an address with one host that begins with {schemes}.", "endpoint")
+    if problem := address_problem(text):
+        raise BadTarget(problem, "endpoint")
     kind = kind_from_url(text)
     if url.password is not None:
         raise BadTarget(

@@ -8,13 +8,14 @@ from typing import Self
 from cluster.core import token_states
 from cluster.core.config import NODE_ID, PORT_MAX
 from replication.regions.core import pairing_tokens
+from rs3gw.common import pasted_text, typed_addresses
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.typed_values import Unreadable
 
 DEFAULT_PORT = 9000
 DEFAULT_REGION = "us-east-1"
 # Leaves room for an address in a name of 63 characters.
 HOST_CHARS_MAX = 40
-_ADDRESS = re.compile(r"(\[[0-9a-f:.]+\]|[a-z0-9][a-z0-9._-]*)(?::([0-9]{1,5}))?")
 _OWN_OPTIONS = {
     "RS3GW_REGION": "--region",
     "RS3GW_CLUSTER_NODE_ID": "--name",
@@ -37,15 +38,15 @@ class Address:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        found = _ADDRESS.fullmatch(text.strip().lower())
-        if not found or not 0 < int(found[2] or 1) < PORT_MAX:
-            raise SetupError(
-                f"{text} is not an address. Write it like 10.0.0.5, s3.example.com:9000 or "
-                "[fd00::5]."
-            )
-        if found[1] in ("0.0.0.0", "[::]"):  # noqa: S104  (it is refused)
-            raise SetupError(f"Nobody can connect to {found[1]}. Give this machine's own address.")
-        return cls(found[1], int(found[2]) if found[2] else None)
+        try:
+            host, port = typed_addresses.host_and_port(text)
+        except Unreadable as error:
+            raise SetupError(str(error)) from None
+        if port == PORT_MAX:
+            raise SetupError(f"Nodes use the next port too. Choose a port below {PORT_MAX}.")
+        if host in ("0.0.0.0", "[::]"):  # noqa: S104  (it is refused)
+            raise SetupError(f"Nobody can connect to {host}. Give this machine's own address.")
+        return cls(host, port)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,8 +60,9 @@ class Token:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        text = text.strip()
-        is_for_mirror = text.startswith(pairing_tokens.PREFIX)
+        is_for_mirror = pairing_tokens.PREFIX in pasted_text.token(text)
+        prefix = pairing_tokens.PREFIX if is_for_mirror else token_states.PREFIX
+        text = pasted_text.token(text, prefix)
         try:
             if is_for_mirror:
                 pairing = pairing_tokens.PairingToken.from_text(text)
@@ -101,7 +103,8 @@ class Choices:
 def checked_name(text: str) -> str:
     if not NODE_ID.fullmatch(text):
         raise SetupError(
-            f"{text} cannot be a name. Use up to 63 lower-case letters, digits, dots and hyphens."
+            f"{text} cannot be a name. Use up to 63 lower-case letters, digits, dots and hyphens, "
+            f"as in {name_after(text)}."
         )
     return text
 
@@ -112,6 +115,10 @@ def parse_setting(text: str) -> tuple[str, str]:
         raise SetupError("Write a setting like --set RS3GW_LOG_LEVEL=debug.")
     if name in _OWN_OPTIONS:
         raise SetupError(f"Use {_OWN_OPTIONS[name]} instead of --set {name}.")
+    if name.endswith(("_ADDR", "_SEED_NODES")) and name.startswith("RS3GW_"):
+        for address in value.split(","):
+            if problem := typed_addresses.address_problem(address.strip()):
+                raise SetupError(f"{name}: {problem}")
     return name, value
 
 

@@ -215,5 +215,5 @@ def test_join_command_requires_token_and_joins_new_node(member, settings):
 
     call_command("join", "--token", TOKEN, "--seed", "node-2:9001", stdout=out)
 
-    assert out.getvalue().endswith("rs3gw serve --init, and rs3gw worker.\n")
+    assert out.getvalue().endswith("rs3gw serve --init --worker\n")
     assert join_grant.exists(settings.RS3GW_DATA_DIR)

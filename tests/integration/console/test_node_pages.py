@@ -9,7 +9,7 @@ from django.urls import reverse
 from replication.log.sending.lanes import ensure_lanes
 from replication.log.writes import bandwidth_limits, bucket_writes
 from replication.regions.rules import rule_writes
-from rs3gw.common.environment import env
+from rs3gw.common.environment import env, systemd_node
 from rs3gw.console.effective_settings import parse_manual, redact_url
 
 
@@ -60,3 +60,11 @@ def test_node_pages_return_403_without_permission(client, node, name):
     viewer = get_user_model().objects.create_user("vera", password="x", is_staff=True)
     client.force_login(viewer)
     assert client.get(reverse(name)).status_code == 403
+
+
+def test_backup_commands_name_places_that_the_service_can_use(console, monkeypatch, tmp_path):
+    monkeypatch.setattr(systemd_node, "SETTINGS", tmp_path / "rs3gw.env")
+    assert "backup create . " in console.get("/admin/nodes/maintenance/").text
+    systemd_node.SETTINGS.touch()
+    line = f"create /var/backups/rs3gw --with-bodies --key-file {tmp_path}/backup.key"
+    assert line in console.get("/admin/nodes/maintenance/").text

@@ -16,9 +16,9 @@ READ = [
     (fields.CountField, 200_000, "200000|200,000|200.000|200\u202f000|200’000|2,00,000|٢٠٠٠٠٠"),
     (fields.NumberField, 1234.5, "1234.5|1234,5|1,234.5|1.234,50|1 234,500|１２３４.５"),
     (fields.SizeField, 3 * 2**29, "1.5 GiB|1,5 GB|1,5\xa0Go|1536m|1 536 MB|1.610.612.736 B"),
-    (fields.RateField, 10 * 2**20, "10 MB/s|10MiB/s|10 mb/s|10 Mo/s|10 MBps|10485760"),
+    (fields.RateField, 10 * 2**20, "10 MB/s|10MiB/s|10 mb/s|10 Mo/s|10 MBps|10485760 B/s"),
     (fields.RateField, 12_500_000, "100 Mbit/s|100 Mbps|0,1 Gbit/s"),
-    (fields.DurationField, 5400, "5400|90m|1,5 h|1 h 30 min|1h30m|90 Minutes"),
+    (fields.DurationField, 5400, "5400 s|90m|1,5 h|1 h 30 min|1h30m|90 Minutes"),
     (fields.DayField, date(2027, 3, 4), "2027-03-04|4.3.2027|4 Mar 2027|March 4th, 2027"),
     (fields.DayField, date(2027, 3, 31), "31/03/2027|3/31/2027|2027年3月31日|2027. 3. 31."),
     (fields.MomentField, EVENING, "2027-03-31T18:30|31.03.2027, 18.30 Uhr|3/31/2027 6:30 PM"),
@@ -79,3 +79,10 @@ def test_arbitrary_text_never_crashes_form_field(text):
     for field in fields.TypedField.__subclasses__():
         with suppress(forms.ValidationError):
             field().clean(text)
+
+
+@pytest.mark.parametrize("field", [fields.RateField, fields.DurationField])
+def test_form_asks_for_the_unit_of_any_number_but_zero(field):
+    assert field().clean("0") == 0
+    with pytest.raises(forms.ValidationError, match="Add a unit, such as 24 "):
+        field().clean("24")

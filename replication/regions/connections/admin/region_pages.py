@@ -13,7 +13,7 @@ from django.utils.http import urlencode
 from django.utils.safestring import SafeString
 from django.views.decorators.http import require_POST
 
-from replication.core.region import is_node_address
+from replication.core.region import node_address_problem
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.connections import region_writes
@@ -157,11 +157,8 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
         cleaned: dict[str, Any] = super().clean() or self.cleaned_data
         kind = cleaned.get("kind") or self.instance.kind
         for line in cleaned.get("endpoints", []):
-            if kind != RegionKind.S3 and not is_node_address(line):
-                self.add_error(
-                    "endpoints",
-                    f"{line} is not an address. Write host:port or http://host:port, one per line.",
-                )
+            if kind != RegionKind.S3 and (problem := node_address_problem(line)):
+                self.add_error("endpoints", problem)
         return cleaned
 
 

@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from replication.core.pause import REASON_CHARS_MAX
-from replication.core.region import is_node_address
+from replication.core.region import node_address_problem
 from replication.log.api.viewsets import NamedViewSet
 from replication.models import Addressing, RegionKind, RegionTest, ReplicationRegion
 from replication.regions.connections import connecting, region_writes
@@ -177,10 +177,8 @@ class RegionSerializer(ModelSerializer):
         """Check that a region of nodes has addresses of nodes; the service checks URLs of S3."""
         kind = self.initial_data.get("kind") or getattr(self.instance, "kind", "")
         for endpoint in endpoints:
-            if kind != RegionKind.S3 and not is_node_address(endpoint):
-                raise serializers.ValidationError(
-                    f"{endpoint} is not an address: write host:port or http(s)://host:port."
-                )
+            if kind != RegionKind.S3 and (problem := node_address_problem(endpoint)):
+                raise serializers.ValidationError(problem)
         return endpoints
 
 

@@ -43,7 +43,7 @@ def test_bandwidth_limit_is_suspended_and_restored_in_admin(console, limit):
 
 def test_limit_form_creates_limit_or_shows_error(console, region):
     url = reverse("admin:replication_bandwidthlimit_add")
-    form = {"scope": "region", "name": "mars", "bytes_per_second": "2048", "schedule": "[]"}
+    form = {"scope": "region", "name": "mars", "bytes_per_second": "2 KiB/s", "schedule": "[]"}
     assert "There is no region" in console.post(url, form).content.decode()
     console.post(url, {**form, "name": region.name})
     assert BandwidthLimit.objects.get().changed_by == "olga"

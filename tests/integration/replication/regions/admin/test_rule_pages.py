@@ -112,12 +112,12 @@ def test_concurrent_rule_edit_shows_both_versions_before_saving(console, rule):
     url = url_of("change", rule.pk)
     seen = console.get(url).context["seen"]
     rule_writes.pause_rule(rule, author="vera")
-    answer = console.post(url, form_of(rule, rpo_seconds=60, seen=seen))
+    answer = console.post(url, form_of(rule, rpo_seconds="60 s", seen=seen))
     assert "vera changed this rule" in answer.content.decode()
     labels = {row["label"]: row for row in answer.context["both_sides"]["rows"]}
     assert labels["paused"]["stored"] == "yes"
     assert BucketReplicationConfig.objects.get().is_paused
-    again = form_of(rule, rpo_seconds=60, seen=answer.context["seen"])
+    again = form_of(rule, rpo_seconds="60 s", seen=answer.context["seen"])
     assert console.post(url, again).status_code == 302
     assert BucketReplicationConfig.objects.get().rpo_seconds == 60
 
