@@ -12,7 +12,7 @@ from rs3gw.s3.core import name_checks, operation_routing
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies import action_names, condition_keys
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, required_actions
-from rs3gw.s3.core.policies.decision import AccessQuery
+from rs3gw.s3.core.policies.decision import AccessQuery, decide
 from rs3gw.s3.core.policies.explanation import Explanation, explain
 from rs3gw.s3.core.policies.model import IDENTITY_KEYS, Context
 from rs3gw.s3.core.policies.request_facts import RequestDocument
@@ -107,7 +107,8 @@ def explain_access(attempt: Attempt) -> Explanation:
     if not questions:
         summary = "The account owns the bucket, which has no policy."
         return Explanation(True, "owner", summary, action, resource)
-    asked = next((one for one in questions if one.action == action), questions[0])
+    allowed = list(filter(decide, questions)) or questions
+    asked = next((one for one in allowed if one.action == action), allowed[0])
     return _mention_deciding_action(explain(asked), action, request)
 
 

@@ -9,12 +9,19 @@ from replication.regions.kept_back import bucket_past
 from rs3gw.s3 import bucket_settings, kept_access, policy_context
 from rs3gw.s3.accounts import cached_users, other_accounts
 from rs3gw.s3.accounts.core.member_users import member_id_in
+from rs3gw.s3.core import control_routing
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.acl import allows, without_public_grants
 from rs3gw.s3.core.policies.acl_documents import acl_from_headers
 from rs3gw.s3.core.policies.actions import VERSION_ACTIONS, required_actions
 from rs3gw.s3.core.policies.condition_keys import RequestContext, depends_on_content
-from rs3gw.s3.core.policies.decision import AccessQuery, Rights, could_allow, decide
+from rs3gw.s3.core.policies.decision import (
+    AccessQuery,
+    Rights,
+    could_allow,
+    decide,
+    is_denied_explicitly,
+)
 from rs3gw.s3.core.policies.model import Context, PolicyQuery, Principal
 from rs3gw.s3.core.policies.request_facts import CONTINUING_OPERATIONS, DOCUMENT_OPERATIONS
 from rs3gw.s3.request import Identity, S3Request
@@ -78,6 +85,9 @@ def authorize(request: S3Request, operation: str) -> None:
         raise S3Error("AccessDenied", DENIED)
     if operation in _CHECKED_ELSEWHERE:
         return
+    if operation in control_routing.TWIN_ACTIONS:
+        _authorize_control(request, operation)
+        return
     version_id = request.version_id
     target = Target(bucket, request.target.key, version_id)
     caller = request.caller
@@ -94,6 +104,19 @@ def authorize(request: S3Request, operation: str) -> None:
         _check_extra_actions(request, target)
     if _BYPASS in headers and headers[_BYPASS].lower() == "true":
         require_action(request, "s3:BypassGovernanceRetention", target)
+
+
+def _authorize_control(request: S3Request, operation: str) -> None:
+    """Let the operation's action or its twin allow it, and a Deny of either refuse it."""
+    own, twin = (
+        _access_query(request, action, Target(request.bucket), None, is_implied=False)
+        for action in (f"s3:{operation}", control_routing.TWIN_ACTIONS[operation])
+    )
+    # No thread waits for the document of a caller who is refused whatever it says.
+    is_possible = any(could_allow(one, depends_on_content) for one in (own, twin))
+    denied = [one for one in (own, twin) if is_possible and is_denied_explicitly(one)]
+    if not any(_is_allowed(request, one) for one in denied or (own, twin)):
+        raise S3Error("AccessDenied", DENIED)
 
 
 def authorize_put(request: S3Request) -> None:

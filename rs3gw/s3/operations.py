@@ -5,8 +5,8 @@ from collections.abc import Callable, Mapping
 from django.http.response import HttpResponseBase
 
 from rs3gw.s3 import team_buckets
+from rs3gw.s3.buckets import control_tags, policies_and_acls
 from rs3gw.s3.buckets import operations as buckets
-from rs3gw.s3.buckets import policies_and_acls
 from rs3gw.s3.objects import (
     copy,
     delete,
@@ -48,6 +48,7 @@ OPERATIONS: Mapping[str, Operation] = {
     "ListObjects": list_operations.list_objects,
     "ListObjectVersions": list_operations.list_versions,
     "ListParts": multipart.list_parts,
+    "ListTagsForResource": control_tags.list_tags,
     "PostObject": form_upload.post_object,
     "PutObject": put.put_object,
     "PutObjectAcl": tags_locks_and_acls.put_object_acl,
@@ -55,6 +56,8 @@ OPERATIONS: Mapping[str, Operation] = {
     "PutObjectRetention": tags_locks_and_acls.put_retention,
     "PutObjectTagging": tags_locks_and_acls.put_tagging,
     "RestoreObject": read.restore_object,
+    "TagResource": control_tags.add_tags,
+    "UntagResource": control_tags.remove_tags,
     "UploadPart": multipart.put_part,
     "UploadPartCopy": multipart.copy_part,
     **{name: run for one in handlers.ALL.values() for name, run in one.s3_operations().items()},

@@ -49,6 +49,8 @@ def request_facts(
         facts.bucket_tags = partial(_bucket_tags, bucket)
     if operation in DOCUMENT_OPERATIONS:
         facts.document = partial(_request_document, request)
+    if operation == "UntagResource":
+        facts.removed_tag_keys = tuple(request.query_values("tagKeys"))
     return facts
 
 

@@ -22,7 +22,7 @@ from rs3gw.s3 import bucket_settings, virtual_hosts
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.accounts.core import iam_records
 from rs3gw.s3.bucket_settings import BucketSettings
-from rs3gw.s3.core import operation_routing, signature_v2, signature_v4
+from rs3gw.s3.core import control_routing, operation_routing, signature_v2, signature_v4
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.policies.decision import AccessQuery, Rights
 from rs3gw.s3.core.policies.request_facts import RequestDocument
@@ -135,6 +135,7 @@ class S3Request:
         stored_bytes: The size of what a copy, form or completion has stored, for the access log.
         query: Parameters by name; of several with one name, the last.
         declared_sha256: The `x-amz-content-sha256` of the request; "" without one.
+        is_control: Whether it is for S3 Control, whose host names an account and no bucket.
         outer: The form or archive upload in whose body this PutObject came.
         document: The body and what it says, if a policy needed it before the operation.
         upload: The multipart upload that the request names, if authorization needed it.
@@ -165,6 +166,10 @@ class S3Request:
 
     def __post_init__(self) -> None:
         self.declared_sha256 = self.headers.get("x-amz-content-sha256", "")
+        self.is_control = (
+            control_routing.ACCOUNT_HEADER in self.headers
+            and self.raw_path.startswith(control_routing.PATH_PREFIX)
+        )
         self.query_pairs = signature_v4.parse_query(self.raw_query) if self.raw_query else []
         self.query = query = dict(self.query_pairs)
         if not query:
@@ -215,12 +220,16 @@ class S3Request:
 
     @cached_property
     def target(self) -> operation_routing.Target:
+        if self.is_control:
+            return operation_routing.Target(control_routing.bucket_in(self.raw_path))
         host = self.headers.get("host", "")
         domain = virtual_hosts.virtual_host_domain(host) if settings.RS3GW_S3_DOMAIN else ""
         return operation_routing.parse_target(self.raw_path, host, domain)
 
     @cached_property
     def operation(self) -> str:
+        if self.is_control:
+            return control_routing.resolve_operation(self.method, self.target.bucket)
         headers, query = self.headers, self.query
         return operation_routing.resolve_operation(
             self.method,
@@ -231,6 +240,9 @@ class S3Request:
             is_signed="authorization" in headers
             or not {"X-Amz-Signature", signature_v2.KEY_PARAMETER}.isdisjoint(query),
         )
+
+    def query_values(self, name: str) -> list[str]:
+        return [value for key, value in self.query_pairs if key == name]
 
     def fetch_latest_settings(self) -> None:
         """Fetch the buckets, settings and keys that other nodes have acknowledged."""

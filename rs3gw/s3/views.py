@@ -30,7 +30,13 @@ from rs3gw.s3 import (
     standby_refusals,
     traffic,
 )
-from rs3gw.s3.core import known_headers, name_checks, operation_routing, signature_v4
+from rs3gw.s3.core import (
+    control_routing,
+    known_headers,
+    name_checks,
+    operation_routing,
+    signature_v4,
+)
 from rs3gw.s3.core.errors import S3Error, error_xml, status_of
 from rs3gw.s3.iam import iam_endpoint
 from rs3gw.s3.notifications import operations as notifications
@@ -273,6 +279,8 @@ def _error_response(request: S3Request, error: Rs3gwError) -> HttpResponse:
             request_id=request.request_id,
             host_id=identity.load().node_id,
         )
+        if request.is_control:
+            response.content = control_routing.wrap_error(response.content)
     return response
 
 

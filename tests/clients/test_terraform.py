@@ -28,7 +28,12 @@ STEPS = (
     ("apply", "-auto-approve"),
     ("plan", "-detailed-exitcode"),
 )
-CHANGES = {'"/apps/"': '"/jobs/"', '"test"': '"live"', '["s3:GetObject"]': '["s3:GetObject*"]'}
+CHANGES = {
+    'team = "web"': 'unit = "web"',
+    '"/apps/"': '"/jobs/"',
+    '"test"': '"live"',
+    '["s3:GetObject"]': '["s3:GetObject*"]',
+}
 
 
 @pytest.fixture(scope="module")
@@ -55,6 +60,8 @@ def test_terraform_applies_without_drift_and_destroys(name, cluster, tmp_path):
     iam = cluster.s3(cluster.report["nodes"][0], service="iam")
     if name == "example":
         change_user_and_policy(tmp_path / "main.tf", run, iam)
+        tags = cluster.s3(cluster.report["nodes"][0]).get_bucket_tagging(Bucket="photos")
+        assert tags["TagSet"] == [{"Key": "unit", "Value": "web"}]
     run("destroy", "-auto-approve")
     assert iam.list_users(PathPrefix="/jobs/")["Users"] == []
     assert iam.list_policies(Scope="Local")["Policies"] == []
@@ -90,9 +97,10 @@ def runner(place, report):
         "AWS_SECRET_ACCESS_KEY": report["secret_key"],
         "AWS_EC2_METADATA_DISABLED": "true",
         "TF_CLI_CONFIG_FILE": str(settings),
-        "TF_VAR_endpoint": report["nodes"][0]["s3_url"],
+        "AWS_ENDPOINT_URL": "http://s3.localhost",
+        # As the proxy, the node answers for every name, also for ACCOUNT.s3.localhost.
+        "HTTP_PROXY": report["nodes"][0]["s3_url"],
         # Nobody answers there, so a request for any other machine fails.
-        "HTTP_PROXY": "http://127.0.0.1:9",
         "HTTPS_PROXY": "http://127.0.0.1:9",
         "NO_PROXY": "127.0.0.1",
     }

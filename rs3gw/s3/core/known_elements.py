@@ -54,6 +54,7 @@ ELEMENTS: Mapping[str, str] = {
     ),
     "PutObjectRetention": "Mode RetainUntilDate EventHold",
     "PutObjectTagging": _TAGS,
+    "TagResource": _TAGS.replace("TagSet", "Tags"),
 }
 # Elements with only one accepted value, and elements of features that are not implemented.
 ONLY_VALUES = {

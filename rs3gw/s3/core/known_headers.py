@@ -20,7 +20,7 @@ _TRANSPORT_HEADERS = frozenset(
         "x-amz-request-id", "x-amz-request-payer", "x-amz-sdk-checksum-algorithm",
         "x-amz-security-token", "x-amz-signature", "x-amz-signedheaders", "x-amz-source-account",
         "x-amz-source-arn", "x-amz-source-expected-bucket-owner", "x-amz-te", "x-amz-trailer",
-        "x-amz-user-agent",
+        "x-amz-user-agent", "x-amz-account-id",
     }
 )  # fmt: skip
 # Headers that operations read.

@@ -2,7 +2,7 @@
 
 import re
 
-from rs3gw.s3.core import operation_routing
+from rs3gw.s3.core import control_routing, operation_routing
 
 DELETED_KEY = "BATCH.DELETE.OBJECT"
 PREFLIGHT = "REST.OPTIONS.PREFLIGHT"
@@ -40,6 +40,8 @@ def _build_operation_names() -> dict[str, str]:
             names[operation] = f"REST.{method}.{resource}"
             if operation in operation_routing.COPIES:
                 names[operation_routing.COPIES[operation]] = f"REST.COPY.{resource}"
+    for method, operation in control_routing.OPERATIONS.items():
+        names[operation] = f"REST.{method}.RESOURCE_TAGS"
     # A form is sent to the bucket, but stores an object.
     return names | {"PostObject": "REST.POST.OBJECT"}
 

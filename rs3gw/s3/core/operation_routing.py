@@ -62,7 +62,7 @@ BUCKET = {
 # They create or delete a bucket, or change one of its settings.
 BUCKET_CHANGES = frozenset(
     name for (method, _), name in BUCKET.items() if method in ("PUT", "DELETE")
-)
+) | {"TagResource", "UntagResource"}
 OBJECT = {
     ("GET", ""): "GetObject",
     ("HEAD", ""): "HeadObject",

@@ -171,6 +171,12 @@ def parse_tagging(body: bytes, *, tags_max: int) -> dict[str, str]:
     return _parse_tags(root.findall("TagSet/Tag"), tags_max=tags_max)
 
 
+def parse_resource_tags(body: bytes) -> dict[str, str]:
+    root = parse(body)
+    expect_root(root, "TagResourceRequest")
+    return _parse_tags(root.findall("Tags/Tag"), tags_max=BUCKET_TAGS_MAX)
+
+
 def _parse_tags(elements: Iterable[Element], *, tags_max: int) -> dict[str, str]:
     tags = [(_required_text(tag, "Key"), _required_text(tag, "Value")) for tag in elements]
     return check_new_tags(tags, tags_max=tags_max)

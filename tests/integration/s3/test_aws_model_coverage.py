@@ -10,7 +10,7 @@ from botocore.model import ListShape, StructureShape
 
 from replication.log.sending.worker_wakeup import WorkerNotifier
 from rs3gw.common import identity
-from rs3gw.s3.core import operation_routing
+from rs3gw.s3.core import control_routing, operation_routing
 from rs3gw.s3.operations import OPERATIONS
 from rs3gw.storage import clock_shards
 from tests import s3_model
@@ -117,7 +117,10 @@ def test_operations_classified_as_served_are_implemented():
         f"{name}Configuration" if name[3:].removeprefix("Bucket") in older else name
         for name in SERVED
     }
-    assert names - {"ListObjectsV2"} == set(OPERATIONS) - {"PostObject"}
+    assert names - {"ListObjectsV2"} == set(OPERATIONS) - {
+        "PostObject",
+        *control_routing.OPERATIONS.values(),
+    }
 
 
 @pytest.mark.parametrize("operation", REFUSED)

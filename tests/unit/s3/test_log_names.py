@@ -38,6 +38,7 @@ AT_AMAZON = {
     "REPLICATION": "GET GetBucketReplication PUT PutBucketReplication "
     "DELETE DeleteBucketReplication",
     "REQUEST_PAYMENT": "GET GetBucketRequestPayment PUT PutBucketRequestPayment",
+    "RESOURCE_TAGS": "GET ListTagsForResource POST TagResource DELETE UntagResource",
     "RESTORE": "POST RestoreObject",
     "RETENTION": "GET GetObjectRetention PUT PutObjectRetention",
     "SERVICE": "GET ListBuckets",

@@ -48,7 +48,7 @@ _LISTED = (
         "s3", "bucket",
         """
         DeleteBucket GetBucketLocation GetBucketPolicyStatus ListBucket ListBucketMultipartUploads
-        ListBucketVersions
+        ListBucketVersions ListTagsForResource TagResource UntagResource
         """,
     ),
     *_define_actions(
@@ -74,10 +74,10 @@ _LISTED = (
         AllowVendedLogDeliveryForResource CreateBucketMetadataTableConfiguration
         DeleteBucketMetadataTableConfiguration GetAnalyticsConfiguration GetBucketAbac
         GetBucketMetadataTableConfiguration GetIntelligentTieringConfiguration
-        GetInventoryConfiguration GetMetricsConfiguration ListTagsForResource PauseReplication
+        GetInventoryConfiguration GetMetricsConfiguration PauseReplication
         PutAccelerateConfiguration PutAnalyticsConfiguration PutBucketAbac
         PutIntelligentTieringConfiguration PutInventoryConfiguration PutMetricsConfiguration
-        TagResource UntagResource UpdateBucketMetadataAnnotationTableConfiguration
+        UpdateBucketMetadataAnnotationTableConfiguration
         UpdateBucketMetadataInventoryTableConfiguration
         UpdateBucketMetadataJournalTableConfiguration
         """,

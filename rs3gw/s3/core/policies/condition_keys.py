@@ -425,13 +425,14 @@ KEYS: tuple[ConditionKey, ...] = (
             lambda facts, _: facts.document().location or None, is_of_content=True,
         ),
         ConditionKey(
-            "aws:RequestTag/", "String", "a tag in the document of CreateBucket",
+            "aws:RequestTag/", "String", "a tag in the document of CreateBucket or TagResource",
             lambda facts, tag: _tag_values(facts.document().bucket_tags.items(), tag),
             is_of_content=True,
         ),
         ConditionKey(
-            "aws:TagKeys", "Strings", "the keys of those tags",
-            lambda facts, _: tuple(facts.document().bucket_tags), is_of_content=True,
+            "aws:TagKeys", "Strings", "the keys of those tags, or those that UntagResource removes",
+            lambda facts, _: facts.removed_tag_keys or tuple(facts.document().bucket_tags),
+            is_of_content=True,
         ),
     ),
     # Temporary credentials.

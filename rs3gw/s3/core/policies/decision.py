@@ -193,6 +193,12 @@ def _decide_cross_account(question: AccessQuery, by_bucket: Decision) -> Reason:
     return "bucket_acl" if is_granted else "other_account"
 
 
+def is_denied_explicitly(question: AccessQuery) -> bool:
+    own = (question.user_policies, *question.limits)
+    decisions = [_evaluate_policies(policies, question) for policies in own]
+    return "deny" in (*decisions, _evaluate_bucket_policy(question))
+
+
 def could_allow(question: AccessQuery, is_unknown: Callable[[str], bool]) -> bool:
     """Return False if a request is refused whatever values some condition keys have."""
 

@@ -10,7 +10,7 @@ from rs3gw.s3.core.signature_v4 import SignatureParams
 
 # Operations whose XML document gives condition keys their values.
 DOCUMENT_OPERATIONS = frozenset(
-    {"CreateBucket", "PutObjectLegalHold", "PutObjectRetention", "PutObjectTagging"}
+    {"CreateBucket", "PutObjectLegalHold", "PutObjectRetention", "PutObjectTagging", "TagResource"}
 )
 # Operations whose headers describe a new object.
 DESCRIBING_OPERATIONS = frozenset(
@@ -43,6 +43,8 @@ def parse_document(operation: str, body: bytes) -> RequestDocument:
         return RequestDocument(legal_hold=object_lock.parse_legal_hold(body))
     if operation == "PutObjectTagging":
         return RequestDocument(object_tags=xml.parse_tagging(body, tags_max=xml.OBJECT_TAGS_MAX))
+    if operation == "TagResource":
+        return RequestDocument(bucket_tags=xml.parse_resource_tags(body))
     location, tags = xml.parse_bucket(body, tags_max=xml.BUCKET_TAGS_MAX)
     return RequestDocument(location=location, bucket_tags=tags)
 
@@ -85,6 +87,7 @@ class RequestFacts:
     prefix: str | None = None
     etag: str | None = None
     object_tags: Mapping[str, str] = field(default_factory=dict)
+    removed_tag_keys: tuple[str, ...] = ()
     bucket_tags: Callable[[], Mapping[str, str]] = dict
     document: Callable[[], RequestDocument] = RequestDocument
     upload_headers: Callable[[], Mapping[str, str]] = dict

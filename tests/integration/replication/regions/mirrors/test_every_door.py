@@ -8,6 +8,7 @@ import re
 from datetime import timedelta
 
 import pytest
+from botocore.exceptions import ClientError
 from django.contrib.auth import get_user_model
 from django.test import Client
 from django.urls import get_resolver, resolve
@@ -45,6 +46,7 @@ from tests.integration.replication.regions.mirrors.standby_requests import (
     OPERATED_BY_STAFF,
     WITHOUT_REFUSAL,
 )
+from tests.integration.s3.in_process import client_with
 from tests.mirrors import fail_over
 from tests.property.regions.sites import SECRET, key_of
 from tests.team_members import make_member
@@ -211,6 +213,18 @@ def test_standby_refuses_every_change_of_a_bucket_by_s3(standby):
             path = "/other" if operation == "CreateBucket" else "/files"
             answer = standby.s3(key_of("alice"), method, path, {parameter: ""} if parameter else {})
             assert answer.status == 503, operation
+
+
+def test_standby_refuses_changes_by_s3_control(standby):
+    control = client_with(key_of("alice"), SECRET, service="s3control")
+    files = {"AccountId": "123456789012", "ResourceArn": "arn:aws:s3:::files"}
+    with standby.entered():
+        with pytest.raises(ClientError) as tagging:
+            control.tag_resource(**files, Tags=[{"Key": "a", "Value": "1"}])
+        with pytest.raises(ClientError) as untagging:
+            control.untag_resource(**files, TagKeys=["a"])
+    for refused in (tagging, untagging):
+        assert refused.value.response["ResponseMetadata"]["HTTPStatusCode"] == 503
 
 
 def test_standby_refuses_every_change_by_iam_but_a_revocation(standby):
