@@ -59,7 +59,9 @@ def files_with(pattern):
 
 
 def test_only_the_rpc_package_sends_requests_to_peers():
-    with_clients = files_with(r"PeerClient|transport\.client\(|reachable_client|\.client\b")
+    with_clients = files_with(
+        r"PeerClient|transport\.client\(|reachable_client|(?<!http)\.client\b"
+    )
     sending = files_with(r"(?<!connection)(?<!requests)\.request\(")
 
     # The transport pings a peer whose answer names no level.

@@ -14,16 +14,20 @@ from replication.log.errors import DestinationRefused
 from rs3gw.common.allowed_addresses import LOOPBACK, refusal_reason
 
 
-def resolve_and_check_host(host: str, port: int, *, called: str) -> list[str]:
+def resolve_and_check_host(
+    host: str, port: int, *, called: str, has_proxy: bool = False
+) -> list[str]:
     """Return the addresses of a host; error messages name it as `called`.
 
     Raises:
-        PeerUnreachable: The name cannot be resolved.
+        PeerUnreachable: The name cannot be resolved, and no proxy could know it.
         DestinationRefused: One of its addresses is forbidden.
     """
     try:
         entries = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
+        if has_proxy:
+            return []
         raise PeerUnreachable(f"{host} cannot be resolved. Check the name.") from None
     addresses = list(dict.fromkeys(str(entry[4][0]) for entry in entries))
     for address in addresses:

@@ -1,6 +1,5 @@
 """Sends alerts to webhooks and mail addresses, in order; failed ones are retried for a day."""
 
-import json
 import logging
 import secrets
 from collections.abc import Mapping, Sequence
@@ -14,6 +13,7 @@ from rs3gw.alerts.core.alert_message import RETRY_PERIOD_SECONDS
 from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.channel_choice import Channel
 from rs3gw.alerts.core.decisions import Transition
+from rs3gw.alerts.core.service_formats import JSON, PAGERDUTY, SERVICES, format_of_address
 from rs3gw.alerts.errors import ChannelError, PartlyDelivered
 from rs3gw.alerts.models import AlertMessage, ChannelKind, MessageState
 from rs3gw.alerts.selectors import SHOWN_SECONDS
@@ -26,6 +26,10 @@ from rs3gw.common.prepared_query import prepared
 logger = logging.getLogger(__name__)
 PENDING_MAX = 200
 BATCH_SIZE_MAX = 20
+_TEST_ADVICE = {
+    "teams": "Teams answers before it posts. If no card appears, see the workflow's run history.",
+    PAGERDUTY: "The test's incident was resolved at once.",
+}
 _any_pending = cached_while_quiet(
     prepared(AlertMessage.objects.filter(state=MessageState.WAITING).values_list("id")[:1])
 )
@@ -99,8 +103,8 @@ def _send(channel: Channel, message: AlertMessage) -> bool:
     return message.state == MessageState.SENT
 
 
-def deliver(channel: Channel, document: Mapping[str, Any], message_id: str) -> None:
-    """Send a document to a channel now; raises `ChannelError` when it was not accepted."""
+def deliver(channel: Channel, document: Mapping[str, Any], message_id: str) -> str:
+    """Send a document now, and return a webhook's answer; raises `ChannelError`."""
     stored = channel.secrets
     # Another region's mail never goes through this region's server.
     if channel.problem or (channel.region and not stored):
@@ -109,19 +113,25 @@ def deliver(channel: Channel, document: Mapping[str, Any], message_id: str) -> N
         server = MailServer(**stored["server"]) if "server" in stored else None
         headers = {"X-Rs3gw-Alert": message_id}
         mail.send(channel.recipients, document["text"], _mail_text(document), headers, server)
-    else:
-        body = json.dumps({"id": message_id, **document}, ensure_ascii=False).encode()
-        webhook.post(stored["url"], stored["secret"], body)
+        return ""
+    service = SERVICES.get(channel.format, SERVICES[JSON])
+    post = service.write(stored["url"], {"id": message_id, **document})
+    answer = webhook.post(post.url, stored["secret"], post.body, post.headers)
+    if answer.text == webhook.WEB_PAGE and channel.format != JSON:
+        raise ChannelError(f"{answer} Enter the address of a webhook of {service.title}.")
+    return str(answer)
 
 
-def send_test(channel: Channel) -> None:
-    """Send a test to a channel now; raises `ChannelError` when it was not accepted."""
+def send_test(channel: Channel) -> str:
+    """Send a test now, and return a webhook's answer with advice; raises `ChannelError`."""
     now, message_id = clock.now(), secrets.token_hex(alert_message.ID_DIGITS // 2)
     text = f"Test: {identity.load().node_id} reaches this channel"
     document = {"kind": "test", "text": text, **origin_fields(now), "alert": None}
-    refusal = None
+    refusal, answer = None, ""
     try:
-        deliver(channel, document, message_id)
+        answer = deliver(channel, document, message_id)
+        if channel.format == PAGERDUTY:
+            deliver(channel, {**document, "kind": "resolved"}, message_id)
     except PartlyDelivered as error:
         refusal = error
     AlertMessage.objects.create(
@@ -136,14 +146,15 @@ def send_test(channel: Channel) -> None:
     )
     if refusal:
         raise refusal
+    return f"{answer} {_advice_after_test(channel)}".strip()
+
+
+def _advice_after_test(channel: Channel) -> str:
+    if channel.format == JSON and (fitting := format_of_address(channel.secrets["url"])) != JSON:
+        return f"If no message appears, change the channel's format from json to {fitting}."
+    return _TEST_ADVICE.get(channel.format, "")
 
 
 def _mail_text(document: Mapping[str, Any]) -> str:
-    alert = document["alert"]
-    lines = [f"{document['text']}.", ""]
-    if alert is not None:
-        lines += [f"{alert['title']} ({alert['severity']}), since {alert['since']}."]
-        lines += [alert["detail"]] if alert.get("detail") else []
-        lines += [f"It ended at {alert['ended_at']}."] if alert["ended_at"] else []
-    lines += [f"Reported by {document['node']} in {document['region']}."]
-    return "\n".join([*lines, document["page"], ""])
+    details = alert_message.detail_lines(document)
+    return "\n".join([f"{document['text']}.", "", *details, document["page"], ""])

@@ -20,7 +20,7 @@ from django.core.mail import EmailMessage, get_connection
 from cluster import conf
 from cluster import selectors as cluster
 from replication.log.writes.register_writes import write_register
-from replication.regions import address_checks
+from rs3gw.alerts import server_route
 from rs3gw.alerts.alert_registers import MAIL_SERVERS, PURPOSE, MailValue, unseal
 from rs3gw.alerts.errors import AlertError, ChannelError, PartlyDelivered
 from rs3gw.alerts.mail_backend import SomeRecipientsRefused
@@ -140,7 +140,7 @@ def send(
         raise ChannelError(node_confirmation.NOTHING_SENT)
     connection = get_connection(
         host=server.host,
-        addresses=[] if is_from_settings else _allowed_addresses(server),
+        route=_route_to(server, is_trusted=is_from_settings),
         port=server.port,
         username=server.user,
         password=server.password,
@@ -200,11 +200,17 @@ def _format_smtp_reply(code: int, text: str | bytes) -> str:
     return f"{code} {printable(text)}".strip() if code > 0 else "something that is not SMTP"
 
 
-def _allowed_addresses(server: MailServer) -> list[str]:
+def _route_to(server: MailServer, *, is_trusted: bool) -> server_route.Route:
+    is_secure = server.is_secure or server.becomes_secure
     try:
-        return address_checks.resolve_and_check_host(server.host, server.port, called=server.host)
+        route = server_route.find(
+            server.host, server.port, is_secure=is_secure, is_trusted=is_trusted
+        )
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
+    # Only TLS proves who is behind a tunnel, and smtplib cannot put it inside a proxy's TLS.
+    has_tunnel = is_secure and route.proxy and route.proxy.scheme == "http"
+    return route if has_tunnel else replace(route, proxy=None)
 
 
 def _to_register_value(server: MailServer) -> MailValue:

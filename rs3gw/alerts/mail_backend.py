@@ -3,16 +3,13 @@
 import smtplib
 import socket
 import ssl
-from collections.abc import Callable, Sequence
-from contextlib import suppress
 from functools import cached_property, partial
 from typing import Any
 
 from django.core.mail.backends import smtp
 
+from rs3gw.alerts.server_route import Route
 from rs3gw.common import trusted_authorities
-
-ADDRESSES_MAX = 4
 
 
 class SomeRecipientsRefused(smtplib.SMTPRecipientsRefused):
@@ -20,18 +17,14 @@ class SomeRecipientsRefused(smtplib.SMTPRecipientsRefused):
 
 
 class _Smtp(smtplib.SMTP):
-    def __init__(self, *args: Any, addresses: Sequence[str], **kwargs: Any) -> None:
-        self._addresses = addresses
+    def __init__(self, *args: Any, route: Route, **kwargs: Any) -> None:
+        self._route = route
         super().__init__(*args, **kwargs)
 
     def _get_socket(self, host: str, port: int, timeout: float) -> socket.socket:
-        """Connect to an address that was checked: the name may resolve to another one by now."""
-        connect: Callable[..., socket.socket] = super()._get_socket  # type: ignore[misc]
-        *first, last = self._addresses[:ADDRESSES_MAX] or [host]
-        for address in first:
-            with suppress(OSError):
-                return connect(address, port, timeout)
-        return connect(last, port, timeout)
+        sock, _ = self._route.open()
+        sock.settimeout(timeout)
+        return sock
 
     def sendmail(self, *args: Any, **kwargs: Any) -> dict[str, tuple[int, bytes]]:
         """Raise for the refused recipients: Django drops the value that names them."""
@@ -41,17 +34,19 @@ class _Smtp(smtplib.SMTP):
 
 
 class _SecureSmtp(_Smtp, smtplib.SMTP_SSL):
-    pass
+    def _get_socket(self, host: str, port: int, timeout: float) -> socket.socket:
+        sock = super()._get_socket(host, port, timeout)
+        return self.context.wrap_socket(sock, server_hostname=host)
 
 
 class EmailBackend(smtp.EmailBackend):
-    def __init__(self, *, addresses: Sequence[str] = (), **kwargs: Any) -> None:
+    def __init__(self, *, route: Route | None = None, **kwargs: Any) -> None:
         super().__init__(**kwargs)
-        self._addresses = addresses
+        self._route = route or Route(self.host, self.port, False, [self.host], None)
 
     @property
     def connection_class(self) -> Any:
-        return partial(_SecureSmtp if self.use_ssl else _Smtp, addresses=self._addresses)
+        return partial(_SecureSmtp if self.use_ssl else _Smtp, route=self._route)
 
     @cached_property
     def ssl_context(self) -> ssl.SSLContext:

@@ -24,6 +24,7 @@ from rs3gw.alerts.channel_list import LentChannel
 from rs3gw.alerts.core import channel_choice
 from rs3gw.alerts.core.alert_rules import NAME_ERROR, NAME_PATTERN
 from rs3gw.alerts.core.channel_choice import Channel, Secrets, ServerFields
+from rs3gw.alerts.core.service_formats import SERVICES
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import ChannelKind
 from rs3gw.common import hlc
@@ -167,6 +168,8 @@ def _checked(lent: LentChannel) -> LentChannel:
     if lent["kind"] == ChannelKind.WEBHOOK:
         url, secret = lent["secrets"].get("url", ""), lent["secrets"].get("secret", "")
         place, secrets = channel_checks.check_webhook(url, secret), {"url": url, "secret": secret}
+        if (name := lent["secrets"].get("format", "")) in SERVICES:
+            secrets["format"] = name
     else:
         place = channel_checks.check_recipients(lent["place"].split(", "))
         if server := lent["secrets"].get("server"):

@@ -10,6 +10,7 @@ from rs3gw.alerts import alert_delivery, channel_checks, channel_list, mail, ser
 from rs3gw.alerts.core.channel_choice import Channel, ServerFields, free_name
 from rs3gw.alerts.errors import AlertError, ChannelError
 from rs3gw.alerts.models import ChannelKind
+from rs3gw.common import pasted_text
 from rs3gw.common.environment.mail_server import MailServer, mail_server
 from rs3gw.common.errors import SettingError
 
@@ -26,32 +27,37 @@ class NewChannel:
     target: str = field(repr=False)
     name: str = ""
     secret: str = field(default="", repr=False)
+    format: str = ""
     smtp: str = ""
     password: str = field(default="", repr=False)
     sender: str = ""
 
 
-def add(new: NewChannel, *, author: str) -> tuple[str, str]:
-    """Return the channel's name, and its secret if one was generated. It can be repeated."""
+def add(new: NewChannel, *, author: str) -> tuple[str, str, str]:
+    """Return the name, a secret that was generated, and the test's answer. It can be repeated."""
     if "@" in new.target and "://" not in new.target:
-        return _add_mail(new, author), ""
+        return _add_mail(new, author), "", ""
     if new.smtp or new.password or new.sender:
         raise AlertError("A webhook needs no mail server. Leave its options out.", "smtp")
-    url, generated = new.target, secrets.token_urlsafe(32)
+    url, generated = pasted_text.unwrap(new.target), secrets.token_urlsafe(32)
     place = channel_checks.check_webhook(url, new.secret or generated)
     draft = _named(Channel(name=new.name, kind="webhook", place=place, secrets={"url": url}))
     secret = new.secret or draft.secrets.get("secret", generated)
-    _test(replace(draft, secrets={"url": url, "secret": secret}))
-    services.save_webhook(draft.name, url=url, secret=secret, author=author)
-    return draft.name, generated if secret == generated else ""
+    stored = draft.secrets if "secret" in draft.secrets else {}
+    chosen = channel_checks.choose_format(url, new.format, stored)
+    answer = _test(replace(draft, secrets={"url": url, "secret": secret, "format": chosen}))
+    services.save_webhook(draft.name, url=url, secret=secret, format_name=chosen, author=author)
+    return draft.name, generated if secret == generated else "", answer
 
 
 def _add_mail(new: NewChannel, author: str) -> str:
-    recipients = new.target.replace(",", " ").split()
+    recipients = channel_checks.split_recipients(new.target)
     place = channel_checks.check_recipients(recipients)
     draft = _named(Channel(name=new.name, kind="mail", place=place, secrets={}))
     if new.secret:
         raise AlertError("Only a webhook has a secret. Give mail a password.", "secret")
+    if new.format:
+        raise AlertError("Only a webhook has a format. Leave it out for mail.", "format")
     if new.smtp:
         server = _parse_server(new)
         mail.require_right_to_change()
@@ -89,8 +95,8 @@ def _named(draft: Channel) -> Channel:
     return replace(own.get(name, draft), name=name, problem="")
 
 
-def _test(channel: Channel) -> None:
+def _test(channel: Channel) -> str:
     try:
-        alert_delivery.send_test(channel)
+        return alert_delivery.send_test(channel)
     except ChannelError as error:
         raise ChannelError(f"{error.message} Nothing was saved.") from None

@@ -15,11 +15,11 @@ from rs3gw.alerts import (
     selectors,
 )
 from rs3gw.alerts.alert_registers import ChannelFields
-from rs3gw.alerts.channel_checks import CHANNELS_MAX, check_recipients, check_webhook
+from rs3gw.alerts.channel_checks import CHANNELS_MAX, check_recipients, check_webhook, choose_format
 from rs3gw.alerts.core.alert_rules import NAME_ERROR, NAME_PATTERN, Rule, validate_rule
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
-from rs3gw.common import clock
+from rs3gw.common import clock, pasted_text
 from rs3gw.people import current_login
 
 RULES_MAX = 200
@@ -70,11 +70,19 @@ def save_channel(name: str, kind: str, fields: Mapping[str, Any], *, author: str
             f"The channel type must be one of {', '.join(ChannelKind.values)}.", "kind"
         )
     url, secret = fields.get("url", ""), fields.get("secret", "")
-    return save_webhook(name, url=url, secret=secret, **options)
+    return save_webhook(
+        name, url=url, secret=secret, format_name=fields.get("format", ""), **options
+    )
 
 
 def save_webhook(
-    name: str, *, url: str = "", secret: str = "", is_enabled: bool = True, author: str
+    name: str,
+    *,
+    url: str = "",
+    secret: str = "",
+    format_name: str = "",
+    is_enabled: bool = True,
+    author: str,
 ) -> str:
     """Create or change a webhook. An empty `url` or `secret` keeps the stored one.
 
@@ -83,9 +91,11 @@ def save_webhook(
     channel = channel_to_change(name, ChannelKind.WEBHOOK)
     stored = alert_registers.webhook_secrets(channel) if channel is not None else {}
     generated = "" if secret or stored else secrets.token_urlsafe(32)
-    url, secret = url or stored.get("url", ""), secret or generated or stored["secret"]
+    url = pasted_text.unwrap(url) or stored.get("url", "")
+    secret = secret or generated or stored["secret"]
     fields = ChannelFields(kind="webhook", place=check_webhook(url, secret), is_enabled=is_enabled)
-    alert_registers.put_channel(name, fields, {"url": url, "secret": secret}, author)
+    hidden = {"url": url, "secret": secret, "format": choose_format(url, format_name, stored)}
+    alert_registers.put_channel(name, fields, hidden, author)
     mirror_channels.exchange_all()
     return generated
 
@@ -151,5 +161,5 @@ def delete_channel(name: str, *, author: str) -> None:
     mirror_channels.exchange_all()
 
 
-def test_channel(name: str) -> None:
-    alert_delivery.send_test(channel_list.find(name))
+def test_channel(name: str) -> str:
+    return alert_delivery.send_test(channel_list.find(name))

@@ -1,25 +1,38 @@
 """Posts to a webhook, with time limits and only to allowed addresses."""
 
 import http.client
+import re
 import socket
 import ssl
-import threading
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
-from urllib.parse import urlsplit
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from typing import Any, NamedTuple
+from urllib.parse import unquote, urlsplit
 
 from django.conf import settings
 
-from replication.regions import address_checks
+from rs3gw.alerts import server_route
 from rs3gw.alerts.core.alert_message import signature
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.common import clock, node_confirmation, trusted_authorities
-from rs3gw.common.connection_errors import failure_reason
+from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.outgoing_proxy import PROXY_STATUSES
 
-CONNECT_SECONDS = 5.0
 REQUEST_SECONDS_MAX = 10.0
-ADDRESSES_MAX = 2
+ANSWER_BYTES_MAX = 8192
+WEB_PAGE = "a web page"
+
+
+class Answer(NamedTuple):
+    """What a receiver has said. `text` is one short line without secrets, or `WEB_PAGE`."""
+
+    host: str
+    status: int
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.host} answered with status {self.status}{self.text and ': '}{self.text}."
 
 
 def signed_headers(secret: str, body: bytes) -> dict[str, str]:
@@ -32,63 +45,101 @@ def signed_headers(secret: str, body: bytes) -> dict[str, str]:
     }
 
 
-def post(url: str, secret: str, body: bytes) -> None:
+def post(url: str, secret: str, body: bytes, headers: Mapping[str, str] | None = None) -> Answer:
     """Send a document; a status from 200 to 299 is a success. Errors name only the host."""
     parts = urlsplit(url)
     host, is_secure = parts.hostname or "", parts.scheme == "https"
     port = parts.port or (443 if is_secure else 80)
     target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-    headers = {"Connection": "close", **signed_headers(secret, body)}
+    headers = {"Connection": "close", **signed_headers(secret, body), **(headers or {})}
     try:
-        with connect(host, port, is_secure=is_secure) as connection:
-            connection.request("POST", target, body, headers)
-            with connection.getresponse() as answer:
-                status = answer.status
+        with (
+            connect(host, port, is_secure=is_secure) as connection,
+            connection.exchange("POST", target, body, headers) as response,
+        ):
+            text = _without_secrets(_read_text(response), target, headers)
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
-    except (OSError, http.client.HTTPException) as error:
+    except (OSError, http.client.HTTPException, UnicodeError) as error:
         raise ChannelError(f"{host} did not accept the message: {failure_reason(error)}.") from None
-    if 300 <= status < 400:
+    answer = Answer(host, response.status, printable(text))
+    if 300 <= answer.status < 400:
         raise ChannelError(f"{host} redirects to another address. Enter that one instead.")
-    if status >= 300:
-        raise ChannelError(f"{host} answered with status {status}.")
+    if answer.status >= 300:
+        raise ChannelError(str(answer))
+    return answer
+
+
+def _read_text(response: http.client.HTTPResponse) -> str:
+    try:
+        text = response.read(ANSWER_BYTES_MAX).decode(errors="replace")
+    except (OSError, http.client.HTTPException):
+        return ""  # The status has decided already.
+    return WEB_PAGE if re.match(r"\s*<(!doctype html|html)", text, re.IGNORECASE) else text
+
+
+def _without_secrets(text: str, target: str, headers: Mapping[str, str]) -> str:
+    """Hide the parts of the address that an answer repeats: every login can read errors."""
+    values = re.sub(r"[?&][^=&]*=", " ", f"{target} {headers.get('Authorization', '')}")
+    words = set(re.findall(r"[\w%-]{5,}", f"{values} {unquote(values)}"))
+    for word in sorted(words, key=len, reverse=True):
+        text = text.replace(word, "***")
+    return text
+
+
+class Connection(http.client.HTTPConnection):
+    """A connection along a route. It ends with `stack`, or after `REQUEST_SECONDS_MAX`."""
+
+    # The base class would connect again without a check of the address.
+    auto_open = 0
+
+    def __init__(self, route: server_route.Route, stack: ExitStack) -> None:
+        super().__init__(route.host, route.port)
+        self.default_port = 443 if route.is_secure else 80
+        self._route, self._stack = route, stack
+        stack.callback(self.close)
+        sock, is_proxy = route.open()
+        self._talks_to_proxy = is_proxy and not route.is_secure
+        self._use(sock)
+
+    def _use(self, sock: socket.socket) -> None:
+        self._stack.enter_context(sock)
+        self._stack.enter_context(server_route.time_limit(sock, REQUEST_SECONDS_MAX))
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.sock = _with_tls(sock, self.host) if self._route.is_secure else sock
+
+    def exchange(
+        self, method: str, target: str, body: bytes | None, headers: Mapping[str, str]
+    ) -> http.client.HTTPResponse:
+        """Send a request. What the proxy does not pass on is sent directly, if that works."""
+        if self._talks_to_proxy:
+            url = f"http://{self._route.authority}{target}"
+            self.request(method, url, body, {**headers, **self._route.proxy_headers})
+            response = self.getresponse()
+            if response.status not in PROXY_STATUSES:
+                return response
+            if not (direct := self._route.open_past_proxy(f"it answers {response.status}")):
+                return response
+            response.close()
+            self.close()
+            self._talks_to_proxy = False
+            self._use(direct)
+        self.request(method, target, body, headers)
+        return self.getresponse()
+
+
+def _with_tls(sock: socket.socket, host: str) -> Any:
+    context = trusted_authorities.client_ssl_context()
+    if not isinstance(sock, ssl.SSLSocket):
+        return context.wrap_socket(sock, server_hostname=host)
+    # The standard library has no TLS inside the TLS to a proxy.
+    from urllib3.util.ssltransport import SSLTransport
+
+    return SSLTransport(sock, context, host)
 
 
 @contextmanager
-def connect(host: str, port: int, *, is_secure: bool) -> Iterator[http.client.HTTPConnection]:
-    """Connect to the address that was checked: the name may resolve to another one by now."""
+def connect(host: str, port: int, *, is_secure: bool) -> Iterator[Connection]:
     node_confirmation.require_confirmed()
-    context = trusted_authorities.client_ssl_context() if is_secure else None
-    sock = connect_to_any(address_checks.resolve_and_check_host(host, port, called=host), port)
-    connection = http.client.HTTPConnection(host, port)
-    if context:
-        sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
-        connection = http.client.HTTPSConnection(host, port, context=context)
-    # The socket timeout limits each read; the timer stops a server that answers byte by byte.
-    sock.settimeout(REQUEST_SECONDS_MAX)
-    timer = threading.Timer(REQUEST_SECONDS_MAX, shutdown_socket, [sock])
-    timer.daemon = True
-    timer.start()
-    try:
-        if isinstance(sock, ssl.SSLSocket):
-            sock.do_handshake()
-        connection.sock = sock
-        yield connection
-    finally:
-        timer.cancel()
-        sock.close()
-
-
-def connect_to_any(ip_addresses: Sequence[str], port: int) -> socket.socket:
-    failure = OSError("its name does not resolve to an address")
-    for address in ip_addresses[:ADDRESSES_MAX]:
-        try:
-            return socket.create_connection((address, port), CONNECT_SECONDS)
-        except OSError as error:
-            failure = error
-    raise failure
-
-
-def shutdown_socket(sock: socket.socket) -> None:
-    with suppress(OSError):  # The connection is already closed.
-        socket.socket.shutdown(sock, socket.SHUT_RDWR)
+    with ExitStack() as stack:
+        yield Connection(server_route.find(host, port, is_secure=is_secure), stack)

@@ -4,7 +4,6 @@ Each client library is imported when a target needs it.
 """
 
 import asyncio
-import socket
 import ssl
 import threading
 from collections.abc import Callable, Iterator
@@ -14,7 +13,7 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 from replication.regions import address_checks
-from rs3gw.alerts import webhook
+from rs3gw.alerts import server_route, webhook
 from rs3gw.common import clock, node_confirmation, trusted_authorities
 from rs3gw.common.connection_errors import failure_sentence
 from rs3gw.common.crypto import secretbox
@@ -61,7 +60,7 @@ class _Endpoint:
         allowed = address_checks.resolve_and_check_host(self.host, self.port, called=self.host)
         host = self.host if self.has_tls else allowed[0]
         if len(allowed) > 1 and not self.has_tls:
-            with webhook.connect_to_any(allowed, self.port) as sock:
+            with server_route.connect_to_any(allowed, self.port) as sock:
                 host = sock.getpeername()[0]
         return f"[{host}]:{self.port}" if ":" in host else f"{host}:{self.port}"
 
@@ -112,7 +111,6 @@ def _connect_webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
         connection = stack.enter_context(
             webhook.connect(endpoint.host, endpoint.port, is_secure=endpoint.has_tls)
         )
-        connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def send(message: Message) -> None:
         # The time limit is for a whole connection, so one is used only briefly.
@@ -122,10 +120,8 @@ def _connect_webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
         headers["X-Rs3gw-Webhook-Id"] = message.message_id
         if endpoint.token:
             headers["Authorization"] = authorization_header(endpoint.token)
-        connection.request(
-            "POST", "/" + path_with_query(endpoint.url).removeprefix("/"), message.body, headers
-        )
-        with connection.getresponse() as response:
+        path = "/" + path_with_query(endpoint.url).removeprefix("/")
+        with connection.exchange("POST", path, message.body, headers) as response:
             if not 200 <= response.status < 300:
                 raise TargetFailed(f"{endpoint.host} answered with status {response.status}.")
             if response.will_close or len(response.read(RESPONSE_BYTES_MAX)) == RESPONSE_BYTES_MAX:
@@ -218,7 +214,7 @@ def _connect_amqp(endpoint: _Endpoint, stack: ExitStack) -> Send:
 
     def with_timeout(step: Callable[[], Any]) -> Any:
         timer = threading.Timer(
-            TIMEOUT_SECONDS + 1, lambda: webhook.shutdown_socket(connection.sock)
+            TIMEOUT_SECONDS + 1, lambda: server_route.shutdown_socket(connection.sock)
         )
         timer.start()
         try:

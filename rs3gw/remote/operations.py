@@ -401,7 +401,7 @@ OPERATIONS: Sequence[Operation] = (
         "alerts add", "POST", "/api/alert-channels/",
         "Test and add a channel: a webhook's URL, or mail addresses.",
         needs="target",
-        takes="name smtp sender",
+        takes="name format smtp sender",
         files="secret_file password_file",
     ),
     Operation(
@@ -417,7 +417,10 @@ OPERATIONS: Sequence[Operation] = (
         "alerts enable", "PATCH", "/api/alert-channels/{name}/", "Call a channel again.",
         fixed={"is_enabled": True},
     ),
-    Operation("alerts test", "POST", "/api/alert-channels/{name}/test/", "Test a channel."),
+    Operation(
+        "alerts test", "POST", "/api/alert-channels/{name}/test/", "Test a channel.",
+        fixed={"with_answer": True},
+    ),
     Operation(
         "users", "GET", "/api/s3-users/", "List S3 accounts and users.",
         columns="user_id account_id display_name email is_enabled",

@@ -5,6 +5,8 @@ _TEXTS = {
     "access_key_id": "An access key.",
     "account": "Only this account.",
     "accounts": "The accounts that may use it: a,b.",
+    "alerts format": "slack, mattermost, teams, discord, google-chat, pagerduty, ntfy, telegram or "
+    "json. Default: what the address shows.",
     "as_of": "The time to go back to.",
     "brings_back": "Bring its objects back to the nodes.",
     "bucket": "Only this bucket.",

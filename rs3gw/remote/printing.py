@@ -207,16 +207,21 @@ def field_at(row: Any, path: str) -> Any:
 
 def new_channel(channel: Mapping[str, Any]) -> Iterator[str]:
     yield f"Added the channel {channel['name']}. {channel['place']} accepted a test."
-    if channel["secret"]:
+    if channel["secret"] and channel.get("format", "json") == "json":
         yield f"Its messages are signed with this secret, shown once: {channel['secret']}"
     for region in channel["regions_without_recipient"]:
         yield f"Alerts of {region} may reach nobody yet. Run `rs3gw alerts channels` there."
+    if channel.get("answer"):
+        yield format_cell(f"Its format is {channel['format']}. {channel['answer']}")
 
 
 # The commands whose responses are not printed field by field.
 BY_COMMAND: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "overview": overview,
     "alerts add": new_channel,
+    "alerts test": lambda test: [
+        format_cell(f"The channel accepted a test. {test.get('answer', '')}".strip())
+    ],
     **dict.fromkeys(("checklist", "checklist dismiss", "checklist restore"), checklist),
     "trace": trace,
     "failover": failover_fields,

@@ -1,6 +1,7 @@
 """What each command shows at a terminal, where all fields or the columns of a pipe would not do."""
 
 import json
+import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -94,9 +95,11 @@ def _muted(rule: Response) -> Iterator[str]:
 
 
 def _mirror_invitation(invitation: Response) -> Iterator[str]:
-    yield from printing.mirror_invitation(invitation)
-    yield "Or, on an empty machine:"
-    yield format_cell(f"rs3gw setup {invitation['token']} --region NAME --systemd")
+    yield "The token works once. On an empty machine of the other site, run as root:"
+    yield format_cell(f"rs3gw setup {invitation['token']} --systemd")
+    yield "The region gets that machine's name. Add --region for another, such as a lost region's."
+    yield "Or, on a node that already runs there:"
+    yield format_cell(invitation["command"])
 
 
 def _policy(policy: Response) -> Iterator[str]:
@@ -126,7 +129,8 @@ def _unreturned(page: Response) -> Iterator[str]:
     fields = ("key", "version_count", "deletes=delete_marker_count", "size_bytes", "written_at")
     yield from table(page["keys"], fields)
     if page["next_start"]:
-        yield f"There are more. Continue with --start {format_cell(page['next_start'])}"
+        start = format_cell(shlex.quote(page["next_start"]))
+        yield f"There are more. Continue with --start {start}"
 
 
 def _unknown_files(found: Response) -> Iterator[str]:
@@ -170,7 +174,7 @@ VIEWS: Mapping[str, View] = {
     "trace": shared_reports.trace,
     "alerts": _alerts,
     **_steps("alerts", "mute unmute", _muted),
-    "alerts test": lambda _: ["The channel accepted a test."],
+    "alerts channels": _list("name place format is_enabled same_as sent_at error"),
     "disks": _list(
         "id path use state free_bytes size=total_bytes at_risk=objects_at_risk job_percent "
         "problem job_problem",

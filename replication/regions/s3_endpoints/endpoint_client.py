@@ -16,9 +16,9 @@ from replication.log.sending import throttling
 from replication.regions import address_checks
 from replication.regions.s3_endpoints.errors import ignoring, translate_errors
 from rs3gw.common.database import wait_for_sync
+from rs3gw.common.outgoing_proxy import proxies_for
 from rs3gw.common.s3_client.client_factory import ClientOptions, Refusal, make_client
 from rs3gw.common.s3_client.error_responses import is_absent
-from rs3gw.common.s3_client.outgoing_proxy import proxies_for
 
 CONNECT_SECONDS = 5.0
 # Attempts of boto3 itself; lanes and circuit breakers repeat requests too.

@@ -1,6 +1,6 @@
 """Pages to add, edit, test and remove the channels that are notified of alerts."""
 
-from typing import Any
+from typing import Any, cast
 
 from django import forms
 from django.contrib import admin, messages
@@ -10,8 +10,15 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
-from rs3gw.alerts import mail, selectors, services
-from rs3gw.alerts.admin.forms import MailForm, MailServerForm, WebhookForm, add_error
+from rs3gw.alerts import channel_list, mail, selectors, services
+from rs3gw.alerts.admin.forms import (
+    FORMAT_CHOICES,
+    MailForm,
+    MailServerForm,
+    WebhookForm,
+    add_error,
+)
+from rs3gw.alerts.core.service_formats import JSON, SERVICES
 from rs3gw.alerts.errors import AlertError, NoSuchAlert
 from rs3gw.alerts.models import AlertChannel, ChannelKind
 from rs3gw.common.errors import Rs3gwError
@@ -43,7 +50,8 @@ def edit_channel(request: HttpRequest) -> HttpResponse:
             if kind == ChannelKind.MAIL and not mail.is_configured():
                 messages.info(request, f"Saved {name}. Now enter the server that sends the mail.")
                 return redirect("admin:mail-server")
-            return response_after_save(request, name, secret, "admin:alerts")
+            shown = secret if channel_list.find(name).format == JSON else ""
+            return response_after_save(request, name, shown, "admin:alerts")
     title = channel.name if channel else TITLES[ChannelKind(kind)]
     context = {"title": title, "form": form, "channel": channel}
     return respond(request, "alerts/channel.html", context)
@@ -67,6 +75,10 @@ def _channel_form(data: Any, kind: str, channel: AlertChannel | None) -> forms.F
     del form.fields["name"]
     if kind == ChannelKind.WEBHOOK:
         url, secret = form.fields["url"], form.fields["secret"]
+        choice = cast("forms.ChoiceField", form.fields["format"])
+        stored = SERVICES.get(channel_list.find(channel.name).format, SERVICES[JSON])
+        choice.choices = [("", f"As it is: {stored.title}"), *FORMAT_CHOICES]
+        choice.help_text = "With an address at another host, the format follows that address."
         url.required = False
         url.help_text = f"Leave it empty to keep the stored address at {channel.place}."
         secret.help_text = "Signs every message. Leave it empty to keep the stored secret."
@@ -96,8 +108,8 @@ def channel_action(request: HttpRequest, action: str) -> HttpResponse:
     name = request.POST.get("channel", "")
     try:
         if action == "test":
-            services.test_channel(name)
-            messages.success(request, f"{name} accepted the test.")
+            answer = services.test_channel(name)
+            messages.success(request, f"{name} accepted the test. {answer}".strip())
         elif action in ("on", "off"):
             author = request.user.get_username()
             services.set_channel_enabled(name, is_enabled=action == "on", author=author)

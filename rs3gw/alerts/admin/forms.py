@@ -5,15 +5,17 @@ from typing import Any
 
 from django import forms
 
-from rs3gw.alerts import mail, selectors
+from rs3gw.alerts import channel_checks, mail, selectors
 from rs3gw.alerts.core.alert_rules import Rule, make_rule
 from rs3gw.alerts.core.measures import MEASURES
+from rs3gw.alerts.core.service_formats import SERVICES
 from rs3gw.alerts.errors import AlertError
 from rs3gw.common import typed_values
 from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.form_fields import CountField, DurationField, NumberField
 from rs3gw.conditions.core.condition import Severity, Unit
 
+FORMAT_CHOICES = [(name, service.title) for name, service in SERVICES.items()]
 MUTE_DURATIONS = (
     (3600, "1 hour"),
     (8 * 3600, "8 hours"),
@@ -98,14 +100,18 @@ class WebhookForm(forms.Form):
         label="Address",
         max_length=2000,
         widget=forms.TextInput(attrs={"autocomplete": "off", "spellcheck": "false"}),
-        help_text="Alerts are posted there as JSON.",
+        help_text="The webhook of a chat, a paging service or your own program.",
+    )
+    format = forms.ChoiceField(
+        required=False,
+        choices=[("", "Recognise it by the address"), *FORMAT_CHOICES],
     )
     secret = forms.CharField(
         required=False,
         strip=False,
         max_length=200,
         widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),
-        help_text="Signs every message. Leave it empty to generate one.",
+        help_text="Only a program needs it, to check signatures. Leave it empty to generate one.",
     )
     is_enabled = forms.BooleanField(label="Enabled", required=False, initial=True)
 
@@ -118,8 +124,7 @@ class MailForm(forms.Form):
     is_enabled = forms.BooleanField(label="Enabled", required=False, initial=True)
 
     def clean_recipients(self) -> list[str]:
-        addresses = self.cleaned_data["recipients"].replace(";", ",").split(",")
-        return [address.strip() for address in addresses if address.strip()]
+        return channel_checks.split_recipients(self.cleaned_data["recipients"])
 
 
 class MailServerForm(forms.Form):

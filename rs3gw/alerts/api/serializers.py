@@ -7,11 +7,17 @@ from rest_framework import serializers
 
 from rs3gw.alerts import mail
 from rs3gw.alerts.core.measures import MEASURES
+from rs3gw.alerts.core.service_formats import SERVICES
 from rs3gw.alerts.models import ChannelKind
 from rs3gw.alerts.selectors import Period, RuleState
 from rs3gw.alerts.services import MUTE_SECONDS_DEFAULT, MUTE_SECONDS_MAX
 from rs3gw.common.rest.api_operations import serializer_of
 from rs3gw.conditions.core.condition import Severity
+
+_FORMAT_HELP = (
+    f"One of {', '.join(SERVICES)}. "
+    "Default: the stored format, or the one that a new address shows."
+)
 
 
 class AlertRuleSerializer(serializers.Serializer[Any]):
@@ -127,6 +133,7 @@ class AlertChannelSerializer(serializers.Serializer[Any]):
         trim_whitespace=False,
         help_text="Signs messages. If omitted, the stored secret is kept, or one is generated.",
     )
+    format = serializers.CharField(required=False, allow_blank=True, help_text=_FORMAT_HELP)
     recipients = serializers.ListField(
         child=serializers.CharField(), required=False, write_only=True, help_text="Mail addresses."
     )
@@ -146,6 +153,7 @@ class NewAlertChannelSerializer(serializers.Serializer[Any]):
         trim_whitespace=False,
         help_text="Signs the messages of a webhook. Default: a generated one.",
     )
+    format = serializers.CharField(required=False, allow_blank=True, help_text=_FORMAT_HELP)
     smtp = serializers.CharField(
         required=False,
         max_length=500,
@@ -159,6 +167,15 @@ class NewAlertChannelSerializer(serializers.Serializer[Any]):
     )
 
 
+class AlertChannelTestSerializer(serializers.Serializer[Any]):
+    """A test of a channel."""
+
+    with_answer = serializers.BooleanField(
+        default=False, write_only=True, help_text="Respond with 200 and `answer`, not with 204."
+    )
+    answer = serializers.CharField(read_only=True, help_text='What a webhook said; "" for mail.')
+
+
 class AlertChannelSwitchSerializer(serializers.Serializer[Any]):
     """Whether this region calls a channel."""
 
@@ -170,6 +187,7 @@ class AlertChannelStateSerializer(serializers.Serializer[Any]):
 
     name = serializers.CharField(source="channel.name")
     kind = serializers.CharField(source="channel.kind")
+    format = serializers.CharField(source="channel.format", help_text='Of a webhook; "" for mail.')
     place = serializers.CharField(
         source="channel.place", help_text="The host of a webhook, or mail addresses."
     )
@@ -192,6 +210,7 @@ class SavedAlertChannelSerializer(AlertChannelStateSerializer):
     """A channel, with the secret that was generated for it."""
 
     secret = serializers.CharField(help_text='Cannot be read again; "" if none was generated.')
+    answer = serializers.CharField(help_text='What a webhook said to the test; else "".')
     regions_without_recipient = serializers.ListField(
         child=serializers.CharField(),
         help_text="This region and those of its mirrors, if no channel is known to work there.",

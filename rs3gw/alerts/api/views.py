@@ -11,6 +11,7 @@ from rs3gw.alerts.api.serializers import (
     AlertChannelSerializer,
     AlertChannelStateSerializer,
     AlertChannelSwitchSerializer,
+    AlertChannelTestSerializer,
     AlertMuteSerializer,
     AlertPreviewSerializer,
     AlertRuleSerializer,
@@ -86,10 +87,10 @@ class MuteView(APIView):
         return _rule_state(name)
 
 
-def _saved_channel(name: str, secret: str) -> Response:
+def _saved_channel(name: str, secret: str, answer: str = "") -> Response:
     state = next(s for s in selectors.channel_states() if s.channel.name == name)
     silent = mirror_channels.regions_without_recipient()
-    fields = AlertChannelStateSerializer(state).data
+    fields = AlertChannelStateSerializer(state).data | {"answer": answer}
     return Response({**fields, "secret": secret, "regions_without_recipient": silent})
 
 
@@ -138,10 +139,12 @@ class ChannelView(APIView):
 class ChannelTestView(APIView):
     access = Access(change="alerts.change_alertchannel")
 
-    @operation("alert_channels_test", status=204)
-    def post(self, request: Request, name: str) -> None:
+    @extend_schema(responses={200: AlertChannelTestSerializer, 204: None})
+    @operation("alert_channels_test", body=AlertChannelTestSerializer, status=204)
+    def post(self, request: Request, data: Data, name: str) -> Response | None:
         """Send a test to a channel and wait until it is accepted."""
-        services.test_channel(name)
+        answer = services.test_channel(name)
+        return Response({"answer": answer}) if data["with_answer"] else None
 
 
 class MailServerView(APIView):

@@ -55,6 +55,20 @@ def build_message(
     }
 
 
+def headline(document: Mapping[str, Any]) -> str:
+    return f"[{document['region']}] {document['text']}"
+
+
+def detail_lines(document: Mapping[str, Any]) -> list[str]:
+    """Return what people are told below the text of a message."""
+    alert, lines = document["alert"], []
+    if alert is not None:
+        lines += [f"{alert['title']} ({alert['severity']}), since {alert['since']}."]
+        lines += [alert["detail"]] if alert.get("detail") else []
+        lines += [f"It ended at {alert['ended_at']}."] if alert["ended_at"] else []
+    return [*lines, f"Reported by {document['node']} in {document['region']}."]
+
+
 def message_id(channel: str, step: Transition) -> str:
     """Return the id of a message. The same message has the same id on every attempt."""
     state = step.state

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import NotRequired, TypedDict
 
 from rs3gw.alerts.core.alert_rules import Rule
+from rs3gw.alerts.core.service_formats import JSON
 from rs3gw.conditions.core import declared
 
 NAME_CHARS_MAX = 63
@@ -27,10 +28,11 @@ class ServerFields(TypedDict):
 
 
 class Secrets(TypedDict):
-    """Address and secret of a webhook, or the server that a mail channel has brought along."""
+    """Address, secret and format of a webhook, or the server that a mail channel has brought."""
 
     url: NotRequired[str]
     secret: NotRequired[str]
+    format: NotRequired[str]
     server: NotRequired[ServerFields]
 
 
@@ -59,6 +61,10 @@ class Channel:
     @property
     def recipients(self) -> list[str]:
         return [self.secrets["url"]] if "url" in self.secrets else self.place.split(", ")
+
+    @property
+    def format(self) -> str:
+        return self.secrets.get("format", JSON) if "url" in self.secrets else ""
 
     @property
     def is_called(self) -> bool:

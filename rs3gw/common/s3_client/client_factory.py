@@ -27,7 +27,8 @@ from urllib3.response import HTTPResponse
 from rs3gw.common import node_confirmation, trusted_authorities
 from rs3gw.common.allowed_addresses import refusal_reason
 from rs3gw.common.connection_errors import failure_reason
-from rs3gw.common.s3_client.outgoing_proxy import ProxyFirst, proxies_for
+from rs3gw.common.outgoing_proxy import proxies_for
+from rs3gw.common.s3_client.proxy_first import ProxyFirst
 
 BLOCK_BYTES = 1024 * 1024
 # More than a listing of a thousand keys of a kilobyte with every byte escaped.

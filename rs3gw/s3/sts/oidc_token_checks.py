@@ -16,6 +16,7 @@ from urllib3.exceptions import HTTPError
 from cluster.errors import PeerError
 from replication.regions import address_checks
 from rs3gw.common import clock, process_state
+from rs3gw.common.outgoing_proxy import proxies_for
 from rs3gw.common.trusting_session import session_with_extra_cas
 from rs3gw.s3.sts.core.claims import claim_values
 from rs3gw.s3.sts.core.parameters_and_responses import StsError
@@ -104,7 +105,9 @@ class _Provider:
             raise ValueError(f"{url} is not an https address")
         # The node's operator chose the issuer's host; the provider chose any other.
         if target.hostname != issuer.hostname:
-            address_checks.resolve_and_check_host(target.hostname or "", 0, called=url)
+            address_checks.resolve_and_check_host(
+                target.hostname or "", 0, called=url, has_proxy=bool(proxies_for(url))
+            )
         headers = {"Authorization": f"Bearer {bearer}"} if bearer else {}
         deadline, body = clock.monotonic() + TIMEOUT_SECONDS, b""
         with (

@@ -48,8 +48,8 @@ def _fetch(url: SplitResult) -> tuple[int, HTTPMessage]:
     host = "localhost" if host.endswith(".localhost") else host
     port = url.port or (443 if is_secure else 80)
     with webhook.connect(host, port, is_secure=is_secure) as connection:
-        connection.request("HEAD", "/", headers={"Host": url.netloc, "Connection": "close"})
-        with connection.getresponse() as response:
+        headers = {"Host": url.netloc, "Connection": "close"}
+        with connection.exchange("HEAD", "/", None, headers) as response:
             return response.status, response.headers
 
 

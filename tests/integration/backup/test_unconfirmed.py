@@ -45,6 +45,7 @@ HARMLESS_CLIENTS = (
     *("rs3gw/alerts/mail_backend.py", "rs3gw/common/connection_errors.py"),
     *("rs3gw/common/trusting_session.py", "rs3gw/common/background_tasks/status_socket.py"),
     *("rs3gw/setup/", "rs3gw/people/sso_redirect.py", "cluster/connection_failures.py"),
+    *("rs3gw/alerts/server_route.py", "rs3gw/common/outgoing_proxy.py"),
     *("rs3gw/remote/", "rs3gw/server/devcluster/", "cluster/http_messages.py"),
 )
 

@@ -62,9 +62,9 @@ PROMOTE = "/api/failover/promote"
         ("failover release --yes", "/api/failover/release", {}),
         ("failover --buckets a,cancel", "/api/failover", {"buckets": "a,cancel"}),
         ("drill --other-region eu stop", "/api/drills/stop", {"other_region": "eu"}),
-        ("alerts test mail", "/api/alert-channels/mail/test/", {}),
+        ("alerts test mail", "/api/alert-channels/mail/test/", {"with_answer": True}),
         ("mirror join pair-1 --json", "/api/mirrors/join", {"token": "pair-1"}),
-        ("alerts --test=mail", "/api/alert-channels/mail/test/", {}),
+        ("alerts --test=mail", "/api/alert-channels/mail/test/", {"with_answer": True}),
         ("conflicts", "/api/conflicts/", {"limit": 1000}),
         (
             "conflicts list --limit 5 --bucket b",

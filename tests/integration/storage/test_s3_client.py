@@ -16,8 +16,8 @@ from replication.regions.s3_endpoints.errors import translate_errors
 from rs3gw.common import allowed_addresses
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, refusal_reason
 from rs3gw.common.environment.body_endpoint import BodyEndpoint
+from rs3gw.common.outgoing_proxy import proxies_for
 from rs3gw.common.s3_client.multipart_upload import upload_in_parts
-from rs3gw.common.s3_client.outgoing_proxy import proxies_for
 from rs3gw.storage.errors import BodyStoreDown, BodyStoreRefused
 from rs3gw.storage.s3_body_client import S3Endpoint
 

@@ -255,3 +255,11 @@ def test_channel_that_fails_its_test_is_not_saved(regions, hook):
     for target, words in ((hook.url, "Nothing was saved"), ("a@example.com", "--smtp")):
         assert words in us.rest("POST", "alert-channels/", {"target": target}).text
     assert without_recipient(us) == [US]
+
+
+def test_standby_writes_in_the_format_of_a_borrowed_channel(sites, network, hook):
+    us, eu = sites
+    add(us, hook.url, format="discord")
+    lose_main(network, eu)
+    shown = [json.loads(body).get("content", "") for _, body in hook.taken]
+    assert any(text.startswith(f"[{EU}]") and "does not answer" in text for text in shown)
