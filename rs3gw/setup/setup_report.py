@@ -38,9 +38,9 @@ def summary(files: NodeFiles, outcome: Outcome) -> Iterator[str]:
     yield f"  settings  {files.settings}"
     yield f"  secrets   {files.secrets}"
     proxies = {"HTTPS_PROXY", "https_proxy"}
-    if files.is_service and proxies.isdisjoint(values) and (names := proxies & set(os.environ)):
+    if files.is_service and proxies.isdisjoint(values) and (found := proxies & set(os.environ)):
         yield "This shell has a proxy. If alerts and backups need it, give it to the service:"
-        yield f'  rs3gw setup --set HTTPS_PROXY="${min(names)}"'
+        yield f'  rs3gw setup --set HTTPS_PROXY="${min(found)}"'
 
 
 def warnings(choices: Choices) -> Iterator[str]:
