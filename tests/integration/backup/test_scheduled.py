@@ -424,7 +424,9 @@ def test_generated_key_is_shown_once_and_opens_the_backup(folder, client):
 def test_admin_creates_starts_and_removes_a_schedule(folder, client):
     client.force_login(get_user_model().objects.create_superuser("ann"))
     url = reverse("admin:backup-schedule")
-    fields = client.get(url).context["form"].initial | {"destination": str(folder)}
+    form = client.get(url).context["form"]
+    fields = {name: form[name].value() for name in form.initial if name in form.fields}
+    fields["destination"] = str(folder)
     assert "Keep the backup key" in client.post(url, fields).text
     assert "has this name already" in client.post(url, fields).text
     work()
