@@ -188,6 +188,10 @@ bench-idle: setup ## what an idle region of three reads, writes and computes in 
 bench-disks: setup ## what a request costs without disks, with one and with twelve; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.disks_bench --write-docs
 
+bench-keys: setup ## SSE-KMS with a real Vault beside SSE-S3; writes into docs/reference/benchmarks.md
+	bash .ci/conda.sh vault
+	$(BIN)/python -m tests.bench.keys_bench --write-docs
+
 bench-crowd: setup ## 2,000 slow clients beside MinIO; WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
 	$(BIN)/python -m tests.bench.crowd_bench --write-docs $(WORDS)
@@ -210,7 +214,7 @@ apt: ## install the Debian packages that the tests need, where they are missing
 	bash .ci/apt.sh
 
 programs: ## install the programs of conda-forge that the tests need into .programs
-	bash .ci/conda.sh caddy kubernetes-helm minio-client minio-server opentofu rclone s5cmd terraform-provider-aws traefik python=3.14
+	bash .ci/conda.sh caddy kubernetes-helm minio-client minio-server opentofu rclone s5cmd terraform-provider-aws traefik vault python=3.14
 
 lock: setup ## pin the dependencies of pyproject.toml and the clients from PyPI
 	$(COMPILE) pyproject.toml --generate-hashes --extra nats --output-file requirements.txt

@@ -38,6 +38,7 @@ INSTALLED_APPS = [
     "rs3gw.config",
     "rs3gw.minio",
     "rs3gw.teams",
+    "rs3gw.kms",
     "rs3gw.backup",
     "rs3gw.server",
 ]

@@ -3,6 +3,7 @@
 from django.urls import include, path
 
 from cluster.peer.serving import routes
+from replication.regions.failover import key_checks
 from rs3gw.alerts import mirror_channels
 from rs3gw.backup import earlier_bytes
 from rs3gw.backup.region import source_reads
@@ -22,6 +23,8 @@ urlpatterns = [
                 queue_sync.handle_queue_request,
                 class_reports.serve_report,
                 issued_sessions.serve_sessions,
+                key_checks.handle_trial,
+                key_checks.handle_due,
                 mirror_channels.handle_offer,
                 earlier_bytes.handle_request,
                 source_reads.handle_find,

@@ -212,6 +212,40 @@ RS3GW_LIFECYCLE_WAIT_MAX_SECONDS = envduration(
 #: cluster later, give it a keyring from the start: the other nodes cannot derive its key. The node
 #: warns if the file is world-readable.
 RS3GW_KEYRING = envsecret("RS3GW_KEYRING", bytes_min=32)
+#: The address of [Vault or OpenBao](encryption-keys.md#vault-and-openbao), such as
+#: `https://vault.example.com:8200`. A private authority goes into `RS3GW_CA_BUNDLE`.
+RS3GW_VAULT_ADDR = envstr(
+    "RS3GW_VAULT_ADDR",
+    pattern=r"https?://[\w.:\[\]-]+(/[\w./-]*)?",
+    allowed="it must be an address such as https://vault.example.com:8200",
+)
+_VAULT_PATH = {"pattern": r"[A-Za-z0-9_./-]+", "allowed": "it must be a path such as team/transit"}
+#: Where the transit engine is mounted.
+RS3GW_VAULT_MOUNT = envstr("RS3GW_VAULT_MOUNT", "transit", **_VAULT_PATH)
+#: The namespace of the engine and of the login.
+RS3GW_VAULT_NAMESPACE = envstr("RS3GW_VAULT_NAMESPACE", **_VAULT_PATH)
+#: A file with a token of Vault, read again when it changes. With a Kubernetes role: the file with
+#: the service account's token, if it is not in the usual place.
+RS3GW_VAULT_TOKEN_FILE = envstr("RS3GW_VAULT_TOKEN_FILE")
+#: The role ID, to log in by AppRole.
+RS3GW_VAULT_ROLE_ID = envstr("RS3GW_VAULT_ROLE_ID")
+#: The secret ID of that role.
+RS3GW_VAULT_SECRET_ID = envsecret("RS3GW_VAULT_SECRET_ID")
+#: The role, to log in with the pod's service account.
+RS3GW_VAULT_KUBERNETES_ROLE = envstr("RS3GW_VAULT_KUBERNETES_ROLE")
+#: Where that way to log in is mounted, if not at `approle` or `kubernetes`.
+RS3GW_VAULT_AUTH_MOUNT = envstr("RS3GW_VAULT_AUTH_MOUNT", **_VAULT_PATH)
+#: How long a node uses what Vault has unwrapped. A revocation takes at most this long.
+RS3GW_VAULT_CACHE_SECONDS = envduration("RS3GW_VAULT_CACHE", 60, minimum=1, maximum=86_400)
+if RS3GW_VAULT_ADDR and bool(RS3GW_VAULT_ROLE_ID) == bool(
+    RS3GW_VAULT_TOKEN_FILE or RS3GW_VAULT_KUBERNETES_ROLE
+):
+    raise SettingError(
+        "RS3GW_VAULT_ADDR",
+        RS3GW_VAULT_ADDR,
+        "it needs one way to log in: RS3GW_VAULT_TOKEN_FILE, RS3GW_VAULT_ROLE_ID or "
+        "RS3GW_VAULT_KUBERNETES_ROLE",
+    )
 #: At least 16 bytes. `/metrics` answers to `Authorization: Bearer <token>`; without it only to an
 #: admin.
 RS3GW_METRICS_TOKEN = envsecret("RS3GW_METRICS_TOKEN")

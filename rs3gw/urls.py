@@ -27,6 +27,7 @@ urlpatterns = [
     path("api/", include("rs3gw.s3.api.urls")),
     path("api/", include("rs3gw.s3.tiers.api")),
     path("api/", include("rs3gw.usage.api")),
+    path("api/", include("rs3gw.kms.api")),
     path("api/", include("rs3gw.backup.api")),
     path("api/", include("rs3gw.config.api")),
     path("api/", include("rs3gw.minio.api")),

@@ -67,6 +67,7 @@ from replication.regions.delete_guard import hold_registers
 from replication.regions.failover import bucket_copies, drills, main_sites, report_exchange
 from replication.regions.gate import (
     arriving_deletes,
+    object_keys,
     s3_rules,
     shared_login_checks,
     unproven_bodies,
@@ -92,8 +93,10 @@ from replication.repair.healing import body_checks, disk_moves, disk_reports, le
 from rs3gw.alerts import alert_registers, measuring
 from rs3gw.backup_status import backup_registers, node_backups
 from rs3gw.common.background_tasks import clock_jumps
+from rs3gw.common.crypto import named_keys
 from rs3gw.conditions.core.condition import Finding
 from rs3gw.console.checklist import dismissed_items
+from rs3gw.kms import key_registers
 from rs3gw.monitoring import member_findings, prometheus_metrics, task_list
 from rs3gw.notifications import (
     capture,
@@ -106,7 +109,7 @@ from rs3gw.notifications import (
 )
 from rs3gw.people import current_login, members, one_time_codes, passwords, sources
 from rs3gw.people import services as people
-from rs3gw.s3 import arriving_changes, quota_checks, team_buckets
+from rs3gw.s3 import arriving_changes, encryption, quota_checks, team_buckets
 from rs3gw.s3.accounts import (
     access_keys,
     groups_and_policies,
@@ -322,6 +325,22 @@ def _connect_s3() -> None:
     quota_usage.account_quotas.connect(quota_checks.account_quotas)
     tiered_bodies.read.connect(tier_reading.read_moved_body)
     scrub.check_moved.connect(tier_reading.scrub)
+    named_keys.exist.connect(key_registers.exist)
+    named_keys.service.connect(_key_service)
+    object_keys.default_key_arn.connect(encryption.default_key_arn)
+
+
+def _key_service() -> named_keys.Service:
+    # Most regions have no named keys.
+    from rs3gw.kms import facade
+
+    return facade
+
+
+def _rewrap_key(turn: Turn[CopyJob]) -> None:
+    from rs3gw.kms import rewrapping
+
+    rewrapping.work(turn)
 
 
 def _connect_notifications() -> None:
@@ -372,6 +391,9 @@ def _define_registers() -> None:
         used_codes.USED_CODES,
         invitations.INVITATIONS,
         targets.TARGETS,
+        key_registers.SECRETS,
+        key_registers.KEYS,
+        key_registers.CONSENTS,
         classes.CLASSES,
         alert_registers.MAIL_SERVERS,
         alert_registers.RULES,
@@ -446,6 +468,7 @@ def _define_jobs() -> None:
         CopyKind.RESTORE: bulk_jobs.define_job_kind(_restore_objects, "restore"),
         CopyKind.MOVE: bulk_jobs.define_job_kind(moving.move_objects, "move"),
         CopyKind.DELETE: bulk_jobs.define_job_kind(moving.delete_objects, "delete-objects"),
+        CopyKind.REWRAP: JobHandler(work=_rewrap_key, started_by="Rotate the encryption key."),
     }
     node_jobs: dict[str, JobHandler] = {
         JobKind.AUDIT: JobHandler(work=body_checks.check_all),

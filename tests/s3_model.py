@@ -111,7 +111,7 @@ PutBucketAcl yes canned lists, grants in headers, documents; with a list without
     owner cannot write either until it sets another
 PutBucketAnalyticsConfiguration no
 PutBucketCors yes
-PutBucketEncryption yes `AES256`; keys of a key service (`aws:kms`) are refused
+PutBucketEncryption yes `AES256`, or `aws:kms` with [a named key](encryption-keys.md)
 PutBucketIntelligentTieringConfiguration no
 PutBucketInventoryConfiguration no
 PutBucketLifecycle yes the older name of PutBucketLifecycleConfiguration
@@ -167,21 +167,24 @@ CompleteMultipartUploadRequest: MultipartUpload UploadId $checksums ChecksumType
 CompletedMultipartUpload: Parts
 CompletedPart: ETag $checksums PartNumber
 CopyObjectRequest: ACL $about CopySource $source_conditions Expires $grants IfMatch IfNoneMatch
-    Metadata MetadataDirective TaggingDirective AnnotationDirective ServerSideEncryption!aws:kms
+    Metadata MetadataDirective TaggingDirective AnnotationDirective
+    ServerSideEncryption!aws:kms:dsse
     StorageClass WebsiteRedirectLocation $client_key $key_service CopySourceSSECustomerAlgorithm
     CopySourceSSECustomerKey CopySourceSSECustomerKeyMD5 Tagging $lock ExpectedSourceBucketOwner
 CreateBucketConfiguration: LocationConstraint Location! Bucket! Tags
 CreateBucketRequest: ACL CreateBucketConfiguration $grants GrantWrite ObjectLockEnabledForBucket
     ObjectOwnership BucketNamespace!account-regional
-CreateMultipartUploadRequest: ACL $about Expires $grants Metadata ServerSideEncryption!aws:kms
+CreateMultipartUploadRequest: ACL $about Expires $grants Metadata
+    ServerSideEncryption!aws:kms:dsse
     StorageClass WebsiteRedirectLocation $client_key $key_service Tagging $lock ChecksumType
 DefaultRetention: Mode Days Years DefaultEventHold!
 Delete: Objects Quiet
 DeleteMarkerReplication: Status
 DeleteObjectRequest: MFA BypassGovernanceRetention IfMatch IfMatchLastModifiedTime IfMatchSize
 DeleteObjectsRequest: Delete MFA BypassGovernanceRetention
-Destination: Bucket Account StorageClass AccessControlTranslation EncryptionConfiguration!
+Destination: Bucket Account StorageClass AccessControlTranslation EncryptionConfiguration
     ReplicationTime Metrics
+EncryptionConfiguration: ReplicaKmsKeyID
 ExistingObjectReplication: Status
 GetObjectAttributesRequest: MaxParts PartNumberMarker $client_key ObjectAttributes
 GetObjectRequest: IfMatch IfModifiedSince IfNoneMatch IfUnmodifiedSince Range $overrides
@@ -249,7 +252,7 @@ PutObjectLegalHoldRequest: LegalHold
 PutObjectLockConfigurationRequest: ObjectLockConfiguration Token
 PutObjectRequest: ACL Body CacheControl ContentDisposition ContentEncoding ContentLanguage
     ContentLength ContentType $checksums Expires IfMatch IfNoneMatch $grants WriteOffsetBytes!
-    Metadata ServerSideEncryption!aws:kms StorageClass WebsiteRedirectLocation $client_key
+    Metadata ServerSideEncryption!aws:kms:dsse StorageClass WebsiteRedirectLocation $client_key
     $key_service Tagging $lock
 PutObjectRetentionRequest: Retention BypassGovernanceRetention
 PutObjectTaggingRequest: Tagging
@@ -266,12 +269,12 @@ RequestPaymentConfiguration: Payer!Requester
 Rule: Expiration ID Prefix Status Transition NoncurrentVersionTransition
     NoncurrentVersionExpiration AbortIncompleteMultipartUpload
 RestoreObjectRequest: RestoreRequest!
-ServerSideEncryptionByDefault: SSEAlgorithm!aws:kms KMSMasterKeyID!
+ServerSideEncryptionByDefault: SSEAlgorithm!aws:kms:dsse KMSMasterKeyID
 ServerSideEncryptionConfiguration: Rules
 ServerSideEncryptionRule: ApplyServerSideEncryptionByDefault BucketKeyEnabled
     BlockedEncryptionTypes
 SourceSelectionCriteria: SseKmsEncryptedObjects ReplicaModifications
-SseKmsEncryptedObjects: Status!Enabled
+SseKmsEncryptedObjects: Status
 Tag: Key Value
 Tagging: TagSet
 Transition: Date Days StorageClass
@@ -310,7 +313,7 @@ GROUPS = {
         "CopySourceIfUnmodifiedSince"
     ),
     "client_key": "SSECustomerAlgorithm SSECustomerKey SSECustomerKeyMD5",
-    "key_service": "SSEKMSKeyId! SSEKMSEncryptionContext! BucketKeyEnabled",
+    "key_service": "SSEKMSKeyId SSEKMSEncryptionContext BucketKeyEnabled",
 }
 # Members of most requests.
 COMMON = frozenset(

@@ -508,5 +508,12 @@ groups:
         annotations:
           summary: "The backup “{{ $labels.subject }}” of {{ $labels.instance }} is overdue."
           runbook: docs/alerts.md#rs3gwbackupoverdue
+      - alert: Rs3gwEncryptionKeysUnusable
+        expr: rs3gw_condition_value{id="encryption_keys_unusable"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Encryption keys that {{ $labels.instance }} cannot use: {{ $value }}."
+          runbook: docs/alerts.md#rs3gwencryptionkeysunusable
 
 # <!-- end -->

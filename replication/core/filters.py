@@ -14,7 +14,7 @@ from rs3gw.common.typed_values import wildcard_problem
 
 DEPTH_MAX = 8
 PARTS_MAX = 100
-_TEXTS = ("prefix",)
+_PLAIN = {"prefix": str, "skips_sse_kms": bool}
 _MAPS = ("tags", "metadata")
 _SIZES = ("size_min", "size_max")
 _LISTS = ("and", "or", "not")
@@ -32,6 +32,7 @@ class ObjectProperties:
     size_bytes: int = 0
     content_type: str = ""
     metadata: Mapping[str, str] = field(default_factory=dict)
+    has_named_key: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +44,7 @@ class ReplicationFilter:
         any_of: Filters of which one must match, if there are any.
         none_of: Filters that must not match.
         content_types: Patterns such as `image/*`, of which one must match the media type.
+        skips_sse_kms: Whether objects under a named key are left out.
     """
 
     key_prefix: str = ""
@@ -54,6 +56,7 @@ class ReplicationFilter:
     size_max_bytes: int | None = None
     content_types: tuple[str, ...] = ()
     required_metadata: tuple[tuple[str, str], ...] = ()
+    skips_sse_kms: bool = False
 
     @classmethod
     def prefix(cls, key_prefix: str) -> "ReplicationFilter":
@@ -103,6 +106,8 @@ class ReplicationFilter:
         """Return a readable reason why the filter does not select an object; "" if it does."""
         if reason := self._failed_condition(facts):
             return reason
+        if self.skips_sse_kms and facts.has_named_key:
+            return "it is encrypted with SSE-KMS"
         for part in self.parts:
             if reason := part.mismatch(facts):
                 return reason
@@ -135,6 +140,10 @@ class ReplicationFilter:
         inner = (*self.parts, *self.any_of, *self.none_of)
         return bool(self.required_tags) or any(part.depends_on_tags() for part in inner)
 
+    def depends_on_encryption(self) -> bool:
+        inner = (*self.parts, *self.any_of, *self.none_of)
+        return self.skips_sse_kms or any(part.depends_on_encryption() for part in inner)
+
     def fixed_prefix(self) -> str:
         """Return a prefix that all selected keys have."""
         prefixes = [self.key_prefix, *(part.fixed_prefix() for part in self.parts)]
@@ -166,6 +175,7 @@ class ReplicationFilter:
             "metadata": dict(self.required_metadata),
             "size_min": self.size_min_bytes,
             "content_type": list(self.content_types),
+            "skips_sse_kms": self.skips_sse_kms,
             "and": [part.to_json() for part in self.parts],
             "or": [part.to_json() for part in self.any_of],
             "not": [part.to_json() for part in self.none_of],
@@ -199,6 +209,7 @@ class ReplicationFilter:
             size_max_bytes=value.get("size_max"),
             content_types=tuple(sorted(str(pattern).lower() for pattern in patterns)),
             required_metadata=tuple((name.lower(), text) for name, text in metadata),
+            skips_sse_kms=value.get("skips_sse_kms", False),
         )
 
 
@@ -212,8 +223,8 @@ def _validate_fields(value: Mapping[str, Any], depth: int) -> None:
     if depth > DEPTH_MAX:
         raise ValueError(f"filters nest at most {DEPTH_MAX} deep")
     for name, content in value.items():
-        if name in _TEXTS:
-            is_valid = isinstance(content, str)
+        if name in _PLAIN:
+            is_valid = isinstance(content, _PLAIN[name])
         elif name in _MAPS:
             is_valid = isinstance(content, Mapping)
         elif name in _SIZES:
@@ -222,7 +233,7 @@ def _validate_fields(value: Mapping[str, Any], depth: int) -> None:
             is_valid = isinstance(content, list) and len(content) <= PARTS_MAX
             is_valid = is_valid and (name != "or" or bool(content))
         else:
-            known = ", ".join([*_TEXTS, *_MAPS, *_SIZES, "content_type", *_LISTS])
+            known = ", ".join([*_PLAIN, *_MAPS, *_SIZES, "content_type", *_LISTS])
             raise ValueError(f"{name} is not known; a filter has {known}")
         if not is_valid:
             raise ValueError(f"{name} has a value of the wrong type")

@@ -51,6 +51,7 @@ class JobSpec:
             # A key may be longer than a name, and have any characters.
             "object": [self.region, f"{hash_of(self.bucket, self.key):x}"],
             "backfill": [self.rule],
+            "rewrap": [self.key],
             "leave": [self.rule, self.region, self.bucket],
             # A bucket has one source at a time.
             "import": [self.bucket],

@@ -28,6 +28,8 @@ class Sharing:
         share: A value of `Share`.
         mark: A value without this field is the region's own: it is not sent, and no other region
             can change it. "" if all values are shared.
+        wrapped: A field that each region wraps with its own keyring, and erases by its own
+            decision. So regions compare only the names of such registers.
         admit: Gets the name and the JSON that another region sends, and returns the JSON to store
             or a `Refusal`. It raises `ValueError`, `LookupError` or `TypeError` for a bad value.
     """
@@ -36,4 +38,5 @@ class Sharing:
     compared_as: Comparison | None = None
     mark: str = ""
     secrets: Secrets | None = None
+    wrapped: str = ""
     admit: Callable[[str, Any], Any] | None = None

@@ -17,6 +17,8 @@ from rs3gw.common import hlc
 
 PRIORITY_MAX = 2**31 - 1
 COMPRESSION_LEVEL_MAX = 19
+# In the `encryption` of an object on its way: the key that its rule names at the destination.
+REPLICA_KEY = "replica_key"
 
 
 class PriorityClass(StrEnum):
@@ -137,6 +139,11 @@ class Rule:
         """Return the transforms that change the keys of objects."""
         return tuple(step for step in self.transforms if step.get("kind") == "prefix")
 
+    @property
+    def replica_key(self) -> str:
+        """Return the destination's key for objects with a named key; "" if they keep theirs."""
+        return next((str(one["name"]) for one in self.transforms if one.get("kind") == "key"), "")
+
     def shares_route_with(self, other: "Rule") -> bool:
         """Return whether both rules replicate the same owner's bucket to the same region."""
         is_same_owner = self.owner == other.owner or not (self.owner and other.owner)
@@ -199,6 +206,8 @@ def object_properties(event: ReplicationEvent) -> ObjectProperties:
         size_bytes=int(payload.get("size", event.body_size_bytes)),
         content_type=str(payload.get("content_type", "binary/octet-stream")),
         metadata=payload.get("metadata", {}),
+        has_named_key=bool(payload.get("has_named_key"))
+        or "arn" in payload.get("headers", {}).get("encryption", ()),
     )
 
 

@@ -19,7 +19,7 @@ from replication.log.body_holders import holder_ids
 from replication.log.core.body_spans import Span
 from replication.models import HealingItem, ItemKind
 from rs3gw.common import clock, identity
-from rs3gw.common.crypto import keyring
+from rs3gw.common.crypto import named_keys
 from rs3gw.storage import blobs, commit, file_sums, rows, s3_bodies
 from rs3gw.storage.core import encrypted_bodies
 from rs3gw.storage.core.objects import Entry
@@ -140,7 +140,7 @@ def open_body(
         BodyStoreDown: They are at this node's S3 endpoint, which does not answer.
         BodySealed: The writer's own key is missing.
         BodyBroken: The encrypted bytes are damaged.
-        SealError: This node's keyring cannot decrypt the object's key.
+        SealError: This node cannot decrypt the object's key.
     """
     wanted = entry.size_bytes - start if length is None else length
     chunks = _open_bodies(entry, start, wanted, _data_key(entry, key))
@@ -160,8 +160,7 @@ def _data_key(entry: Entry, key: bytes | None) -> bytes | None:
     encryption = entry.headers.encryption
     if not encryption:
         return None
-    if "key" in encryption:
-        return keyring.unwrap(encryption["key_id"], encryption["key"])
+    key = named_keys.stored_data_key(encryption) or key
     if key is None:
         raise EncryptionKeyRequired
     return key

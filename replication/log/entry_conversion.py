@@ -168,6 +168,7 @@ def _properties_payload(entry: Entry) -> dict[str, object]:
     facts: dict[str, object] = {
         "size": entry.size_bytes,
         "tags": dict(headers.tags),
+        "has_named_key": "arn" in headers.encryption,
         "metadata": dict(headers.metadata),
         "content_type": ""
         if headers.content_type == DEFAULT_CONTENT_TYPE
@@ -184,6 +185,7 @@ def entry_properties(entry: Entry) -> ObjectProperties:
         size_bytes=entry.size_bytes,
         content_type=entry.headers.content_type,
         metadata=entry.headers.metadata,
+        has_named_key="arn" in entry.headers.encryption,
     )
 
 

@@ -89,7 +89,7 @@ def write(scope: str, name: str, value: Value, *, stamp: Stamp, author: str) -> 
         is_winner=wins,
         created_at=clock.utcnow(),
         author=author,
-        **_columns(arriving),
+        **_columns(Written(value and {}, stamp) if kind.forgets_values else arriving),
     )
     if name == notification_hooks.SETTING and scope.startswith("bucket:") and value:
         # Rules that were replaced since count too, for the time in which they held.

@@ -99,6 +99,7 @@ class Kind(Generic[T]):
             kinds that grant or deny use `register_merging.ByField`.
         permanent: Decisions depend on the earlier values of the registers with this text in their
             names. The cleanup deletes none of them, and snapshots carry them to other nodes.
+        forgets_values: Its history has no values, so that a replaced secret is gone.
         sharing: None if its values stay in this region.
         encode: For a type whose JSON has other fields than it has itself.
     """
@@ -111,6 +112,7 @@ class Kind(Generic[T]):
     keeps: Callable[[T | None, T | None], bool] | None = None
     merge: Merge | None = None
     permanent: str | None = None
+    forgets_values: bool = False
     sharing: Sharing | None = None
     encode: Callable[[T], Mapping[str, object]] = json_codec.encode
     _scopes: tuple[str, ...] | None = None

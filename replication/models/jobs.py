@@ -214,6 +214,7 @@ class CopyKind(models.TextChoices):
     RESTORE = "restore", "Restore objects of a bucket"
     MOVE = "move", "Move objects"
     DELETE = "delete", "Delete objects"
+    REWRAP = "rewrap", "Wrap the versions of an encryption key again"
 
 
 class CopyJob(DifferingKeys, Job):

@@ -19,6 +19,7 @@ from replication.regions.mirrors import region_catch_up
 from replication.repair import writer_ids
 from rs3gw.backup import unknown_report
 from rs3gw.common import clock, identity, node_confirmation
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.node_confirmation import CannotConfirm, Mark
 from rs3gw.notifications.models import Notification
 from rs3gw.s3.lifecycle.preview import preview
@@ -81,7 +82,7 @@ def status() -> Status:
         obstacle=node_confirmation.why_not_confirmable() or mark.obstacle,
         original_runs_at=_probe_original_node(mark),
         effects=effects,
-        summary=list(_describe_effects(effects)),
+        summary=[*_describe_effects(effects), *_describe_due_keys()],
     )
 
 
@@ -216,6 +217,14 @@ def _describe_effects(effects: Effects) -> Iterator[str]:
         )
     if unknown.unsearched:
         yield f"The node keeps unknown files that it finds in: {', '.join(unknown.unsearched)}."
+
+
+def _describe_due_keys() -> Iterator[str]:
+    if named_keys.exist() and (due := named_keys.service().due_deletions()):
+        yield (
+            f"The node erases the encryption keys {', '.join(due.values())}, unless you cancel "
+            "their deletion first."
+        )
 
 
 def _plural(number: int, noun: str) -> str:

@@ -47,6 +47,7 @@ serializer_of(
     notes="Limits of that backup.",
     scope="With `region`, the schedule has one entry, for the node that is in charge.",
     last_sent_bytes="What that backup has added to the destination.",
+    needed_keys="The encryption keys that objects needed at the last trial restore.",
     trial_passed_at="When the index of a region's backup was last restored as a trial.",
 )
 BackupsSerializer = serializer_of(

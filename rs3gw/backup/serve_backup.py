@@ -25,6 +25,7 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup_status.core.backup_plans import Plan
 from rs3gw.common import clock
+from rs3gw.common.environment import offline_commands
 
 HOST = "127.0.0.1"
 START_SECONDS_MAX = 300.0
@@ -96,6 +97,7 @@ def serve_backup(
         files = services.write_secrets(source.manifest["secrets"], folder / "secrets")
         environment = _environment(folder, source.manifest, port) | _first_login(backup)
         environment |= {f"RS3GW_{path.name.upper()}_FILE": str(path) for path in files}
+        environment |= offline_commands.vault_settings
         server = stack.enter_context(_child_process(["serve", "--init"], folder, environment))
         _wait_until_listening(server, port, folder)
         yield backup, server

@@ -33,6 +33,7 @@ class NodeBackup:
     scope: Scope
     last_sent_bytes: int
     trial_passed_at: datetime | None
+    needed_keys: list[str]
 
     @property
     def is_running(self) -> bool:
@@ -122,6 +123,7 @@ def _status(
         notes=last.notes if last else [],
         scope=schedule.scope,
         last_sent_bytes=last.sent_bytes if last else 0,
+        needed_keys=list(report.needed_keys),
         trial_passed_at=_moment(report.trial_passed_at) if report.trial_passed_at else None,
     )
 

@@ -12,7 +12,9 @@ from django.conf import settings
 from django.core.exceptions import ObjectDoesNotExist
 
 from replication.core.filters import ReplicationFilter
+from replication.core.rules import Rule
 from replication.log.errors import ControlError
+from replication.regions.rules.destination_checks import key_warnings
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import policy_review
 from rs3gw.config.core.document import (
@@ -88,16 +90,19 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
         )
     of_policies = policy_review.check_changes(result.changes)
     without_effect = _no_effect_warnings(current, wanted, result)
-    of_prefixes = (f"{one}: {text}" for one in result.changes for text in _prefix_warnings(one))
-    return replace(result, warnings=(*without_effect, *of_policies, *of_prefixes, *of_mirrors))
+    of_values = (f"{one}: {text}" for one in result.changes for text in _value_warnings(one))
+    return replace(result, warnings=(*without_effect, *of_policies, *of_values, *of_mirrors))
 
 
-def _prefix_warnings(change: Change) -> Iterator[str]:
+def _value_warnings(change: Change) -> Iterator[str]:
     for name, value in change.new_values().items():
         if change.kind.section == "buckets" and name in starred_prefixes.SETTINGS:
             yield from starred_prefixes.warnings(value)
         elif (change.kind.section, name) == ("rules", "filter"):
             yield from ReplicationFilter.from_json(value).warnings()
+    if change.kind.section == "rules" and change.after:
+        named = {name: change.after[name] for name in ("bucket", "region", "filter", "transforms")}
+        yield from key_warnings(Rule.from_json(change.name, named))
 
 
 def _no_effect_warnings(current: Document, wanted: Document, planned: Plan) -> Iterator[str]:

@@ -12,6 +12,7 @@ from cluster.services import disk_space, reachability
 from replication.repair.healing import body_health
 from rs3gw.common import clock, node_confirmation, unchanged_files
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.buttons import OPEN_NODES, Button
 from rs3gw.conditions.core import declared
@@ -38,6 +39,7 @@ def machine_findings() -> list[Finding]:
         *tls_findings(),
         *backup_findings(),
         *lapse_findings(),
+        *_key_findings(),
         *_scrub_readings(),
     ]
 
@@ -67,6 +69,15 @@ def _space_findings() -> Iterator[Finding]:
                 buttons=[OPEN_NODES],
                 value=disk.used_percent,
             ).found_by(node.node_id)
+
+
+def _key_findings() -> Iterator[Finding]:
+    if named_keys.exist() and (problems := named_keys.service().recent_problems()):
+        yield declared.ENCRYPTION_KEYS_UNUSABLE.finding(
+            detail=": ".join(min(problems.items())),
+            buttons=[Button("Show keys", "admin:encryption-keys")],
+            value=len(problems),
+        )
 
 
 def _scrub_readings() -> Iterator[Finding]:

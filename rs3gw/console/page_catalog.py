@@ -56,6 +56,7 @@ CHAPTERS = {
             "Size, growth and traffic by bucket and user.",
             keywords="billing cost reports statistics storage lens du",
         ),
+        Page("Encryption keys", "admin:encryption-keys", "For SSE-KMS.", "kms vault openbao"),
         Page(
             "Storage classes",
             "admin:replication_storageclass_changelist",

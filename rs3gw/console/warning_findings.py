@@ -172,7 +172,7 @@ def _held_change_findings() -> Iterator[Finding]:
         count = "1 bucket was" if len(names) == 1 else f"{len(names):,} buckets were"
         headline = f"{count} deleted in {regions}: {abbreviated_list(names)}"
         yield declared.BUCKET_REMOVAL_HELD.finding(headline, buttons=[button], value=len(names))
-    if names := sorted({one.bucket for one in waiting if one.kind != held_changes.DELETION}):
+    if names := sorted({one.subject for one in waiting if one.kind != held_changes.DELETION}):
         headline = f"Changes that weaken protection wait for approval: {abbreviated_list(names)}"
         detail = f"They come from {regions}, and have no effect here until then."
         yield declared.WEAKENING_HELD.finding(headline, detail, [button], value=len(names))

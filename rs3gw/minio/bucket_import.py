@@ -7,6 +7,7 @@ from replication.log.writes import bucket_writes
 from replication.models import CopyJob, CopyKind, JobState, StorageClass
 from replication.regions.importing import import_jobs
 from replication.regions.importing.core.import_plan import Options
+from rs3gw.common.crypto import named_keys
 from rs3gw.minio.core.notification_rules import MinioTarget
 from rs3gw.minio.core.setting_conversion import SETTINGS, UNUSED_FILE, Converter
 from rs3gw.minio.import_report import Report, Result, Skipped
@@ -85,8 +86,9 @@ def _import_setting(
     bucket, label = selectors.find_bucket(name), setting.replace("_", " ")
     with report.item("setting", f"{name}: {label}") as item:
         classes = StorageClass.objects.values_list("name", flat=True)
+        keys = named_keys.service().usable_names(spec.name) if named_keys.exist() else []
         document = Converter(
-            name, item.notes, classes, report.usable("target"), target_names
+            name, item.notes, classes, report.usable("target"), target_names, keys
         ).convert(setting, data)
         if not document:
             item.result = Result.SKIPPED

@@ -26,6 +26,7 @@ PAGE: Mapping[str, Mapping[str, str]] = {
         "buckets": "List, make, search, restore and delete buckets",
         "users": "S3 accounts and users",
         "keys": "S3 access keys",
+        "encryption-keys": "Named keys for SSE-KMS",
         "policies": "Named S3 policies",
         "groups": "Groups of S3 users",
         "sessions": "Temporary credentials",

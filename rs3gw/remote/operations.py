@@ -70,6 +70,8 @@ _PAUSE = {
 _GRANT = "/api/grants/{region}/{account}/"
 _MIRROR = "/api/mirrors/{region}"
 _JOIN_TOKENS, _ROTATION = "/api/cluster/join-tokens", "/api/cluster/secret"
+_ENCRYPTION_KEYS = "/api/encryption-keys/"
+_ENCRYPTION_KEY = _ENCRYPTION_KEYS + "{account}/{name}/"
 _CLASSES = "/api/storage-classes/"
 _CLASS = _CLASSES + "{name}/"
 
@@ -304,6 +306,38 @@ OPERATIONS: Sequence[Operation] = (
         needs="interval_seconds",
         takes="other_region rpo_seconds rto_seconds",
     ),
+    Operation(
+        "encryption-keys", "GET", _ENCRYPTION_KEYS, "List the named keys for SSE-KMS.",
+        columns="account name state vault_key is_default versions",
+    ),
+    Operation(
+        "encryption-keys create", "POST", _ENCRYPTION_KEYS, "Create a key for an account.",
+        needs="account name",
+        takes="vault_key aliases",
+    ),
+    Operation("encryption-keys show", "GET", _ENCRYPTION_KEY, "Show a key with its ARN."),
+    Operation("encryption-keys usage", "GET", f"{_ENCRYPTION_KEY}usage/", "Count its objects."),
+    Operation(
+        "encryption-keys change", "PATCH", _ENCRYPTION_KEY, "Replace its aliases.", takes="aliases"
+    ),
+    *_post_operations(
+        "encryption-keys", _ENCRYPTION_KEY,
+        {
+            "disable": "Refuse all reads and writes with a key, at every site.",
+            "enable": "Let a key be used again.",
+            "rotate": "Add a version for new objects, and wrap the older ones again.",
+        },
+    ),
+    Operation(
+        "encryption-keys delete", "POST", f"{_ENCRYPTION_KEY}deletion/",
+        "Disable a key now, and erase it after 30 days.",
+        takes="wait_days",
+        switches="loses_objects",
+    ),
+    Operation(
+        "encryption-keys keep", "DELETE", f"{_ENCRYPTION_KEY}deletion/", "Cancel a key's deletion."
+    ),
+    *_post_operations("encryption-keys", _ENCRYPTION_KEYS, {"test": "Try each key on each node."}),
     Operation(
         "storage-classes", "GET", _CLASSES, "List storage classes with their cost in bytes.",
         columns="name endpoint bucket cost.stored_bytes cost.moved_bytes cost.read_bytes "

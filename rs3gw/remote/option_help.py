@@ -5,6 +5,7 @@ _TEXTS = {
     "access_key_id": "An access key.",
     "account": "Only this account.",
     "accounts": "The accounts that may use it: a,b.",
+    "aliases": "Other names of the key: a,b. aws/s3 makes it the account's default key.",
     "as_of": "The time to go back to.",
     "brings_back": "Bring its objects back to the nodes.",
     "bucket": "Only this bucket.",
@@ -15,6 +16,7 @@ _TEXTS = {
     "destination_bucket": "The bucket's name there, if it differs.",
     "disks limit": "Move at most this fast, such as 50MiB/s.",
     "disks path": "Where the new disk is mounted.",
+    "encryption-keys account": "The account or team of the key.",
     "endpoint_class": "The storage class at the endpoint.",
     "exclude": "Leave these buckets out.",
     "expires_seconds": "Lifetime of the token, such as 2h.",
@@ -26,6 +28,7 @@ _TEXTS = {
     "hold_seconds": "Longest time to refuse writes, such as 2m.",
     "iam_export": "The ZIP of `mc admin cluster iam export`.",
     "include": "Only these buckets, such as 'prod-*,app'.",
+    "loses_objects": "Go on although the key protects objects.",
     "offer_id": "Accept only this offer.",
     "other_region": "Required if fail-over is agreed with several regions.",
     "overlap": "How long the old key still works; default 7d.",
@@ -38,7 +41,9 @@ _TEXTS = {
     "signing_region": "The region of that server, if it has one.",
     "state": "Only those in this state.",
     "user": "An S3 user.",
+    "vault_key": "The key of Vault's transit engine that protects it.",
     "version_id": "This version, not the newest.",
+    "wait_days": "Until it is erased: at least 7, by default 30.",
     "writes": "Which regions take writes: main or both.",
 }
 

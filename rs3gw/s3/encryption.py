@@ -1,7 +1,8 @@
-"""Encryption of objects at rest: with keys of this server (SSE-S3) or of the client (SSE-C).
+"""Encryption of objects at rest: by this server (SSE-S3), a named key (SSE-KMS) or the client.
 
-Each object has its own data key. For SSE-S3 it is random and stored wrapped by the keyring.
-For SSE-C it is derived from the client's key, of which only the MD5 is stored.
+Each object has its own data key. For SSE-S3 it is random and stored wrapped by the keyring, for
+SSE-KMS by the named key. For SSE-C it is derived from the client's key, of which only the MD5 is
+stored.
 """
 
 import base64
@@ -9,19 +10,22 @@ import hashlib
 import hmac
 import secrets
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from django.conf import settings
 from django.http import HttpResponse
 
-from rs3gw.common.crypto import keyring
+from replication.log import write_holds
+from rs3gw.common.crypto import keyring, named_keys
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets.setting_writes import put_setting
-from rs3gw.s3.core import xml
+from rs3gw.s3.core import kms_requests, xml
 from rs3gw.s3.core.errors import S3Error
+from rs3gw.s3.core.kms_requests import BucketDefault
 from rs3gw.s3.core.secure_transport import is_secure
 from rs3gw.s3.request import S3Request
 from rs3gw.s3.request_body import read_document
@@ -32,10 +36,14 @@ from rs3gw.storage.models import Bucket
 HEADER = "x-amz-server-side-encryption"
 CUSTOMER = f"{HEADER}-customer-"
 CUSTOMER_KEY = f"{CUSTOMER}key"
-KEY_SERVICE_HEADERS = (f"{HEADER}-aws-kms-key-id", f"{HEADER}-context")
+KEY_ID = f"{HEADER}-aws-kms-key-id"
+CONTEXT = f"{HEADER}-context"
+BUCKET_KEY = f"{HEADER}-bucket-key-enabled"
+KEY_SERVICE_HEADERS = (KEY_ID, CONTEXT)
 COPY_SOURCE_CUSTOMER = "x-amz-copy-source-server-side-encryption-customer-"
 AES256 = "AES256"
-KMS = ("aws:kms", "aws:kms:dsse")
+KMS = named_keys.ALGORITHM
+TWO_LAYERS = "aws:kms:dsse"
 CUSTOMER_KIND = "SSE-C"
 # Headers that contain a key of the client.
 CUSTOMER_KEYS = frozenset({CUSTOMER_KEY, f"{COPY_SOURCE_CUSTOMER}key"})
@@ -53,7 +61,7 @@ class EncryptionParams:
     """How a new object is encrypted.
 
     Attributes:
-        data_key: 32 bytes; None without encryption.
+        data_key: 32 bytes; None without encryption, or if a copy keeps its source's.
         description: The metadata stored with the object to decrypt it.
     """
 
@@ -64,8 +72,21 @@ class EncryptionParams:
 UNENCRYPTED = EncryptionParams(None, {})
 
 
-def for_new_object(headers: Mapping[str, str], bucket: Bucket) -> EncryptionParams:
-    """Return how a new object is encrypted: as its request says, else as the bucket says."""
+def for_new_object(
+    headers: Mapping[str, str], bucket: Bucket, caller: str | None = None
+) -> EncryptionParams:
+    """Return how a new object is encrypted: as its request says, else as the bucket says.
+
+    Args:
+        caller: The account whose keys the request can name; by default the bucket's.
+    """
+    if wanted := _wanted_key(headers, bucket, bucket.owner if caller is None else caller):
+        # A write that a standby refuses must not make a default key there.
+        write_holds.check_accepts_writes(bucket)
+        data_key = secrets.token_bytes(KEY_BYTES)
+        account, reference, context, marks = wanted
+        wrapped = named_keys.service().wrap(data_key, account, reference, context)
+        return EncryptionParams(data_key, {**wrapped, **marks})
     if REQUEST_HEADERS.isdisjoint(headers):
         return (
             _new_sse_s3_params()
@@ -74,7 +95,7 @@ def for_new_object(headers: Mapping[str, str], bucket: Bucket) -> EncryptionPara
         )
     customer_key = _customer_key(headers, CUSTOMER)
     asked = headers.get(HEADER)
-    if asked not in KMS and f"{HEADER}-aws-kms-key-id" in headers:
+    if asked not in (KMS, TWO_LAYERS) and KEY_ID in headers:
         raise S3Error("InvalidArgument", "A key id is only allowed with aws:kms.")
     if customer_key is not None:
         if asked is not None:
@@ -93,6 +114,70 @@ def for_new_object(headers: Mapping[str, str], bucket: Bucket) -> EncryptionPara
             "aws:kms",
         )
     return _new_sse_s3_params()
+
+
+def for_copy(
+    headers: Mapping[str, str], bucket: Bucket, caller: str, source: Mapping[str, str]
+) -> EncryptionParams:
+    """The same for a copy. With its source's named key and context, it needs no Vault."""
+    wanted = _wanted_key(headers, bucket, caller)
+    if not (wanted and named_keys.protects(source)):
+        return for_new_object(headers, bucket, caller)
+    arn = named_keys.service().arn_of(wanted.account, wanted.reference)
+    if (arn, wanted.context) != (source["arn"], source.get("context", "")):
+        return for_new_object(headers, bucket, caller)
+    with suppress(named_keys.KeyUnavailable):
+        require_usable_key(source)
+    kept = {name: text for name, text in source.items() if name != "bucket_key"}
+    return EncryptionParams(None, kept | wanted.marks)
+
+
+def for_import(source: Mapping[str, str], bucket: Bucket) -> Mapping[str, str]:
+    """Return the encryption of an imported object; `source` has its `alg` and `key_name` there."""
+    name, asked = source.get("key_name"), {}
+    if name and named_keys.exist() and named_keys.service().arn_of(bucket.owner, name):
+        asked = {HEADER: KMS, KEY_ID: name}
+    elif source and bucket_default(bucket).algorithm != KMS:
+        asked = {HEADER: AES256}
+    return for_new_object(asked, bucket).description
+
+
+def bucket_default(bucket: Bucket) -> BucketDefault:
+    return BucketDefault.parse(bucket_settings.for_bucket(bucket).texts.get(SETTING, ""))
+
+
+def default_key_arn(bucket: Bucket) -> str:
+    """Return the ARN of the named key that a bucket gives new objects; "" for none."""
+    algorithm, key, _ = bucket_default(bucket)
+    return named_keys.service().arn_of(bucket.owner, key) if algorithm == KMS else ""
+
+
+class _WantedKey(NamedTuple):
+    account: str
+    reference: str
+    context: str
+    marks: dict[str, str]
+
+
+def _wanted_key(headers: Mapping[str, str], bucket: Bucket, caller: str) -> _WantedKey | None:
+    """Return the named key that a request or its bucket asks for."""
+    is_asked = headers.get(HEADER) == KMS and _customer_key(headers, CUSTOMER) is None
+    if not (is_asked or REQUEST_HEADERS.isdisjoint(headers)):
+        return None
+    default = bucket_default(bucket)
+    if is_asked:
+        reference = headers.get(KEY_ID, "")
+        # An anonymous writer can name no key, and gets the default key of the bucket's account.
+        account = caller if caller or reference else bucket.owner
+    elif default.algorithm == KMS:
+        account, reference = bucket.owner, default.key
+    else:
+        return None
+    if context := headers.get(CONTEXT, ""):
+        kms_requests.parse_context(context)
+    flag = headers.get(BUCKET_KEY)
+    has_bucket_key = default.has_bucket_key if flag is None else kms_requests.parse_flag(flag)
+    return _WantedKey(account, reference, context, {"bucket_key": "true"} if has_bucket_key else {})
 
 
 def _new_sse_s3_params() -> EncryptionParams:
@@ -120,9 +205,9 @@ def check_transport(headers: Mapping[str, str], environ: Mapping[str, Any]) -> N
 
 
 def check_algorithm(name: str) -> None:
-    if name in KMS:
-        raise S3Error("NotImplemented", "There is no key management service here; use AES256.")
-    if name != AES256:
+    if name == TWO_LAYERS:
+        raise S3Error("NotImplemented", "Objects get one layer of encryption here; use aws:kms.")
+    if name not in (AES256, KMS):
         raise S3Error("InvalidArgument", "The encryption method specified is not supported")
 
 
@@ -206,7 +291,7 @@ def part_key(encryption: Mapping[str, str], headers: Mapping[str, str]) -> bytes
 
     Raises:
         S3Error: InvalidRequest: the client's key is missing, wrong or superfluous.
-        SealError: The keyring of this node cannot unwrap the key.
+        SealError: This node cannot unwrap the key.
     """
     data_key = _customer_data_key(
         encryption,
@@ -216,9 +301,22 @@ def part_key(encryption: Mapping[str, str], headers: Mapping[str, str]) -> bytes
         missing="The multipart upload initiate requested encryption. Subsequent part requests must "
         "include the appropriate encryption parameters.",
     )
-    if data_key is None and encryption:
-        return keyring.unwrap(encryption["key_id"], encryption["key"])
-    return data_key
+    _check_context(encryption, headers)
+    return data_key or named_keys.stored_data_key(encryption)
+
+
+def _check_context(encryption: Mapping[str, str], headers: Mapping[str, str]) -> None:
+    """The context is stored with the object. A request that repeats it must get it right."""
+    if CONTEXT in headers and named_keys.protects(encryption):
+        stored = kms_requests.parse_context(encryption.get("context", ""))
+        if kms_requests.parse_context(headers[CONTEXT]) != stored:
+            raise S3Error("InvalidArgument", "The encryption context is not that of the object.")
+
+
+def require_usable_key(encryption: Mapping[str, str]) -> None:
+    """Refuse a request that needs an object's named key, but decrypts nothing on this node."""
+    if named_keys.protects(encryption):
+        named_keys.service().unwrap(encryption)
 
 
 def _customer_data_key(
@@ -252,18 +350,30 @@ def check_upload_key(
         part_key(encryption, headers)
 
 
-def add_encryption_headers(response: HeaderTarget, encryption: Mapping[str, str]) -> None:
+def add_encryption_headers(
+    response: HeaderTarget, encryption: Mapping[str, str], request: S3Request
+) -> None:
     if encryption.get("alg") == AES256:
         response[HEADER] = AES256
+    elif named_keys.protects(encryption):
+        response[HEADER] = KMS
+        # Another account may read the object, but does not learn of its key.
+        if request.caller.owner == encryption.get("account"):
+            response[KEY_ID] = encryption["arn"]
+        if "bucket_key" in encryption:
+            response[BUCKET_KEY] = "true"
+        if "context" in encryption and CONTEXT in request.headers:
+            response[CONTEXT] = encryption["context"]
     elif encryption:
         response[f"{CUSTOMER}algorithm"] = AES256
         response[f"{CUSTOMER}key-MD5"] = encryption["key_md5"]
 
 
-def check_read_headers(headers: Mapping[str, str]) -> None:
+def check_read_headers(headers: Mapping[str, str], encryption: Mapping[str, str]) -> None:
     """Refuse a read with a header that only writes may have."""
     if HEADER in headers:
         raise S3Error("InvalidArgument", f"{HEADER} header is not supported for this operation.")
+    _check_context(encryption, headers)
 
 
 def get_encryption(request: S3Request) -> HttpResponse:
@@ -278,14 +388,22 @@ def get_encryption(request: S3Request) -> HttpResponse:
 
 def setting_xml(text: str) -> bytes:
     """Return the S3 document of a bucket's stored default encryption."""
-    algorithm, has_bucket_key = text.partition(" ")[0], text.endswith(" true")
-    default = xml.element("ApplyServerSideEncryptionByDefault", xml.tag("SSEAlgorithm", algorithm))
+    algorithm, key, has_bucket_key = BucketDefault.parse(text)
+    how = xml.tags(SSEAlgorithm=algorithm, KMSMasterKeyID=key or None)
+    default = xml.element("ApplyServerSideEncryptionByDefault", how)
     enabled = xml.tag("BucketKeyEnabled", str(has_bucket_key).lower())
     return xml.document(_ROOT, f"<Rule>{default}{enabled}</Rule>")
 
 
 def put_encryption(request: S3Request) -> HttpResponse:
-    return put_setting(request, SETTING, parse_setting(read_document(request)))
+    """Like Amazon, accept a key that does not exist yet; writes fail until it does."""
+    text = parse_setting(read_document(request))
+    default = BucketDefault.parse(text)
+    if default.algorithm == KMS:
+        named_keys.service().require_release()
+    if default.key and request.caller.owner != request.bucket.owner:
+        raise S3Error("AccessDenied", "Only the bucket's own account can name its encryption key.")
+    return put_setting(request, SETTING, text)
 
 
 def parse_setting(body: bytes) -> str:
@@ -298,9 +416,10 @@ def parse_setting(body: bytes) -> str:
     algorithm = rules[0].findtext("ApplyServerSideEncryptionByDefault/SSEAlgorithm")
     if algorithm is None:
         raise S3Error("MalformedXML", "The Rule needs an SSEAlgorithm.")
-    master = rules[0].find("ApplyServerSideEncryptionByDefault/KMSMasterKeyID")
+    master = rules[0].findtext("ApplyServerSideEncryptionByDefault/KMSMasterKeyID")
     if master is not None and algorithm == AES256:
         raise S3Error("InvalidArgument", "A KMSMasterKeyID is not applicable with AES256.")
     check_algorithm(algorithm)
     has_bucket_key = (rules[0].findtext("BucketKeyEnabled") or "").strip().lower() == "true"
-    return f"{algorithm} {str(has_bucket_key).lower()}"
+    key = kms_requests.check_key((master or "").strip())
+    return str(BucketDefault(algorithm, key, has_bucket_key))

@@ -8,6 +8,7 @@ from django.conf import settings
 
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import bucket_settings, encryption
 from rs3gw.s3.core.policies.decision import Rights
@@ -44,12 +45,17 @@ def request_facts(
         payload_hash=sent.declared_sha256,
         bucket_owner=rights.principal.account if bucket is None else bucket.owner,
         upload_headers=partial(_upload_headers, request),
+        key_arn=partial(_key_arn, rights.principal.account),
     )
     if bucket is not None:
         facts.bucket_tags = partial(_bucket_tags, bucket)
     if operation in DOCUMENT_OPERATIONS:
         facts.document = partial(_request_document, request)
     return facts
+
+
+def _key_arn(account: str, reference: str) -> str:
+    return named_keys.service().arn_of(account, reference) if named_keys.exist() else ""
 
 
 def _tls_version(request: S3Request) -> str:

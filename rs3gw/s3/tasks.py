@@ -8,6 +8,7 @@ from rs3gw.common.background_tasks.declarations import Every, background_task
 from rs3gw.common.background_tasks.next_run import AGAIN, NextRun
 from rs3gw.common.background_tasks.steps import run_steps
 from rs3gw.common.commit_detection import cached_while_quiet
+from rs3gw.common.crypto import named_keys
 from rs3gw.notifications import capture
 from rs3gw.s3 import traffic
 from rs3gw.s3.lifecycle import expiry_run
@@ -23,7 +24,7 @@ from rs3gw.usage import spool
 )
 def expire_objects(**_: object) -> NextRun:
     """Apply lifecycle rules: delete expired objects, then move others to storage classes."""
-    run_steps(_delete_expired, _start_transitions)
+    run_steps(_delete_expired, _erase_due_keys, _start_transitions)
     return AGAIN
 
 
@@ -33,6 +34,11 @@ def _delete_expired() -> None:
         _scan_unless_done(clock.utcnow().date())
     else:
         _scan()
+
+
+def _erase_due_keys() -> None:
+    if named_keys.exist():
+        named_keys.service().erase_due_keys()
 
 
 def _scan() -> bool:

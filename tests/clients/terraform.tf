@@ -51,7 +51,10 @@ resource "aws_s3_bucket_server_side_encryption_configuration" "two" {
   bucket = aws_s3_bucket.b["two"].id
   rule {
     bucket_key_enabled = true
-    apply_server_side_encryption_by_default { sse_algorithm = "AES256" }
+    apply_server_side_encryption_by_default {
+      sse_algorithm     = "aws:kms"
+      kms_master_key_id = "alias/aws/s3"
+    }
   }
 }
 resource "aws_s3_bucket_lifecycle_configuration" "one" {

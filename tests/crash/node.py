@@ -62,7 +62,10 @@ class CrashNode:
         if not self.database_url and not database.exists():
             write_empty_database(database)
             return
-        command = [*self._manage, "migrate", "-v0"]
+        self.manage("migrate", "-v0")
+
+    def manage(self, *words):
+        command = [*self._manage, *words]
         subprocess.run(command, env=self._env, check=True, capture_output=True, cwd=ROOT)
 
     def launch(self):

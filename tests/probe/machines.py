@@ -88,6 +88,9 @@ class Machine:
         program.write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, str(manage)])} "$@"\n')
         program.chmod(0o700)
 
+    def add_settings(self, settings):
+        self._env |= settings
+
     def start_region(self, flags=""):
         self.start(f"rs3gw setup --region {self.node['region']} {flags} {self._own_flags}")
 

@@ -24,6 +24,7 @@ HEAVY_MODULES = {
     "requests",
     "rest_framework.serializers",
     "rs3gw.console.site",
+    "rs3gw.kms.stored_keys",
     "rs3gw.urls",
     "urllib3",
 }

@@ -14,7 +14,7 @@ from replication.log.errors import BucketStillFilling, ControlError, WriteRefuse
 from replication.log.writes import bucket_consistency, bucket_writes, object_writes
 from replication.models import CopyJob
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
-from replication.regions.failover import main_sites, operator_steps
+from replication.regions.failover import key_checks, main_sites, operator_steps
 from replication.regions.rules import rule_writes
 from rs3gw.storage import blobs, listing, selectors
 from rs3gw.storage.core.objects import ObjectHeaders
@@ -37,6 +37,9 @@ def handle_drill_step(region: str, name: str, action: str) -> dict[str, Any]:
             keys = [entry.key for entry in listing.all_versions(bucket)]
             operator_steps.promote(region, buckets=[name], force=True, author=f"drill of {region}")
             return {"keys": keys}
+        case "keys":
+            key_checks.require_usable()
+            return {}
         case "remove":
             remove_bucket(region, bucket)
             return {}

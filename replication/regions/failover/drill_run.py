@@ -15,6 +15,7 @@ from replication.regions.core.drill_names import DRILL_OWNER
 from replication.regions.failover import (
     drill_buckets,
     drills,
+    key_checks,
     lag_reports,
     main_sites,
     operator_steps,
@@ -26,6 +27,7 @@ from replication.regions.failover.drills import Drill, DrillSchedule
 from replication.regions.region_endpoints import DRILL, FAILOVER, DrillStep
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock, stopping
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
@@ -47,6 +49,7 @@ class DrillRun:
         problem = ""
         try:
             self._prepare()
+            self._try_keys()
             self._fail_over()
             self._fail_back()
             self._verify()
@@ -71,6 +74,12 @@ class DrillRun:
         self._wait(lambda: self._request_step("read") == self._written)
         # The other region may ask any of our nodes which buckets are copied.
         self._wait(lambda: lag_reports.do_members_know_rule(self._region, self._name))
+
+    def _try_keys(self) -> None:
+        if named_keys.exist():
+            self._begin("Try the encryption keys in both regions")
+            key_checks.require_usable()
+            self._request_step("keys")
 
     def _fail_over(self) -> None:
         self._begin(f"Write, then force a fail-over to {self._region}")

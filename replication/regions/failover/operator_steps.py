@@ -10,7 +10,13 @@ from cluster.errors import PeerError
 from replication.log.errors import ControlError
 from replication.regions.agreed import mirror_terms
 from replication.regions.core.drill_names import DRILL_PREFIX
-from replication.regions.failover import lag_reports, main_sites, report_exchange, takeover_plan
+from replication.regions.failover import (
+    key_checks,
+    lag_reports,
+    main_sites,
+    report_exchange,
+    takeover_plan,
+)
 from replication.regions.failover.core import (
     HOLD_SECONDS,
     HOLD_SECONDS_MAX,
@@ -134,6 +140,8 @@ def _check_promotable_buckets(
             f"{region} cannot hand over without loss now. {blocker} "
             "To accept the loss, force the fail-over."
         )
+    if not force:
+        key_checks.require_usable()
     return rows
 
 

@@ -35,6 +35,7 @@ from replication.regions.standby import held_changes
 from replication.regions.sync_status import remote_copies
 from replication.repair.healing import body_health, unreadable_bodies
 from rs3gw.common import clock, json_codec
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.units import format_bytes, format_duration
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket, ConflictRecord
@@ -312,6 +313,8 @@ def _plan_notes(
             "This region has lost copies of some objects, which may be unreadable after a "
             "fail-over. Its overview lists them, and shows the repair."
         )
+    if named_keys.exist() and (keys := sorted(named_keys.service().recent_problems())):
+        yield f"This node cannot use these encryption keys: {', '.join(keys[:NAMES_SHOWN])}."
     shares = pairing_keys.agreed_shares(region)
     if Share.USERS not in shares:
         yield "The regions do not share users: applications need access keys in both."

@@ -29,6 +29,7 @@ from replication.regions.gate import (
     destination_buckets,
     lock_and_history_checks,
     mirror_changes,
+    object_keys,
     returning_versions,
     shared_settings,
     third_region_copies,
@@ -41,6 +42,7 @@ from replication.regions.gate.destination_buckets import Admitted
 from replication.regions.kept_back import delete_notices, marking
 from replication.regions.refusals import services as refusals
 from replication.regions.standby import held_changes, held_locks
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.errors import SealError
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage import selectors
@@ -87,13 +89,23 @@ class Gate:
             checked = (
                 shared_settings.admit_register_event(opened)
                 if event.kind in REGISTER_KINDS
-                else opened
+                else self._with_local_key(opened, event)
             )
             return self._result(event, checked) if isinstance(checked, Refusal) else checked
         except SealError as error:
-            return self._result(event, Refusal("parked", Cause.SEALED, error.message))
+            code = "retry" if error.retryable else "parked"
+            return self._result(event, Refusal(code, Cause.SEALED, error.message))
         except _MALFORMED as error:
             return self._result(event, Refusal("parked", Cause.MALFORMED, repr(error)))
+
+    def _with_local_key(self, event: ReplicationEvent, sent: ReplicationEvent) -> ReplicationEvent:
+        if not named_keys.protects(secrets_between_regions.encryption_headers(event)):
+            return event
+        decision = None if self._is_kept_version(sent) else self._decide(sent)
+        if not isinstance(decision, Admitted):
+            return object_keys.admit(event, self._region)
+        foreign = decision.bucket if decision.is_of_other_account else None
+        return object_keys.admit(event, self._region, decision.source.account, foreign)
 
     def restore(
         self, events: Sequence[ReplicationEvent]

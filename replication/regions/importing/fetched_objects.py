@@ -20,7 +20,7 @@ from replication.regions.importing.core.import_plan import (
     part_count_of,
 )
 from replication.regions.s3_endpoints.parallel_transfers import ParallelTransfers
-from rs3gw.common.crypto import keyring
+from rs3gw.common.crypto.named_keys import stored_data_key
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.slots import Slot
 from rs3gw.storage import blobs, key_heads, multipart_parts, selectors
@@ -54,15 +54,11 @@ Save = Callable[[SourceObject, Entry, bytes | None], None]
 
 
 def _headers_of(bucket: Bucket, source_object: SourceObject, save: Save | None) -> ObjectHeaders:
-    """Return the headers to store; an exact import encrypts what its source encrypted."""
+    """Return the headers to store; SSE-KMS stays encrypted, and SSE-S3 in an exact import."""
     encryption = {"alg": "AES256"} if save and source_object.is_encrypted else {}
+    if source_object.key_name is not None:
+        encryption = {"alg": "aws:kms", "key_name": source_object.key_name}
     return with_bucket_defaults(bucket, replace(source_object.headers, encryption=encryption))
-
-
-def _data_key(headers: ObjectHeaders) -> bytes | None:
-    """Return the key that encrypts the bytes of a new object, None when they are not encrypted."""
-    wrapped = headers.encryption
-    return keyring.unwrap(wrapped["key_id"], wrapped["key"]) if wrapped else None
 
 
 class Transfer(RateLimiter):
@@ -129,7 +125,7 @@ def _import_whole(
     source_object, chunks = source.open(key, listed.version_id)
     size_bytes, etag = source_object.listed.size_bytes, source_object.listed.tag
     headers = _headers_of(bucket, source_object, save)
-    body = blobs.stage(transfer.read(chunks), key=_data_key(headers))
+    body = blobs.stage(transfer.read(chunks), key=stored_data_key(headers.encryption))
     try:
         if body.size_bytes != size_bytes:
             raise EventRefused(f"{key}: {body.size_bytes} of {size_bytes} bytes arrived")
@@ -191,7 +187,7 @@ def _import_in_parts(
             key=listed.key, headers=_headers_of(bucket, source_object, save), owner=bucket.owner
         ),
     )
-    key = _data_key(upload_headers(upload))
+    key = stored_data_key(upload_headers(upload).encryption)
     sizes = dict(UploadPart.objects.filter(upload=upload).values_list("number", "size_bytes"))
     starts = range(0, listed.size_bytes, part_bytes) or range(1)
     lengths = {n: min(part_bytes, listed.size_bytes - at) for n, at in enumerate(starts, start=1)}

@@ -251,6 +251,7 @@ class Source:
             headers=headers,
             has_md5=is_plain,
             is_encrypted="ServerSideEncryption" in answer,
+            key_name=None if is_plain else str(answer.get("SSEKMSKeyId", "")),
             lock=_parse_lock(answer),
         )
 

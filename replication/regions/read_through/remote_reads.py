@@ -14,7 +14,7 @@ from replication.log.errors import ReadRefused
 from replication.log.status.selectors import applied_ranges
 from replication.regions.agreed import pairing_keys
 from replication.regions.agreed.secrets_between_regions import unseal_from_region
-from replication.regions.gate import change_rights, destination_buckets
+from replication.regions.gate import change_rights, destination_buckets, object_keys
 from replication.regions.gate.core.bucket_admission import Refused, Source
 from replication.regions.read_through import region_requests
 from replication.regions.read_through.read_answers import PIECE_BYTES
@@ -75,9 +75,8 @@ def _unreplicated_entry(region: str, bucket: Bucket, reply: EntryAnswer) -> Entr
     arrived = applied_ranges().get(event.actor)
     if arrived is not None and arrived.contains(event.seq) and not reply["is_being_copied"]:
         return None
-    return entry_conversion.entry_from_event(
-        unseal_from_region(event, pairing_keys.accepted_secrets(region)), bucket
-    )
+    event = unseal_from_region(event, pairing_keys.accepted_secrets(region))
+    return entry_conversion.entry_from_event(object_keys.admit(event, region, bucket.owner), bucket)
 
 
 def _admitted_event(region: str, bucket: Bucket, reply: EntryAnswer) -> ReplicationEvent | None:

@@ -2,11 +2,15 @@
 
 from cluster.rpc import recent_failures
 from replication.core.rules import Rule
-from replication.models import BucketReplicationConfig
+from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.regions.agreed import pairing_keys
 from replication.regions.core.region_checks import Check, Verdict
+from replication.regions.core.shares import Share
 from replication.regions.gate import permission_queries
 from replication.regions.region_endpoints import PERMISSION
+from replication.regions.transforms.core.event_rewriting import body_steps
 from rs3gw.common import clock
+from rs3gw.common.crypto import named_keys
 from rs3gw.storage.selectors import find_bucket
 
 BUCKETS_MAX = 200
@@ -25,6 +29,27 @@ def destination_warnings(rule: Rule) -> list[str]:
     if clock.monotonic() - started >= PERMISSION.timeout_seconds:
         recent_failures.record_failure(peer)
     return [] if check is None else [f"{check.meaning} {check.advice}".strip()]
+
+
+def key_warnings(rule: Rule) -> list[str]:
+    """Say what a rule does to objects under a named key, unless it just moves their ciphertext."""
+    if rule.is_mirror or rule.filter.skips_sse_kms or not (rule.replica_key or named_keys.exist()):
+        return []
+    needs_key = (
+        f"The rule to {rule.region} needs the key of each object with SSE-KMS, and waits while "
+        "that key cannot be used."
+    )
+    stays = "Its copies stay readable after the key is revoked here."
+    if ReplicationRegion.objects.filter(name=rule.region, kind=RegionKind.S3).exists():
+        return [f"{needs_key} It sends them decrypted. {stays}"]
+    if rule.replica_key:
+        return [f"{needs_key} {stays}"]
+    if Share.USERS not in pairing_keys.agreed_shares(rule.region):
+        return [
+            f"{rule.region} refuses objects with SSE-KMS, because it lacks their keys. Let the "
+            "regions share users, or let the rule name a key of the destination."
+        ]
+    return [f"{needs_key} Its transforms read their bytes."] if body_steps(rule) else []
 
 
 def check_region_buckets(region: str) -> list[Check]:

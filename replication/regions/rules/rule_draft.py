@@ -9,7 +9,7 @@ from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.rules.core.rule_commands import NotReversible, curl_command, reverse_rule
 from replication.regions.rules.core.rule_wording import describe_filter, rule_notes
-from replication.regions.rules.destination_checks import destination_warnings
+from replication.regions.rules.destination_checks import destination_warnings, key_warnings
 from replication.regions.rules.rule_preview import Preview, Trial, evaluate_key, preview
 from rs3gw.common.slots import Slot
 
@@ -100,11 +100,12 @@ def preview_draft(
 ) -> Draft:
     """Preview an unsaved rule, and test it with `key`; raise `ControlError` without its bucket."""
     found = preview(rule, seconds_max=seconds_max)
+    warnings = [*destination_warnings(rule), *key_warnings(rule), *found.warnings]
     return Draft(
         rule=rule,
         words=describe_filter(rule.filter),
         notes=tuple(rule_notes(rule)),
-        preview=replace(found, warnings=[*destination_warnings(rule), *found.warnings]),
+        preview=replace(found, warnings=warnings),
         tried=evaluate_key(rule, key, tags) if key else None,
         calls=api_calls_for(rule),
     )

@@ -31,10 +31,11 @@ from replication.regions.transforms.core.event_rewriting import (
     may_orphan_copies,
 )
 from rs3gw.common import clock, database, process_state
+from rs3gw.common.errors import SealError
 from rs3gw.storage import rows, selectors
 from rs3gw.storage.core.key_order import successor
 from rs3gw.storage.core.objects import Entry
-from rs3gw.storage.errors import BodyMissing
+from rs3gw.storage.errors import BodyMissing, EncryptionKeyRequired
 
 PAGE_ROWS = 500
 SECONDS_MAX = 2.0
@@ -217,7 +218,7 @@ def _compression_ratio(samples: list[Entry], level: int) -> float:
         try:
             length = min(COMPRESSED_BYTES_MAX, entry.size_bytes)
             data = b"".join(bodies.open_body(entry, 0, length)) if length else b""
-        except BodyMissing:
+        except (BodyMissing, EncryptionKeyRequired, SealError):
             continue
         plain += len(data)
         compressed += min(len(data), len(compressor.compress(data)))

@@ -28,6 +28,7 @@ from replication.log.errors import (
     TransferInterrupted,
 )
 from rs3gw.common.connection_errors import failure_reason
+from rs3gw.common.crypto.named_keys import KeyRefused, KeyUnavailable
 from rs3gw.common.errors import SealError, SettingError
 from rs3gw.common.s3_client.error_responses import code_of, status_of
 from rs3gw.storage.errors import BodyMissing, BodyUndecryptable, EncryptionKeyRequired, EntryDamaged
@@ -151,6 +152,8 @@ def translate_errors(address: str) -> Iterator[None]:
 
 # A retry may succeed after these errors.
 _TRANSIENT = {
+    KeyUnavailable: Cause.SEALED,
+    KeyRefused: Cause.SEALED,
     KeyClaimed: Cause.KEY_BUSY,
     BodyMissing: Cause.BODY_MISSING,
     EntryDamaged: Cause.BODY_BROKEN,

@@ -29,6 +29,7 @@ from replication.regions.s3_endpoints.errors import UploadUnfinished, is_refusal
 from replication.regions.s3_endpoints.feature_detection import PLAIN_ENCRYPTION
 from replication.regions.s3_endpoints.outgoing import OutgoingVersion
 from replication.regions.s3_endpoints.reader import RangeReader, md5_of, sha256_of
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.s3_client.error_responses import is_upload_missing
 from rs3gw.common.s3_client.multipart_upload import MultipartUpload, Part, checksum_argument
 from rs3gw.storage.core.capabilities import Capabilities
@@ -118,7 +119,9 @@ def _put_arguments(
         texts["StorageClass"] = headers.storage_class
     if remote.features.known.tags:
         texts["Tagging"] = urlencode(headers.tags)
-    if headers.encryption:
+    if rule.replica_key and named_keys.protects(headers.encryption):
+        texts |= {"ServerSideEncryption": named_keys.ALGORITHM, "SSEKMSKeyId": rule.replica_key}
+    elif headers.encryption:
         # What is encrypted here is encrypted there too, with a key of the endpoint.
         texts["ServerSideEncryption"] = PLAIN_ENCRYPTION
     arguments: dict[str, Any] = {name: text for name, text in texts.items() if text}

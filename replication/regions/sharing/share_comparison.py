@@ -157,6 +157,8 @@ def _summarise_register(row: registers.Write[Any]) -> Summary | None:
         return None if is_deleted or row.scope == TOKEN_SCOPE else Summary("own", is_own=True)
     if is_deleted:
         return Summary("", row.hlc)
+    if row.kind.sharing and row.kind.sharing.wrapped:
+        return Summary("exists", row.hlc)
     # Each region ranks the people of a name by itself.
     content = {"login": value["login"]} if row.scope == PERSON_SCOPE else value
     if row.scope == TOKEN_SCOPE:

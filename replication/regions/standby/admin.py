@@ -38,6 +38,10 @@ def decide(request: HttpRequest) -> HttpResponse:
 
 
 def _outcome_message(change: held_changes.HeldChange) -> str:
+    if key := change.encryption_key:
+        if change.state == held_changes.REJECTED:
+            return f"Rejected. To use {key} again, cancel its deletion under Encryption keys."
+        return f"Approved. {key} is erased when its wait ends."
     if change.state == held_changes.REJECTED:
         return f"Rejected. {change.bucket} stays as it is in this region."
     if change.kind != held_changes.DELETION:

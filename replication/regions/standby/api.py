@@ -12,7 +12,9 @@ HeldChangeSerializer = serializer_of(
     held_changes.HeldChange,
     id="Names exactly this change; a later change of the same setting has another ID.",
     region="The region that sent it.",
-    kind="history, versioning, object_lock, delete_guard, lifecycle, lock or deletion.",
+    kind="history, versioning, object_lock, delete_guard, lifecycle, lock, deletion or "
+    "key_deletion.",
+    encryption_key="For a key_deletion, which has no bucket: ACCOUNT/NAME.",
     description="What an approval does.",
     author="Who made the change in that region, if known.",
     state="waiting, approved or rejected. A rejected change can still be approved. "

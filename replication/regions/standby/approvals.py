@@ -20,6 +20,7 @@ from replication.regions.standby.held_changes import (
     Stored,
 )
 from rs3gw.common import identity
+from rs3gw.common.crypto import named_keys
 from rs3gw.storage import selectors
 
 PERMISSION = "replication.change_replicationregion"
@@ -34,6 +35,8 @@ def approve(change_id: str, *, author: str) -> HeldChange:
     """
     if kept := kept_buckets.decide(change_id, Action.RELEASE, author=author):
         return kept
+    if of_key := _decide_about_key(change_id, APPROVED, author):
+        return of_key
     stored = _find(change_id)
     own_people.require("approve held changes", stored.bucket)
     write_modes.require_writable()
@@ -50,11 +53,17 @@ def approve(change_id: str, *, author: str) -> HeldChange:
 def reject(change_id: str, *, author: str) -> HeldChange:
     """Keep a bucket as it is, or bring it back. A waiting change can still be approved later."""
     kept = kept_buckets.decide(change_id, Action.UNDO, author=author)
-    return kept or _find(change_id).save_decision(REJECTED, author)
+    decided = kept or _decide_about_key(change_id, REJECTED, author)
+    return decided or _find(change_id).save_decision(REJECTED, author)
 
 
 def list_all() -> list[HeldChange]:
     return [*held_changes.list_changes(), *kept_buckets.list_changes()]
+
+
+def _decide_about_key(change_id: str, state: str, author: str) -> HeldChange | None:
+    held = named_keys.exist() and named_keys.service().decide_deletion(change_id, state, author)
+    return held_changes.of_key(held) if held else None
 
 
 def _end_lock(stored: Stored, author: str) -> HeldChange:

@@ -21,10 +21,12 @@ from replication.regions.agreed.held_change_values import (
     register_name,
 )
 from rs3gw.common import cache, clock, hlc
+from rs3gw.common.crypto import named_keys
 from rs3gw.storage import selectors
 from rs3gw.storage.models import Bucket
 
 DELETION, LIFECYCLE, LOCK = held_change_values.DELETION, "lifecycle", "lock"
+KEY_DELETION = "key_deletion"
 WAITING, APPROVED, REJECTED = "waiting", "approved", "rejected"
 DELETION_DESCRIPTION = "Remove the copy of this bucket. The original was deleted."
 
@@ -42,6 +44,11 @@ class HeldChange:
     changed_at: datetime
     state: str
     decided_by: str
+    encryption_key: str = ""
+
+    @property
+    def subject(self) -> str:
+        return self.bucket or f"encryption key {self.encryption_key}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,8 +173,25 @@ def stored_changes() -> Iterator[Stored]:
             yield Stored(name, value, bucket)
 
 
+def of_key(held: named_keys.HeldDeletion) -> HeldChange:
+    return HeldChange(
+        id=held.id,
+        bucket="",
+        encryption_key=held.key,
+        region=held.region,
+        kind=KEY_DELETION,
+        description="Erase this key when its wait ends. Its objects are then lost here too.",
+        author=held.author,
+        changed_at=clock.from_ms(held.asked_ms),
+        state=held.state,
+        decided_by=held.decided_by,
+    )
+
+
 def list_changes() -> list[HeldChange]:
-    changes = (one.change for one in stored_changes())
+    changes = [one.change for one in stored_changes()]
+    if named_keys.exist():
+        changes += map(of_key, named_keys.service().held_deletions())
     return sorted(changes, key=lambda one: (one.state != WAITING, one.bucket, one.kind))
 
 

@@ -25,7 +25,7 @@ from replication.log import bodies, entry_conversion
 from replication.regions.transforms.core import event_rewriting
 from replication.regions.transforms.core.event_rewriting import Step
 from rs3gw.common import database
-from rs3gw.common.crypto import keyring
+from rs3gw.common.crypto import named_keys
 from rs3gw.storage import blobs, commit, rows, version_attributes
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry
@@ -149,9 +149,9 @@ def _with_new_body(event: ReplicationEvent, steps: tuple[Step, ...]) -> Replicat
     bucket = Bucket(pk=0, name=event.bucket)
     entry = entry_conversion.entry_from_event(event, bucket)
     encryption = entry.headers.encryption
-    if encryption and "key" not in encryption:
+    data_key = named_keys.stored_data_key(encryption)
+    if encryption and data_key is None:
         raise TransformFailed("it is encrypted with a key that only its writer has")
-    data_key = keyring.unwrap(encryption["key_id"], encryption["key"]) if encryption else None
     chunks, encoding = _transformed_chunks(entry, event, steps)
     staged = blobs.stage(chunks, key=data_key)
     staged.install()

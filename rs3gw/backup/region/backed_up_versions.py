@@ -7,7 +7,7 @@ from dataclasses import replace
 from replication.log.errors import WriteIndeterminate
 from replication.log.writes import bucket_consistency, object_writes
 from rs3gw.backup.core.region_format import Row
-from rs3gw.common.crypto import keyring
+from rs3gw.common.crypto import keyring, named_keys
 from rs3gw.s3.objects import admin_actions
 from rs3gw.storage import rows
 from rs3gw.storage.core.copy_wanted import HERE
@@ -37,6 +37,8 @@ def write_again(
     if "key" in (encryption := entry.headers.encryption):
         # Raises if the key of that time is gone.
         keyring.unwrap(encryption["key_id"], encryption["key"])
+    elif named_keys.protects(encryption):
+        named_keys.service().require_known(encryption)
     bucket_consistency.preflight(bucket)
     headers = admin_actions.headers_of_copy(bucket, entry, None, bucket, entry.key)
     # A write that times out is stored here, and the other nodes get it later.

@@ -26,6 +26,7 @@ from rs3gw.backup_status.core.backup_plans import DAY_SECONDS
 from rs3gw.backup_status.core.backup_states import BackupState
 from rs3gw.common import clock, identity
 from rs3gw.common.connection_errors import printable
+from rs3gw.common.crypto import named_keys
 from rs3gw.storage.errors import StorageError
 
 logger = logging.getLogger(__name__)
@@ -151,7 +152,8 @@ class RegionRun(Run):
         own = scheduling.secrets_of(self.schedule)
         try:
             if trial_restore.run(self.schedule, own, name, self.must_stop):
-                self._update(trial_passed_at=clock.now())
+                keys = named_keys.service().labels_in_use() if named_keys.exist() else []
+                self._update(trial_passed_at=clock.now(), needed_keys=tuple(keys))
         except BackupError as error:
             problem = f"The trial restore has failed. {error.message} {self.report.problem}"
             self._end(BackupState.DONE, problem.strip())

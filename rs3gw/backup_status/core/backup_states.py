@@ -77,6 +77,7 @@ class Report:
     losses: Losses = field(default_factory=Losses)
     node_id: str = ""
     trial_passed_at: float = 0.0
+    needed_keys: tuple[str, ...] = ()
 
     @property
     def is_running(self) -> bool:

@@ -37,9 +37,14 @@ def wrap(data_key: bytes) -> tuple[str, str]:
     """Return the name of the first key, and `data_key` encrypted with it, in base64."""
     given = _configured_keys() or {CLUSTER_KEY: _derived_keys()[0]}
     name, key = next(iter(given.items()))
+    return name, wrap_with(key, name, data_key)
+
+
+def wrap_with(key: bytes, name: str, data_key: bytes) -> str:
+    """Encrypt a data key with any key; `unwrap_with` needs the same `name`."""
     nonce = secrets.token_bytes(NONCE_BYTES)
     sealed = nonce + AESGCM(key).encrypt(nonce, data_key, name.encode())
-    return name, base64.b64encode(sealed).decode()
+    return base64.b64encode(sealed).decode()
 
 
 def unwrap(name: str, wrapped: str) -> bytes:
@@ -54,7 +59,7 @@ def unwrap(name: str, wrapped: str) -> bytes:
             f"The object was encrypted with the key {name!r}, which this node does not have. Add "
             "it to RS3GW_KEYRING on every node."
         )
-    if data_key := _try_unwrap(keys, name, wrapped):
+    if data_key := unwrap_with(keys, name, wrapped):
         return data_key
     raise SealError(
         f"The key {name!r} of this node is not the one that the object was encrypted with."
@@ -72,10 +77,10 @@ def rewrap(name: str, wrapped: str) -> tuple[str, str]:
     data_key = unwrap(name, wrapped)
     former = [secretbox.derive_key(old, "keyring") for old in settings.SECRET_KEY_FALLBACKS]
     lasting = [key for key in _candidate_keys(name) if key not in former]
-    return (name, wrapped) if _try_unwrap(lasting, name, wrapped) else wrap(data_key)
+    return (name, wrapped) if unwrap_with(lasting, name, wrapped) else wrap(data_key)
 
 
-def _try_unwrap(keys: Sequence[bytes], name: str, wrapped: str) -> bytes:
+def unwrap_with(keys: Sequence[bytes], name: str, wrapped: str) -> bytes:
     """Decrypt a data key with one of these keys; return b"" if none fits."""
     try:
         raw = base64.b64decode(wrapped, validate=True)

@@ -890,6 +890,15 @@ BACKUP_OVERDUE = Condition(
     subject=Subject.BACKUP,
     alerts=[Alert("Rs3gwBackupOverdue", "A backup is overdue")],
 )
+ENCRYPTION_KEYS_UNUSABLE = Condition(
+    id="encryption_keys_unusable",
+    tone="bad",
+    sentence="Encryption keys that {node} cannot use: {value}",
+    advice="Their objects cannot be read or written. `rs3gw encryption-keys test` says why: "
+    "Vault may be sealed or away. If a key was revoked on purpose, disable it here too.",
+    unit=Unit.COUNT,
+    alerts=[Alert("Rs3gwEncryptionKeysUnusable", "Encryption keys cannot be used")],
+)
 TOMBSTONES_HELD = Condition(
     id="tombstones_held",
     tone="info",

@@ -5,6 +5,7 @@ from rs3gw.config.sections.backups import BACKUPS
 from rs3gw.config.sections.bandwidth import BANDWIDTH
 from rs3gw.config.sections.buckets import BUCKETS
 from rs3gw.config.sections.drills import DRILLS
+from rs3gw.config.sections.encryption_keys import ENCRYPTION_KEYS
 from rs3gw.config.sections.grants import GRANTS
 from rs3gw.config.sections.keys import ACCESS_KEYS
 from rs3gw.config.sections.mirrors import MIRRORS
@@ -23,6 +24,7 @@ SECTIONS = (
     USERS,
     MEMBERS,
     ACCESS_KEYS,
+    ENCRYPTION_KEYS,
     NOTIFICATION_TARGETS,
     BUCKETS,
     REGIONS,

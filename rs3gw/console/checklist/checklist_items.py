@@ -7,6 +7,7 @@ from django.conf import settings
 
 from replication.log.errors import ControlError
 from replication.regions.sync_status.remote_copies import RemoteCopies
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.web.buttons import Button
 from rs3gw.console.checklist import dismissed_items, readiness
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -54,6 +55,12 @@ _GOALS = {
         "People who leave the provider lose their access",
         lambda _: readiness.sign_on_lapse(),
         applies=lambda: bool(settings.RS3GW_OIDC_ISSUER),
+    ),
+    "encryption_keys": _Goal(
+        "This site can use every encryption key",
+        lambda _: readiness.encryption_keys(),
+        Button("Show keys", "admin:encryption-keys"),
+        applies=named_keys.exist,
     ),
     "drill": _Goal(
         "A fail-over drill has passed",

@@ -24,6 +24,7 @@ from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.alerts import mirror_channels
 from rs3gw.backup_status import node_backups
 from rs3gw.common import identity
+from rs3gw.common.crypto import named_keys
 
 NAMES_SHOWN = 5
 
@@ -139,6 +140,14 @@ def sign_on_lapse() -> Remedy | None:
         "Let them lapse unless the person logs in."
     )
     return Remedy(advice, "RS3GW_OIDC_LAPSE_AFTER=30d")
+
+
+def encryption_keys() -> Remedy | None:
+    problems = named_keys.service().recent_problems()
+    if not problems:
+        return None
+    advice = f"This node cannot use {_listed(list(problems))}. {problems[min(problems)]}"
+    return Remedy(advice, "rs3gw encryption-keys test")
 
 
 def drill() -> Remedy | None:

@@ -31,6 +31,7 @@ class Converter:
         classes: The storage classes of this region.
         targets: The notification targets that the bucket may use.
         target_names: The names here of MinIO's targets.
+        keys: The names of the encryption keys of the bucket's account.
     """
 
     bucket: str
@@ -38,6 +39,7 @@ class Converter:
     classes: Collection[str]
     targets: Collection[str]
     target_names: Mapping[MinioTarget, str] = field(default_factory=dict)
+    keys: Collection[str] = ()
 
     def convert(self, setting: str, data: bytes) -> str:
         """Return the document of a setting, or raise `S3Error` if none of it fits."""
@@ -59,7 +61,13 @@ class Converter:
         root = xml.parse(data)
         [default] = root.findall("Rule/ApplyServerSideEncryptionByDefault")
         if default.findtext("SSEAlgorithm") != "AES256":
-            self.notes.append("SSE-KMS becomes SSE-S3, with the keys of this region.")
+            key = default.findtext("KMSMasterKeyID", "").removeprefix("arn:aws:kms:")
+            if key in self.keys:
+                return _to_xml(root)
+            self.notes.append(
+                f"SSE-KMS becomes SSE-S3: the account has no encryption key {key[:64]!r} here. "
+                "Create it before the import to keep SSE-KMS."
+            )
         default.clear()
         SubElement(default, "SSEAlgorithm").text = "AES256"
         return _to_xml(root)

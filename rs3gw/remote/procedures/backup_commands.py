@@ -178,6 +178,8 @@ def _node_lines(node: Mapping[str, Any]) -> Iterator[str]:
         trial = cell("at", node["trial_passed_at"]) if node["trial_passed_at"] else "none yet"
         sent = format_bytes(node["last_sent_bytes"])
         yield f"    It covers the whole region; {sent} were new. Last trial restore: {trial}."
+    if keys := node.get("needed_keys"):
+        yield f"    A restore needs these encryption keys: {', '.join(keys)}."
 
 
 COMMANDS = (schedule, status, now, stop, unschedule)

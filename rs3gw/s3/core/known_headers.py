@@ -39,7 +39,7 @@ _SERVED = frozenset(
         "x-amz-object-lock-legal-hold", "x-amz-object-lock-mode",
         "x-amz-object-lock-retain-until-date", "x-amz-object-ownership",
         "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id",
-        "x-amz-server-side-encryption-context",
+        "x-amz-server-side-encryption-bucket-key-enabled", "x-amz-server-side-encryption-context",
         "x-amz-server-side-encryption-customer-algorithm",
         "x-amz-server-side-encryption-customer-key",
         "x-amz-server-side-encryption-customer-key-md5", "x-amz-storage-class", "x-amz-tagging",
@@ -48,12 +48,11 @@ _SERVED = frozenset(
         "x-amz-max-parts", "x-amz-object-attributes", "x-amz-part-number-marker",
     }
 )  # fmt: skip
-# Headers without effect here: there is no MFA, no key service, no annotation and no archive.
+# Headers without effect here: there is no MFA, no annotation and no archive.
 _WITHOUT_EFFECT = frozenset(
     {
         "x-amz-bucket-object-lock-token", "x-amz-confirm-remove-self-bucket-access", "x-amz-mfa",
         "x-amz-object-annotation-directive", "x-amz-optional-object-attributes",
-        "x-amz-server-side-encryption-bucket-key-enabled",
     }
 )  # fmt: skip
 # Request headers in Amazon's model of S3 that rs3gw does not serve.

@@ -20,7 +20,7 @@ from rs3gw.common.logs import audit_trail
 from rs3gw.s3 import bucket_settings, quota_checks
 from rs3gw.s3.core import name_checks, object_lock, xml
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.encryption import HEADER, for_new_object
+from rs3gw.s3.encryption import for_import, for_new_object
 from rs3gw.s3.member_access import current_actor, get_bucket
 from rs3gw.storage import blobs, listing, selectors
 from rs3gw.storage.core.attribute_merging import TAGGING
@@ -118,9 +118,8 @@ def store_object(
 
 def apply_defaults(bucket: Bucket, headers: ObjectHeaders) -> ObjectHeaders:
     """Return the headers of an imported object, with the lock and encryption of its bucket."""
-    asked = {HEADER: headers.encryption["alg"]} if headers.encryption else {}
     return replace(
-        headers, lock=default_lock(bucket), encryption=for_new_object(asked, bucket).description
+        headers, lock=default_lock(bucket), encryption=for_import(headers.encryption, bucket)
     )
 
 

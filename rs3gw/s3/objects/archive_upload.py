@@ -84,7 +84,7 @@ def _read_staged(body: blobs.StagedBody) -> Iterator[bytes]:
 
 
 def _store_member(put: S3Request, member: archives.Member, algorithms: list[str]) -> None:
-    sealing = encryption.for_new_object(put.headers, put.bucket)
+    sealing = encryption.for_new_object(put.headers, put.bucket, put.caller.owner)
     headers = new_object_headers(put, sealing)
     body = blobs.stage(member.chunks, algorithms=algorithms, key=sealing.data_key)
     object_writes.put_object(bucket=put.bucket, key=member.key, body=body, headers=headers)

@@ -154,13 +154,20 @@ def _check_self_copy(request: S3Request, source: Entry, headers: ObjectHeaders) 
         )
 
 
+def _encryption_of_copy(request: S3Request, source: Entry) -> encryption.EncryptionParams:
+    old, needs_bytes = source.headers.encryption, bool(_missing_checksum(request, source))
+    shareable = {} if needs_bytes else old
+    sealing = encryption.for_copy(request.headers, request.bucket, request.caller.owner, shareable)
+    if old and not sealing.description and (needs_bytes or old["alg"] == encryption.KMS):
+        # The bytes are written again, so they must be encrypted again.
+        return encryption.for_new_object({encryption.HEADER: encryption.AES256}, request.bucket)
+    return sealing
+
+
 def copy_object(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     source_bucket, source = source_entry(request)
-    sealing = encryption.for_new_object(request.headers, bucket)
-    if _missing_checksum(request, source) and source.headers.encryption and not sealing.data_key:
-        # The bytes are written again, so they must be encrypted again.
-        sealing = encryption.for_new_object({encryption.HEADER: encryption.AES256}, bucket)
+    sealing = _encryption_of_copy(request, source)
     given = new_object_headers(request, sealing)
     headers = _copied_headers(request, source, given)
     if source.bucket_id == bucket.pk and source.key == request.target.key:
@@ -179,7 +186,7 @@ def copy_object(request: S3Request) -> HttpResponse:
     add_new_version_header(response, bucket, entry.version_id)
     add_expiration_header(response, bucket, entry)
     add_source_version_header(response, source_bucket, source)
-    encryption.add_encryption_headers(response, entry.headers.encryption)
+    encryption.add_encryption_headers(response, entry.headers.encryption, request)
     return response
 
 
@@ -193,14 +200,17 @@ def _store_copy(
         source.headers.encryption, request.headers, encryption.COPY_SOURCE_CUSTOMER
     )
     algorithm = _missing_checksum(request, source)
-    if encryption.CUSTOMER_KIND in (old, new) or (new and not old) or algorithm:
+    # With a shared body, either key would open both objects.
+    changes_key = encryption.KMS in (old, new) and sealing.data_key
+    if encryption.CUSTOMER_KIND in (old, new) or (new and not old) or algorithm or changes_key:
         chunks = bodies.open_body(source, key=source_key)
         algorithms = [algorithm] if algorithm else list(source.checksums)
         body = blobs.stage(chunks, algorithms=algorithms, key=sealing.data_key)
         return object_writes.put_object(
             bucket=bucket, key=key, body=body, headers=headers, condition=condition
         )
-    shared = replace(headers, encryption=source.headers.encryption)
+    kept = sealing.description if new == encryption.KMS else source.headers.encryption
+    shared = replace(headers, encryption=kept)
     return object_writes.copy_object(
         bucket=bucket, key=key, source=source, headers=shared, condition=condition
     )

@@ -80,7 +80,7 @@ def post_object(request: S3Request) -> HttpResponse:
     ignored_headers.count_ignored(ignored)
     if not encryption.CUSTOMER_KEYS.isdisjoint(sent):
         encryption.check_transport(sent, request.environ)
-    sealing = encryption.for_new_object(write.headers, bucket)
+    sealing = encryption.for_new_object(write.headers, bucket, write.caller.owner)
     headers = new_object_headers(write, sealing)
     size_bytes_min = max(0, quota_checks.declared_bytes(request) - ENVELOPE_BYTES)
     quota_checks.check_new_upload(bucket, write.target.key, size_bytes_min)
@@ -95,7 +95,7 @@ def post_object(request: S3Request) -> HttpResponse:
     response["Location"] = response.get("Location", request.url_of(entry.key))
     add_new_version_header(response, bucket, entry.version_id)
     add_checksum_headers(response, entry)
-    encryption.add_encryption_headers(response, entry.headers.encryption)
+    encryption.add_encryption_headers(response, entry.headers.encryption, write)
     return response
 
 

@@ -1,6 +1,6 @@
 """Jobs that move, rename or delete selected objects, as an S3 client would one by one."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -112,9 +112,11 @@ def move_object(
             raise _AlreadyCopied("The copy already exists.")
         raise ControlError("An object with the new name already exists.")
 
-    sealing = encryption.for_new_object({}, target)
+    sealing = encryption.UNENCRYPTED
+    if target.pk != bucket.pk and _takes_default(headers.encryption, target):
+        sealing = encryption.for_copy({}, target, target.owner, headers.encryption)
     with suppress(_AlreadyCopied):
-        if sealing.data_key and not headers.encryption and target.pk != bucket.pk:
+        if sealing.data_key:
             body = blobs.stage(bodies.open_body(entry), key=sealing.data_key)
             headers = replace(headers, encryption=sealing.description, imported={})
             object_writes.put_object(
@@ -130,3 +132,9 @@ def move_object(
     current_actor().log(target, "CopyObject", key)
     if error := bulk_jobs.delete_if_unchanged(bucket, [entry])[0]:
         raise error
+
+
+def _takes_default(current: Mapping[str, str], target: Bucket) -> bool:
+    """Return whether an object that moves to another bucket gets that bucket's encryption."""
+    has_named_key = encryption.bucket_default(target).algorithm == encryption.KMS
+    return not current or (has_named_key and current["alg"] != encryption.CUSTOMER_KIND)

@@ -50,7 +50,7 @@ def create_upload(request: S3Request) -> HttpResponse:
     bucket = request.bucket
     write_holds.check_accepts_writes(bucket)
     algorithm, kind = part_checksums.requested_checksum(request.headers)
-    sealing = encryption.for_new_object(request.headers, bucket)
+    sealing = encryption.for_new_object(request.headers, bucket, request.caller.owner)
     quota_checks.check_new_upload(bucket, request.target.key)
     # MinIO's clients send the condition of an upload only here, not with its completion.
     conditions = {name: request.headers[name] for name in WRITE_CONDITIONS & request.headers.keys()}
@@ -75,7 +75,7 @@ def create_upload(request: S3Request) -> HttpResponse:
         xml.tags(Bucket=bucket.name, Key=upload.key, UploadId=upload.upload_id),
     )
     response = xml_response(body)
-    encryption.add_encryption_headers(response, sealing.description)
+    encryption.add_encryption_headers(response, sealing.description, request)
     if algorithm:
         response["x-amz-checksum-algorithm"] = algorithm.upper()
         response["x-amz-checksum-type"] = kind
@@ -111,7 +111,7 @@ def put_part(request: S3Request) -> HttpResponse:
     body_forwarding.send_part(request.bucket, body, is_encrypted=key is not None)
     response = S3Response()
     response["ETag"] = f'"{part.etag}"'
-    encryption.add_encryption_headers(response, sealed)
+    encryption.add_encryption_headers(response, sealed, request)
     for name, value in part.checksums.items():
         response[f"x-amz-checksum-{name}"] = value
     return response
@@ -142,7 +142,7 @@ def copy_part(request: S3Request) -> HttpResponse:
         xml.document("CopyPartResult", result, xml.checksum_tags(part.checksums))
     )
     add_source_version_header(response, source_bucket, source)
-    encryption.add_encryption_headers(response, sealed)
+    encryption.add_encryption_headers(response, sealed, request)
     return response
 
 
@@ -172,7 +172,7 @@ def complete_upload(request: S3Request) -> HttpResponse:
         result = before
     response = xml_response(_completed_xml(request, result))
     add_new_version_header(response, request.bucket, result["version_id"])
-    encryption.add_encryption_headers(response, result["encryption"])
+    encryption.add_encryption_headers(response, result["encryption"], request)
     return response
 
 
@@ -195,6 +195,7 @@ def _complete(
         request.headers,
         is_needed=bool(upload.checksum_algorithm),
     )
+    encryption.require_usable_key(upload.headers.get("encryption", {}))
     bucket_consistency.preflight(upload.bucket)
     entry = multipart_uploads.complete_upload(
         upload=upload,

@@ -53,7 +53,7 @@ def put_object(request: S3Request) -> HttpResponse:
     quota_checks.check_request(request)
     config, sealing = request.settings, encryption.UNENCRYPTED
     if "encryption" in config.texts or not encryption.REQUEST_HEADERS.isdisjoint(request.headers):
-        sealing = encryption.for_new_object(request.headers, bucket)
+        sealing = encryption.for_new_object(request.headers, bucket, request.caller.owner)
     headers = new_object_headers(request, sealing)
     condition = write_condition(request.headers)
     bucket_consistency.preflight(bucket)
@@ -71,5 +71,5 @@ def put_object(request: S3Request) -> HttpResponse:
     if entry.checksums:
         add_checksum_headers(found, entry)
     if entry.headers.encryption:
-        encryption.add_encryption_headers(found, entry.headers.encryption)
+        encryption.add_encryption_headers(found, entry.headers.encryption, request)
     return S3Response(headers=found)

@@ -50,8 +50,10 @@ def _object_response(request: S3Request, entry: Entry, *, with_body: bool) -> Ht
     headers, query = request.headers, request.query
     key = part = span = None
     if entry.headers.encryption or not encryption.REQUEST_HEADERS.isdisjoint(headers):
-        encryption.check_read_headers(headers)
+        encryption.check_read_headers(headers, entry.headers.encryption)
         key = encryption.data_key(entry.headers.encryption, headers)
+        if with_body and (request.served_from or not entry.size_bytes):
+            encryption.require_usable_key(entry.headers.encryption)
     if not READ_CONDITIONS.isdisjoint(headers) and not check_read(
         headers, etag=entry.etag, last_modified=entry.last_modified
     ):
@@ -95,7 +97,7 @@ def _response_headers(request: S3Request, entry: Entry) -> dict[str, str]:
         for region, status in arrival.regions.items():
             found[f"x-rs3gw-replication-{region}"] = status.value
     if entry.headers.encryption:
-        encryption.add_encryption_headers(found, entry.headers.encryption)
+        encryption.add_encryption_headers(found, entry.headers.encryption, request)
     if entry.parts and "partNumber" in request.query:
         found["x-amz-mp-parts-count"] = str(len(entry.parts))
     return found
@@ -187,7 +189,7 @@ def restore_object(request: S3Request) -> HttpResponse:
 
 def get_attributes(request: S3Request) -> HttpResponse:
     entry = request.get_entry()
-    encryption.check_read_headers(request.headers)
+    encryption.check_read_headers(request.headers, entry.headers.encryption)
     encryption.data_key(entry.headers.encryption, request.headers)
     wanted = {
         name.strip()

@@ -6,17 +6,21 @@ They work on the same rules as the admin.
 import json
 import secrets
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from django.http import HttpResponse
 
+from cluster.selectors import nodes_below
 from replication.core.rules import OnDeselect, Rule, sort_by_priority
 from replication.log.status import selectors
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.core.mirror_rule_checks import is_made_by_mirror
 from replication.regions.grants import endpoint_buckets
 from replication.regions.rules import rule_writes
+from replication.regions.rules.destination_checks import key_warnings
 from replication.regions.rules.rule_draft import LOCAL_NODE_VARIABLE, S3Call
 from replication.regions.tracing.key_trace import unversioned_regions
+from rs3gw.common.releases import Level
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core.errors import S3Error
@@ -91,6 +95,9 @@ def put_replication(request: S3Request) -> HttpResponse:
     role, documents = parse_replication(
         read_document(request), new_id=lambda: secrets.token_hex(ID_BYTES)
     )
+    if nodes_below(Level.V0_3_0):
+        # They cannot read the filter that leaves such objects out, and there are none yet.
+        documents = tuple(replace(one, kms_objects=one.kms_objects or None) for one in documents)
     if bucket.versioning != "Enabled":
         raise S3Error(
             "InvalidRequest",
@@ -120,11 +127,14 @@ def put_replication(request: S3Request) -> HttpResponse:
     _apply_plan(plan, regions, author=author)
     text = json.dumps({"role": role, "rules": to_json(plan.documents)})
     response = put_setting(request, SETTING, text)
+    warnings = sorted({text for rule in plan.saves for text in key_warnings(rule)})
     if unchecked:
-        response[WARNING_HEADER] = (
+        warnings.append(
             f"{', '.join(unchecked)} did not answer, so this node cannot check the destination's "
             "versioning."
         )
+    if warnings:
+        response[WARNING_HEADER] = " ".join(warnings)
     return response
 
 

@@ -5,6 +5,7 @@ import hashlib
 import os
 
 import pytest
+import requests
 from botocore.exceptions import ClientError, IncompleteReadError, ResponseStreamingError
 
 from rs3gw.storage.core.encrypted_bodies import encrypted_size, frame_span
@@ -84,9 +85,26 @@ def test_bucket_default_encryption_applies_to_put(node, s3, bucket):
     assert "ServerSideEncryption" not in s3.put_object(Bucket=bucket, Key="k2", Body=b"")
 
 
-def test_sse_kms_returns_not_implemented(s3, bucket):
-    code = code_of(s3.put_object, Bucket=bucket, Key="k", ServerSideEncryption="aws:kms")
-    assert code == "NotImplemented"
+def test_sse_kms_works_by_form_and_in_parts(s3, bucket):
+    fields = {"x-amz-server-side-encryption": "aws:kms"}
+    form = s3.generate_presigned_post(bucket, "form", dict(fields), [fields])
+    posted = requests.post(form["url"], form["fields"], files={"file": b"text"}, timeout=60)
+    arn = posted.headers["x-amz-server-side-encryption-aws-kms-key-id"]
+    upload = {"Bucket": bucket, "Key": "parts"}
+    answers = [
+        s3.create_multipart_upload(**upload, ServerSideEncryption="aws:kms", BucketKeyEnabled=True)
+    ]
+    upload["UploadId"] = answers[0]["UploadId"]
+    answers += [s3.upload_part_copy(**upload, PartNumber=1, CopySource=f"{bucket}/form")]
+    answers += [s3.upload_part(**upload, PartNumber=2, Body=b"unused")]
+    parts = [{"PartNumber": 1, "ETag": answers[1]["CopyPartResult"]["ETag"]}]
+    answers += [s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})]
+    answers += [s3.head_object(Bucket=bucket, Key="parts")]
+    answers += [s3.get_object(Bucket=bucket, Key="parts", Range="bytes=1-")]
+    assert answers[-1]["Body"].read() == b"ext"
+    for one in answers:
+        assert (one["ServerSideEncryption"], one["SSEKMSKeyId"]) == ("aws:kms", arn)
+        assert one["BucketKeyEnabled"]
 
 
 def test_sse_c_object_requires_its_customer_key(s3, bucket):

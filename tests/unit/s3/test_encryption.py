@@ -70,12 +70,11 @@ def test_kms_headers_without_sse_kms_are_refused(name, how):
         begin_encryption(how | {f"{encryption.HEADER}-{name}": "k"})
 
 
-@pytest.mark.parametrize("name", ["aws:kms", "aws:kms:dsse"])
-def test_sse_kms_returns_not_implemented(name):
+def test_two_layers_of_encryption_are_not_implemented():
     key_id = {f"{encryption.HEADER}-aws-kms-key-id": "k"}
     for more in ({}, key_id):
         with refused("NotImplemented"):
-            begin_encryption({encryption.HEADER: name} | more)
+            begin_encryption({encryption.HEADER: "aws:kms:dsse"} | more)
 
 
 def test_sse_c_metadata_contains_no_key_material():

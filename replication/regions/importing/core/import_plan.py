@@ -239,4 +239,6 @@ class SourceObject:
     headers: ObjectHeaders
     has_md5: bool = True
     is_encrypted: bool = False
+    # None without SSE-KMS.
+    key_name: str | None = None
     lock: Mapping[str, str] = field(default_factory=dict)

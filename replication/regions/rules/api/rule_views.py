@@ -20,6 +20,7 @@ from replication.log.api.viewsets import NamedViewSet
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.rules import rule_revisions, rule_writes, rules_of_teams
 from replication.regions.rules.core.rule_wording import Change
+from replication.regions.rules.destination_checks import key_warnings
 from replication.regions.rules.rule_revisions import RuleRevision
 from replication.regions.sync_status.rule_states import RuleState, states_by_rule_id
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
@@ -95,8 +96,9 @@ class RuleSerializer(ModelSerializer):
         return self._states[rule.pk].refusal
 
     def get_warnings(self, rule: BucketReplicationConfig) -> list[str]:
-        """Return the parts of its filter that do not select what they seem to."""
-        return rule.to_rule().filter.warnings()
+        """Return what its filter selects against appearances, and what it does to named keys."""
+        saved = rule.to_rule()
+        return [*saved.filter.warnings(), *key_warnings(saved)]
 
     def get_bucket_status(self, rule: BucketReplicationConfig) -> str:
         """Return present, not_created, deleted, or other_owner: then the rule copies nothing."""

@@ -36,6 +36,8 @@ def _requirements(objects: ReplicationFilter) -> Iterator[str]:
     """Yield a phrase for each required condition."""
     for item in leaf_conditions(objects):
         yield _describe_condition(item, is_negated=False)
+    if objects.skips_sse_kms:
+        yield "the encryption is not SSE-KMS"
     for part in objects.parts:
         yield from _requirements(part)
     if objects.any_of:
@@ -56,7 +58,7 @@ def _describe_group(objects: ReplicationFilter) -> str:
 def _describe_negation(objects: ReplicationFilter) -> str:
     items = list(leaf_conditions(objects))
     inner = (*objects.parts, *objects.any_of, *objects.none_of)
-    if len(items) == 1 and not inner:
+    if len(items) == 1 and not inner and not objects.skips_sse_kms:
         return _describe_condition(items[0], is_negated=True)
     return f"not ({describe_filter(objects) or 'any object'})"
 
@@ -93,6 +95,8 @@ def describe_transform(step: Mapping[str, Any]) -> str:
     kind = step.get("kind")
     if kind == "custom":
         return f"run the function {step.get('name')}"
+    if kind == "key":
+        return f"give objects with SSE-KMS the key {step.get('name')}"
     if kind == "prefix":
         old, new = step.get("from", ""), step.get("to", "")
         if old and new:

@@ -16,6 +16,7 @@ OPTIONS = {
     "metadata": ("set", "remove"),
     "tags": ("set", "remove"),
     "recompress": ("encoding",),
+    "key": ("name",),
 }
 INPUT_NAMES = tuple(f"{kind}-{option}" for kind, names in OPTIONS.items() for option in names)
 

@@ -7,6 +7,7 @@ XOR, so a reverse rule finds the original bucket.
 
 import hashlib
 import json
+import re
 from collections.abc import Iterable, Mapping, Sequence, Sized
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
@@ -22,7 +23,13 @@ from replication.core.events import (
     ReplicationEvent,
 )
 from replication.core.filters import ReplicationFilter
-from replication.core.rules import COMPRESSION_LEVEL_MAX, PRIORITY_MAX, Rule, choose_rule
+from replication.core.rules import (
+    COMPRESSION_LEVEL_MAX,
+    PRIORITY_MAX,
+    REPLICA_KEY,
+    Rule,
+    choose_rule,
+)
 from rs3gw.storage.core.bucket_name_rules import check_bucket_name
 from rs3gw.storage.core.copy_wanted import HERE, STAND_IN, encode_placing
 from rs3gw.storage.core.siblings import NULL_VERSION
@@ -48,7 +55,9 @@ _OPTIONS_BY_KIND = {
     "tags": {"set", "remove"},
     "recompress": {"encoding"},
     "custom": {"name", "params"},
+    "key": {"name"},
 }
+_KEY_NAME = re.compile(r"[!-~]{1,2048}")
 
 Step = Mapping[str, Any]
 
@@ -112,6 +121,8 @@ def check_steps(steps: Sequence[Step], objects: ReplicationFilter) -> None:
             raise BadTransform(f"transform {number}: {problem}")
     if sum(step["kind"] == "prefix" for step in steps) > 1:
         raise BadTransform("a rule replaces one prefix at most")
+    if sum(step["kind"] == "key" for step in steps) > 1:
+        raise BadTransform("a rule names one encryption key at most")
 
 
 def _step_error(step: Step, objects: ReplicationFilter) -> str:
@@ -123,6 +134,9 @@ def _step_error(step: Step, objects: ReplicationFilter) -> str:
         return f"{kind} has no option {', '.join(sorted(unknown))}"
     if kind == "prefix":
         return _prefix_step_error(step, objects)
+    if kind == "key":
+        is_name = isinstance(step.get("name"), str) and _KEY_NAME.fullmatch(step["name"])
+        return "" if is_name else '"name" must be the name, alias or ARN of an encryption key'
     if kind == "recompress":
         is_known = step.get("encoding") in ENCODINGS
         return "" if is_known else f"encoding must be one of {', '.join(ENCODINGS)}"
@@ -305,6 +319,8 @@ def _rewrite_object(payload: dict[str, Any], rule: Rule) -> dict[str, Any]:
     headers = dict(payload.get("headers", {}))
     if rule.storage_class:
         headers["storage_class"] = rule.storage_class
+    if rule.replica_key and "arn" in headers.get("encryption", ()):
+        headers["encryption"] = {**headers["encryption"], REPLICA_KEY: rule.replica_key}
     for step in rule.transforms:
         if step["kind"] == "headers":
             # An event stores the media type separately from its other headers.

@@ -28,10 +28,10 @@ _ACL_HEADERS = (
     "x-amz-grant-write", "x-amz-grant-write-acp",
 )  # fmt: skip
 _OBJECT_HEADERS = (
-    "x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id",
-    "x-amz-server-side-encryption-customer-algorithm", "x-amz-storage-class",
-    "x-amz-website-redirect-location",
+    "x-amz-server-side-encryption", "x-amz-server-side-encryption-customer-algorithm",
+    "x-amz-storage-class", "x-amz-website-redirect-location",
 )  # fmt: skip
+_KEY_ID = "x-amz-server-side-encryption-aws-kms-key-id"
 _LOCK_MODE = "x-amz-object-lock-mode"
 _LOCK_DATE = "x-amz-object-lock-retain-until-date"
 _LEGAL_HOLD = "x-amz-object-lock-legal-hold"
@@ -40,7 +40,7 @@ _TAGGING = "x-amz-tagging"
 # An upload keeps these headers of its start, for the conditions on its parts and its completion.
 UPLOAD_HEADERS = frozenset(
     {*_ACL_HEADERS, *_OBJECT_HEADERS, _LOCK_MODE, _LOCK_DATE, _LEGAL_HOLD, _EVENT_HOLD, _TAGGING}
-)
+) | {_KEY_ID}
 
 
 def _s3_actions(names: str) -> frozenset[str]:
@@ -167,6 +167,12 @@ def _header_key(header: str, *operations: str, in_capitals: bool = False) -> Con
         return value.upper() if value and in_capitals else value
 
     return ConditionKey(f"s3:{header}", "String", f"that header of {' or '.join(operations)}", read)
+
+
+def _key_id(facts: RequestFacts, _: str) -> Values | None:
+    """A condition on a key's ARN also holds for its name and its aliases."""
+    sent = _header_value(facts.new_object_headers, _KEY_ID)
+    return None if sent is None else tuple(dict.fromkeys((sent, facts.key_arn(sent) or sent)))
 
 
 def _copy_source(facts: RequestFacts, _: str) -> Values | None:
@@ -407,6 +413,11 @@ KEYS: tuple[ConditionKey, ...] = (
             is_of_content=True,
         ),
         *map(_object_header_key, _OBJECT_HEADERS),
+        replace(
+            _object_header_key(_KEY_ID),
+            description="that header of a new object, both as sent and as the key's ARN",
+            read=_key_id,
+        ),
         ConditionKey(
             "s3:x-amz-copy-source", "String",
             "that header of a copy, both as sent and as `BUCKET/KEY` without encoding",

@@ -28,13 +28,16 @@ _FIELDS_OF_OPTION: Mapping[str, tuple[str, ...]] = {
     "replica_changes": ("replica_changes",),
     "storage_class": ("storage_class",),
     "rpo_seconds": ("time", "metrics"),
+    "transforms": ("replica_key",),
 }
 
 
 def options_from_document(document: DocumentRule) -> dict[str, Any]:
     """Return the options of a rule of ours that a document sets."""
+    key = document.replica_key
     return {
-        "filter": _native_filter(document),
+        "filter": replace(_native_filter(document), skips_sse_kms=document.kms_objects is False),
+        "transforms": ({"kind": "key", "name": key},) if key else (),
         "priority": 1 if document.priority is None else document.priority,
         "is_enabled": document.is_enabled,
         # Version 1 of the schema has no element for delete markers, and copies them.
@@ -66,7 +69,7 @@ def _rpo_seconds(document: DocumentRule) -> int:
 
 def to_document(rule: Rule, *, rule_id: str = "") -> DocumentRule:
     """Return the nearest document for a rule; its ID is its name unless another is given."""
-    prefix, tags = _prefix_and_tags(rule.filter)
+    prefix, tags = _prefix_and_tags(replace(rule.filter, skips_sse_kms=False))
     minutes = -(-rule.rpo_seconds // MINUTE_SECONDS)
     target = StatusElement(is_enabled=True, minutes=minutes) if minutes else None
     return DocumentRule(
@@ -84,6 +87,8 @@ def to_document(rule: Rule, *, rule_id: str = "") -> DocumentRule:
         delete_markers=rule.delete_markers and not tags,
         replica_changes=rule.replica_changes,
         storage_class=rule.storage_class,
+        kms_objects=False if rule.filter.skips_sse_kms else bool(rule.replica_key) or None,
+        replica_key=rule.replica_key,
         time=target,
         metrics=target,
     )
@@ -126,6 +131,8 @@ def _updated_document(rule: Rule, stored: DocumentRule | None) -> DocumentRule:
     plain = to_document(rule, rule_id="" if stored is None else stored.rule_id)
     if stored is None:
         return plain
+    if (stored.kms_objects is False) != rule.filter.skips_sse_kms:
+        stored = replace(stored, kms_objects=plain.kms_objects)
     current, former = options_from_document(plain), options_from_document(stored)
     changed = {
         name: getattr(plain, name)
@@ -165,4 +172,9 @@ def merge_document(rule: Rule, before: DocumentRule, put: DocumentRule) -> Rule:
         put: The document that it sent.
     """
     old, new = options_from_document(before), options_from_document(put)
-    return replace(rule, **{name: new[name] for name in new if new[name] != old[name]})
+    changed = {name: new[name] for name in new if new[name] != old[name]}
+    if "transforms" in changed:
+        changed["transforms"] += tuple(one for one in rule.transforms if one["kind"] != "key")
+    if _native_filter(before) == _native_filter(put):
+        changed["filter"] = replace(rule.filter, skips_sse_kms=put.kms_objects is False)
+    return replace(rule, **changed)

@@ -8,7 +8,7 @@ from typing import Any
 from xml.etree.ElementTree import Element
 
 from replication.core.rules import PRIORITY_MAX
-from rs3gw.s3.core import rule_elements, xml
+from rs3gw.s3.core import kms_requests, rule_elements, xml
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.core.storage_classes import STORAGE_CLASSES
 
@@ -37,7 +37,7 @@ class DocumentRule:
     Attributes:
         prefix: Only in version 1 of the schema, which has no Filter.
         account: Stored and returned, without effect; like `owns_replicas` and `existing_objects`.
-        kms_objects: Never enabled, as there are no such objects.
+        kms_objects: Objects under a named key are left out only if this is False.
     """
 
     rule_id: str
@@ -54,6 +54,7 @@ class DocumentRule:
     account: str = ""
     owns_replicas: bool = False
     storage_class: str = ""
+    replica_key: str = ""
     time: StatusElement | None = None
     metrics: StatusElement | None = None
 
@@ -187,12 +188,7 @@ def _parse_filter(element: Element) -> DocumentFilter:
 def _parse_criteria(element: Element | None) -> dict[str, bool | None]:
     names = "SseKmsEncryptedObjects ReplicaModifications"
     children = {} if element is None else xml.children(element, names)
-    statuses = {name: _parse_status(children.get(name)) for name in names.split()}
-    if statuses["SseKmsEncryptedObjects"]:
-        raise S3Error(
-            "NotImplemented", "SseKmsEncryptedObjects is not supported: there is no key service."
-        )
-    return statuses
+    return {name: _parse_status(children.get(name)) for name in names.split()}
 
 
 def _parse_destination(element: Element) -> dict[str, Any]:
@@ -207,10 +203,6 @@ def _parse_destination(element: Element) -> dict[str, Any]:
     storage_class = rule_elements.text(children.get("StorageClass"))
     if "StorageClass" in children and storage_class not in STORAGE_CLASSES:
         raise xml.malformed()
-    if "EncryptionConfiguration" in children:
-        raise S3Error(
-            "NotImplemented", "EncryptionConfiguration is not supported: there is no key service."
-        )
     time = _parse_status_element(children.get("ReplicationTime"), "Time")
     metrics = _parse_status_element(children.get("Metrics"), "EventThreshold")
     if time is not None and time.is_enabled and not (metrics and metrics.is_enabled):
@@ -221,9 +213,15 @@ def _parse_destination(element: Element) -> dict[str, Any]:
         "account": rule_elements.text(children.get("Account")),
         "owns_replicas": _parse_owner_override(children.get("AccessControlTranslation")),
         "storage_class": storage_class,
+        "replica_key": _parse_replica_key(children.get("EncryptionConfiguration")),
         "time": time,
         "metrics": metrics,
     }
+
+
+def _parse_replica_key(element: Element | None) -> str:
+    children = {} if element is None else xml.children(element, "ReplicaKmsKeyID")
+    return kms_requests.check_key(rule_elements.text(children.get("ReplicaKmsKeyID")))
 
 
 def _parse_owner_override(element: Element | None) -> bool:
@@ -287,6 +285,7 @@ def _destination_xml(rule: DocumentRule) -> str:
         xml.tag("Bucket", f"arn:aws:s3:{rule.region}::{rule.bucket}"),
         xml.tags(Account=rule.account or None, StorageClass=rule.storage_class or None),
         xml.element("AccessControlTranslation", owner),
+        xml.element("EncryptionConfiguration", xml.tags(ReplicaKmsKeyID=rule.replica_key or None)),
         _limit_xml("ReplicationTime", "Time", rule.time),
         _limit_xml("Metrics", "EventThreshold", rule.metrics),
     )

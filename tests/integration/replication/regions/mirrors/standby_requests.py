@@ -6,6 +6,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import US
 from tests.team_members import PASSWORD
 
 API, PAGE = "/api/buckets/files", "/admin/buckets"
+KEY = "/api/encryption-keys/alice/pay/"
 TAGGING = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
 RULE = {"name": "copy", "region": US, "destination_bucket": "more"}
 MOVE = {"name": "moved", "to_folder": "", "to_bucket": "files"}
@@ -63,6 +64,14 @@ OF_TEAMS = [
     ),
     ("PUT", "/api/teams/alice/members/bob", {"role": "reader", "password": PASSWORD}),
     ("POST", "/admin/teams/member/?team=alice&member=wes", {"role": "owner"}),
+    ("POST", "/api/encryption-keys/", {"account": "alice", "name": "by-rest"}),
+    ("POST", "/admin/encryption-keys/", {"account": "alice", "name": "by-page"}),
+    ("PATCH", KEY, {"aliases": ["other"]}),
+    ("POST", f"{KEY}enable/", {}),
+    ("POST", f"{KEY}rotate/", {}),
+    ("POST", "/admin/encryption-keys/key/?account=alice&name=pay", {"action": "rotate"}),
+    ("POST", f"{KEY}deletion/", {}),
+    ("DELETE", f"{KEY}deletion/", {}),
 ]
 OF_INVITING = [
     ("POST", "/api/teams/alice/invitations/", {"role": "reader"}),
@@ -88,7 +97,8 @@ WITHOUT_REFUSAL = {
     "they only read": r"POST /admin/(jsi18n/|search/|usage/|buckets/|inner/|settings/|tasks/)?"
     r"|POST /api/(docs/|files/)?"
     r"|POST .*/(preview|presign|space|space/next|download|choose|find|folder-sizes|browse)/",
-    "they take access away": r"DELETE /api/(access-keys|teams)/.*|POST /admin/teams/leave/",
+    "they take access away": r"DELETE /api/(access-keys|teams)/.*|POST /admin/teams/leave/"
+    r"|POST /api/encryption-keys/.*/disable/",
     "they stop a job": r"POST /api/jobs/files/(cancel|pause)/",
     "people must be able to log in": r"\w+ /(api/tokens|admin/password_change)/.*",
     "members are refused in any region": r"PATCH /api/(access-keys|buckets)/files/"
@@ -106,7 +116,7 @@ OPERATED_BY_STAFF = re.compile(
     | replication | resume | s3 | s3-groups | s3-policies | s3-sessions | s3-users | storage
     | storage-classes | teams/new | test-object | token | trace | unknown-files | week | work
     | buckets/files/(backpressure | conflict-resolution | consistency | delete-guard)
-    | buckets/(open | close)
+    | buckets/(open | close) | encryption-keys/test
     )/""",
     re.VERBOSE,
 )

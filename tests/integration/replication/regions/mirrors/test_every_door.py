@@ -20,6 +20,7 @@ from replication.regions.importing import import_jobs
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.common.web.pages import member_rules
+from rs3gw.kms import key_registers
 from rs3gw.s3.accounts import access_keys, memberships
 from rs3gw.s3.core import operation_routing
 from rs3gw.s3.iam import iam_endpoint
@@ -62,6 +63,7 @@ def standby(regions):
         ada = memberships.user_id_of(make_member("ada", alice="owner"), "alice")
         access_keys.create_access_key(owner=ada, access_key_id="ADASKEY")
         make_member("wes", alice="writer")
+    us.api("POST", "encryption-keys/", {"account": "alice", "name": "pay"})
     us.put("files")
     us.put("empty")
     us.put("files", VERSIONING, {"versioning": ""})
@@ -113,6 +115,7 @@ def everything():
         list(AccessKey.objects.values_list("access_key_id", "ends_at")),
         get_user_model().objects.count(),
         invitations.open_invitations(),
+        registers.fingerprint(key_registers.KEYS, key_registers.SECRETS),
     )
 
 

@@ -1,0 +1,1 @@
+"""Named keys for SSE-KMS, protected by the keyring or by Vault."""

@@ -1,0 +1,1 @@
+"""Decisions about named keys, without I/O."""
