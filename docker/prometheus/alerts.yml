@@ -510,8 +510,8 @@ groups:
           runbook: docs/alerts.md#rs3gwbackupoverdue
       - alert: Rs3gwEncryptionKeysUnusable
         expr: rs3gw_condition_value{id="encryption_keys_unusable"} > 0
-        for: 5m
-        labels: { severity: warning }
+        for: 0m
+        labels: { severity: critical }
         annotations:
           summary: "Encryption keys that {{ $labels.instance }} cannot use: {{ $value }}."
           runbook: docs/alerts.md#rs3gwencryptionkeysunusable

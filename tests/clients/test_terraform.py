@@ -7,16 +7,18 @@ that are paired.
 import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from tests.probe.cluster import ROOT, LightCluster
 from tests.programs import INSTALLED, program
+from tests.vault_server import VaultServer
 
 pytestmark = [
     pytest.mark.clients,
-    pytest.mark.needs("opentofu", "terraform-provider-aws"),
+    pytest.mark.needs("opentofu", "terraform-provider-aws", "rclone", "vault"),
     pytest.mark.timeout(1800),
 ]
 
@@ -29,6 +31,19 @@ STEPS = (
     ("plan", "-detailed-exitcode"),
 )
 CHANGES = {'"/apps/"': '"/jobs/"', '"test"': '"live"', '["s3:GetObject"]': '["s3:GetObject*"]'}
+ENCRYPTED_BUCKET = """
+resource "aws_s3_bucket" "files" { bucket = "files" }
+resource "aws_s3_bucket_server_side_encryption_configuration" "files" {
+  bucket = aws_s3_bucket.files.id
+  rule {
+    bucket_key_enabled = true
+    apply_server_side_encryption_by_default {
+      sse_algorithm     = "aws:kms"
+      kms_master_key_id = "ARN"
+    }
+  }
+}
+"""
 
 
 @pytest.fixture(scope="module")
@@ -58,6 +73,46 @@ def test_terraform_applies_without_drift_and_destroys(name, cluster, tmp_path):
     run("destroy", "-auto-approve")
     assert iam.list_users(PathPrefix="/jobs/")["Users"] == []
     assert iam.list_policies(Scope="Local")["Policies"] == []
+
+
+def test_clients_use_a_key_of_vault_on_three_nodes(tmp_path):
+    with (
+        VaultServer() as vault,
+        LightCluster(topology="us-east-1:3", settings=vault.settings) as region,
+    ):
+        first, second, third = region.nodes
+        key = {"account": "root", "name": "payroll", "vault_key": "payroll"}
+        arn = region.api(first, "POST", "/api/encryption-keys/", key)["arn"]
+        provider = configuration("example").partition('resource "')[0]
+        (tmp_path / "main.tf").write_text(provider + ENCRYPTED_BUCKET.replace("ARN", arn))
+        run = runner(tmp_path, region.report)
+        for step in STEPS:
+            run(*step)
+        (tmp_path / "file").write_bytes(body := os.urandom(9 * 2**20))
+        region.s3(first).put_object(Bucket="files", Key="boto3", Body=body)
+        upload_by_commands(tmp_path, region.report, second["s3_url"])
+        for name in ("boto3", "aws", "rclone"):
+            got = region.s3(third).get_object(Bucket="files", Key=name)
+            assert got["SSEKMSKeyId"] == arn and got["Body"].read() == body
+        region.manage(third["node_id"], "encryption-keys", "test")
+
+
+def upload_by_commands(place, report, url):
+    env = {
+        "HOME": str(place),
+        "AWS_ACCESS_KEY_ID": report["access_key"],
+        "AWS_SECRET_ACCESS_KEY": report["secret_key"],
+        "AWS_DEFAULT_REGION": "us-east-1",
+        "AWS_EC2_METADATA_DISABLED": "true",
+    }
+    commands = {
+        Path(sys.executable).with_name("aws"): f"s3 cp file s3://files/aws --endpoint-url {url} "
+        "--sse aws:kms --sse-kms-key-id alias/payroll",
+        program("rclone"): f"copyto file :s3:files/rclone --s3-endpoint {url} --s3-env-auth "
+        "--s3-provider Other --s3-server-side-encryption aws:kms --s3-sse-kms-key-id payroll",
+    }
+    for name, words in commands.items():
+        subprocess.check_output([name, *words.split()], cwd=place, env=env, timeout=STEP_SECONDS)
 
 
 def change_user_and_policy(file, run, iam):

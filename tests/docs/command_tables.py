@@ -29,6 +29,7 @@ PAGES = {
     "rules.md": "rules jobs",
     "s3-storage.md": "move-bodies",
     "security.md": "cluster-secret cluster-ca reseal",
+    "encryption-keys.md": "encryption-keys",
     "storage-classes.md": "storage-classes",
     "temporary-credentials.md": "sessions",
     "upgrade.md": "check",

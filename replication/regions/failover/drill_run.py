@@ -48,11 +48,12 @@ class DrillRun:
     def run(self) -> None:
         problem = ""
         try:
+            key_checks.require_usable()
             self._prepare()
-            self._try_keys()
             self._fail_over()
             self._fail_back()
             self._verify()
+            self._try_keys()
         except Rs3gwError as error:
             problem = error.message
         except Exception as error:
@@ -77,8 +78,7 @@ class DrillRun:
 
     def _try_keys(self) -> None:
         if named_keys.exist():
-            self._begin("Try the encryption keys in both regions")
-            key_checks.require_usable()
+            self._begin(f"Try the encryption keys in {self._region}")
             self._request_step("keys")
 
     def _fail_over(self) -> None:

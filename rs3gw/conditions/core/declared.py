@@ -897,7 +897,14 @@ ENCRYPTION_KEYS_UNUSABLE = Condition(
     advice="Their objects cannot be read or written. `rs3gw encryption-keys test` says why: "
     "Vault may be sealed or away. If a key was revoked on purpose, disable it here too.",
     unit=Unit.COUNT,
-    alerts=[Alert("Rs3gwEncryptionKeysUnusable", "Encryption keys cannot be used")],
+    alerts=[
+        Alert(
+            "Rs3gwEncryptionKeysUnusable",
+            "Encryption keys cannot be used",
+            Severity.CRITICAL,
+            for_seconds=30,
+        )
+    ],
 )
 TOMBSTONES_HELD = Condition(
     id="tombstones_held",

@@ -13,6 +13,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.models import BucketReplicationConfig
 from replication.regions.grants.services import usable_regions
 from replication.regions.rules import rules_of_teams
+from replication.regions.rules.destination_checks import key_warnings
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import PrefixField
 from rs3gw.common.web.pages import errors_as_messages, page, respond
@@ -116,8 +117,11 @@ def change_rule(request: HttpRequest) -> HttpResponse:
             messages.success(request, "Removed the rule. Its copies stay.")
             return HttpResponseRedirect(back_url)
         if form.is_valid():
-            owner_changes.save(request.user, {**form.rule_fields(), "bucket": bucket.name}, stored)
+            fields = {**form.rule_fields(), "bucket": bucket.name}
+            saved = rules.filter(name=owner_changes.save(request.user, fields, stored))
             messages.success(request, "Saved the rule.")
+            for warning in (text for row in saved for text in key_warnings(row.to_rule())):
+                messages.warning(request, warning)
             return HttpResponseRedirect(back_url)
     context = {
         "title": name or "Copy to another region",

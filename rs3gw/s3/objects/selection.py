@@ -12,8 +12,9 @@ from django.http import StreamingHttpResponse
 
 from replication.log import bodies
 from replication.log.visibility import latest_changes
+from rs3gw.common.errors import SealError
 from rs3gw.s3.core.errors import S3Error
-from rs3gw.s3.encryption import CUSTOMER_KIND
+from rs3gw.s3.encryption import CUSTOMER_KIND, require_usable_key
 from rs3gw.s3.member_access import Actor, current_actor
 from rs3gw.s3.objects.admin_actions import content_disposition
 from rs3gw.storage import listing, past_versions, selectors, usage
@@ -168,6 +169,10 @@ def _why_left_out(selection: Selection, entry: Entry) -> str:
         return "A policy does not let you read these objects:"
     if entry.headers.encryption.get("alg") == CUSTOMER_KIND:
         return "These objects are encrypted with a key that only their client has:"
+    try:
+        require_usable_key(entry.headers.encryption)
+    except SealError:
+        return "The encryption keys of these objects cannot be used now:"
     return ""
 
 

@@ -194,6 +194,8 @@ def test_admin_shows_an_object_whose_key_is_disabled_but_not_its_content(us):
         page = ada.get("/admin/buckets/object/?bucket=files&key=a").text
         assert "arn:aws:kms:" in page and "salaries" not in page
         assert "is disabled" in ada.get("/api/buckets/files/object/content/?key=a").text
+        archive = ada.get("/admin/buckets/download/?bucket=files&prefix=").getvalue()
+        assert b"cannot be used now" in archive and b"salaries" not in archive
 
 
 def test_owner_manages_only_the_keys_of_the_team(us):
