@@ -7,13 +7,14 @@ from collections import defaultdict
 from contextlib import closing
 
 from tests.bench import generator, report
+from tests.bench.processes import processor_seconds
 from tests.bench.requests import request
 from tests.bench.servers import Node
 from tests.vault_server import VaultServer
 
 CONNECTIONS = 2
 # For each size: its bytes, the objects that a connection writes in a round, and the reads of each.
-SIZES = {"4 KiB": (4 * 2**10, 500, 3), "64 MiB": (64 * 2**20, 1, 3)}
+SIZES = {"4 KiB": (4 * 2**10, 500, 2), "64 MiB": (64 * 2**20, 1, 2)}
 KMS = "<SSEAlgorithm>aws:kms</SSEAlgorithm>"
 BUCKETS = {
     "sse-s3": "<SSEAlgorithm>AES256</SSEAlgorithm>",
@@ -23,18 +24,21 @@ BUCKETS = {
 INTRO = """\
 `make bench-keys` sends the same requests from {connections} clients to three buckets of one node in
 turn: with SSE-S3, with a named key of the keyring, and with one of Vault. The figures are medians
-of the rounds. The first 1,000 small writes made {calls} calls to Vault, logins included.
+of the rounds; those of the keys are their speed relative to SSE-S3.
+The first 1,000 small writes made {calls} calls to Vault, logins included.
 
 {facts}
 
 """
 
 
-def per_second(node, requests):
+def send(node, requests):
+    """Return the requests for each second on the clock, and for each of processor time."""
+    used = processor_seconds([node.pid])
     result = generator.run(node.port, generator.Load(requests))
     if result.failures:
         raise generator.LoadError(f"{result.failures} of {sum(result.answers)} requests failed")
-    return result.per_second
+    return result.per_second, sum(result.answers) / (processor_seconds([node.pid]) - used)
 
 
 def measure(node, bucket, size):
@@ -43,7 +47,7 @@ def measure(node, bucket, size):
     keys = [[f"{size_bytes}/{own}/{n}" for n in range(count)] for own in range(CONNECTIONS)]
     puts = [[request(node.port, "PUT", bucket, key, body=body) for key in own] for own in keys]
     gets = [[request(node.port, "GET", bucket, key) for key in own] * reads for own in keys]
-    return {f"`PUT` of {size}": per_second(node, puts), f"`GET` of {size}": per_second(node, gets)}
+    return {f"`PUT` of {size}": send(node, puts), f"`GET` of {size}": send(node, gets)}
 
 
 def create_buckets(node):
@@ -54,15 +58,18 @@ def create_buckets(node):
             "</ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
         ).encode()
         setting = request(node.port, "PUT", bucket, query=[("encryption", "")], body=document)
-        per_second(node, [[request(node.port, "PUT", bucket), setting]])
+        both = [request(node.port, "PUT", bucket), setting]
+        assert not generator.run(node.port, generator.Load([both])).failures
 
 
 def table_row(name, rates):
-    def ratio(bucket):
-        return statistics.median(a / b for a, b in zip(rates[bucket], rates["sse-s3"], strict=True))
+    def ratio(bucket, kind):
+        pairs = zip(rates[bucket], rates["sse-s3"], strict=True)
+        return statistics.median(ours[kind] / other[kind] for ours, other in pairs)
 
-    figures = statistics.median(rates["sse-s3"]), ratio("keyring"), ratio("vault")
-    return [name, *map(report.number, figures)]
+    ratios = [ratio(bucket, kind) for kind in (0, 1) for bucket in ("keyring", "vault")]
+    per_second = statistics.median(rate for rate, _ in rates["sse-s3"])
+    return [name, *map(report.number, (per_second, *ratios))]
 
 
 def main():
@@ -82,7 +89,8 @@ def main():
                 for bucket in order:
                     for name, rate in measure(node, bucket, size).items():
                         figures[name][bucket].append(rate)
-    columns = ["Request", "SSE-S3, per second", "keyring / SSE-S3", "Vault / SSE-S3"]
+    columns = ["Request", "SSE-S3, per second", "keyring", "Vault"]
+    columns += ["keyring, by processor time", "Vault, by processor time"]
     table = report.table(columns, [table_row(name, rates) for name, rates in figures.items()])
     intro = INTRO.format(connections=CONNECTIONS, calls=calls, facts=facts)
     report.publish("keys", intro + table, options.write_docs)

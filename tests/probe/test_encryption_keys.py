@@ -96,7 +96,6 @@ def test_objects_survive_a_lost_site_and_end_with_their_key(vault, new_machine, 
             lambda: "is sealed" in str(west.api("GET", "/api/overview")), SECONDS, "west says so"
         )
     wait_for_reads(west.s3(login), written)
-    assert "Try the encryption keys in eu-west-1" in east.shell("rs3gw drill --json")
     west.shell("rs3gw failover promote eu-west-1 --yes")
     west.s3(login).put_object(Bucket="files", Key="later", Body=b"later", **KEY)
     east.kill()

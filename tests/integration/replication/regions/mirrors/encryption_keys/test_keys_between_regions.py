@@ -2,9 +2,13 @@
 
 import pytest
 
+from replication.log.errors import ControlError
+from replication.log.writes import bucket_writes
 from replication.log.writes.register_writes import write_register
 from replication.models import Delivery
 from replication.regions.connections import region_writes
+from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
+from replication.regions.failover import drill_buckets
 from replication.regions.grants import services as grants
 from replication.regions.sharing import share_comparison
 from rs3gw.common.crypto import keyring
@@ -94,6 +98,16 @@ def test_main_region_cannot_replace_or_remove_the_key_of_its_standby(us, eu, mir
         write_register(KEYS, key, None)
     work(us, eu)
     assert eu.get("files/a") == "text"
+
+
+def test_drill_step_finds_that_the_standby_cannot_use_a_key(us, eu, mirrored):
+    name = f"{DRILL_PREFIX}keys"
+    with eu.entered():
+        bucket_writes.create_bucket(name=name, owner=DRILL_OWNER)
+        assert drill_buckets.handle_drill_step(EU, name, "keys") == {}
+    eu.keyring = f"another = {'A' * 43}="
+    with eu.entered(), pytest.raises(ControlError, match="alice/pay"):
+        drill_buckets.handle_drill_step(EU, name, "keys")
 
 
 def test_region_without_the_key_refuses_only_such_objects(us, eu):
