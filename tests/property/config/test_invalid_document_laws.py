@@ -44,6 +44,7 @@ SOUND = {
     "alert_rules": ("late", {"title": "Late", "measure": "oldest_waiting"}),
     "policies": ("readers", {}),
     "groups": ("staff", {}),
+    "encryption_keys": ("root/payroll", {}),
     "drills": ("eu-west-1", {"interval_seconds": 604_800}),
     "mirrors": ("eu-west-1", {"exclude": ["tmp-*"]}),
     "storage_classes": ("GLACIER", {"endpoint": "archive", "bucket": "old-objects"}),

@@ -67,9 +67,12 @@ OF_TEAMS = [
     ("POST", "/api/encryption-keys/", {"account": "alice", "name": "by-rest"}),
     ("POST", "/admin/encryption-keys/", {"account": "alice", "name": "by-page"}),
     ("PATCH", KEY, {"aliases": ["other"]}),
-    ("POST", f"{KEY}enable/", {}),
     ("POST", f"{KEY}rotate/", {}),
     ("POST", "/admin/encryption-keys/key/?account=alice&name=pay", {"action": "rotate"}),
+]
+# They need a disabled key, or a region that has been the main one for three days.
+OF_KEYS = [
+    ("POST", f"{KEY}enable/", {}),
     ("POST", f"{KEY}deletion/", {}),
     ("DELETE", f"{KEY}deletion/", {}),
 ]

@@ -38,6 +38,7 @@ from tests.integration.replication.regions.mirrors.standby_requests import (
     OF_BUCKETS,
     OF_EARLIER,
     OF_INVITING,
+    OF_KEYS,
     OF_LIFECYCLE,
     OF_OBJECTS,
     OF_RULES,
@@ -166,7 +167,7 @@ def test_standby_refuses_what_the_main_region_takes(standby):
         )
         member, staff = client_of("ada"), client_of(f"admin-{EU}")
         of_both = [*OF_OBJECTS, *OF_LIFECYCLE, *OF_INVITING]
-        assert not_refused(member, [*of_both, *OF_BUCKETS, *OF_RULES, *OF_TEAMS]) == []
+        assert not_refused(member, [*of_both, *OF_BUCKETS, *OF_KEYS, *OF_RULES, *OF_TEAMS]) == []
         assert not_refused(staff, [*of_both, *OF_STAFF]) == []
 
         fail_over(US, main=EU)
@@ -179,7 +180,7 @@ def test_standby_refuses_what_the_main_region_takes(standby):
 
 
 def test_no_route_changes_a_copy_and_each_has_an_example_or_a_reason(standby):
-    examples = (*OF_OBJECTS, *OF_BUCKETS, *OF_RULES, *OF_LIFECYCLE)
+    examples = (*OF_OBJECTS, *OF_BUCKETS, *OF_KEYS, *OF_RULES, *OF_LIFECYCLE)
     examples += (*OF_TEAMS, *OF_INVITING, *OF_EARLIER, *OF_STAFF)
     tried = {(method, resolve(url.partition("?")[0]).func) for method, url, _ in examples}
     # Many views have a second path, without the slash or with a format.
