@@ -67,6 +67,10 @@ def wait_for_reads(s3, wanted):
     wait_until(lambda: {one: read(*one) for one in wanted} == wanted, SECONDS, f"reads of {wanted}")
 
 
+def copied_buckets(machine):
+    return machine.api("GET", "/api/mirrors/eu-west-1")["buckets"]["copied"]["count"]
+
+
 def back_up(machine, folder, key):
     def passed_trials():
         return [
@@ -91,6 +95,7 @@ def test_objects_survive_a_lost_site_and_end_with_their_key(vault, new_machine, 
     with vault.sealed():
         west.shell(east.api("POST", "/api/mirrors/invite", {})["command"])
         back_up(east, folder, key_file.read_text())
+        wait_until(lambda: copied_buckets(east), SECONDS, "the standby has the bucket")
         assert "Vault is sealed" in east.shell("! rs3gw drill 2>&1")
         wait_until(
             lambda: "is sealed" in str(west.api("GET", "/api/overview")), SECONDS, "west says so"
