@@ -58,7 +58,7 @@ def require_known(encryption: Encryption) -> None:
 
 
 def _key_of(encryption: Encryption) -> Key:
-    key = stored_keys.by_id(encryption["arn"].rpartition("/")[2])
+    key = stored_keys.for_reading(encryption["arn"])
     if key is None:
         raise KeyUnavailable(key_secrets.NOT_ARRIVED)
     return key

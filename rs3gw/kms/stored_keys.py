@@ -106,6 +106,14 @@ def by_id(key_id: str) -> Key | None:
     return _load({key_id: value}, name__startswith=f"{key_id}/")[0] if value else None
 
 
+@cache.cached_until_changed
+def for_reading(arn: str) -> Key | None:
+    """Return an object's key. Unlike `by_id`, a hit does not look for a transaction."""
+    if connection.in_atomic_block:
+        cache.forget()
+    return by_id(arn.rpartition("/")[2])
+
+
 def of_account(account: str) -> list[Key]:
     """Return the keys that an account has or had, the oldest first."""
     keys = filter(None, (by_id(one.name) for one in KEYS.current(value__account=account)))
