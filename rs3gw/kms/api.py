@@ -8,6 +8,7 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from replication.regions.failover import key_checks
+from replication.regions.grants.api import PatternsField
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation, serializer_of
 from rs3gw.common.rest.api_paths import api_path
@@ -67,17 +68,13 @@ class NewEncryptionKeySerializer(Serializer):
     vault_key = serializers.CharField(
         default="", allow_blank=True, help_text="A key of Vault's transit engine. Only for admins."
     )
-    aliases = serializers.ListField(
-        child=serializers.CharField(), default=list, help_text=ALIASES_HELP
-    )
+    aliases = PatternsField(default=list, help_text=ALIASES_HELP)
 
 
 class EncryptionKeyAliasesSerializer(Serializer):
     """All aliases of a key."""
 
-    aliases = serializers.ListField(
-        child=serializers.CharField(), required=False, help_text=ALIASES_HELP
-    )
+    aliases = PatternsField(required=False, help_text=ALIASES_HELP)
 
 
 class EncryptionKeyDeletionSerializer(Serializer):

@@ -41,7 +41,7 @@ def set_policy(us, **statement):
 
 
 def test_key_is_given_by_any_of_its_names_and_a_condition_holds_for_all(us):
-    key = create(us, aliases=["alias/hr/pay"])
+    key = create(us, aliases="alias/hr/pay,wages")
     by_alias = key["arn"].replace(f"key/{key['id']}", "alias/hr/pay")
     names = ("pay", "alias/pay", "alias/hr/pay", key["id"], key["arn"], by_alias)
     for name in names:
