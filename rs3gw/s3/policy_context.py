@@ -8,6 +8,7 @@ from django.conf import settings
 
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock
+from rs3gw.common.crypto import named_keys
 from rs3gw.common.web import proxy_headers
 from rs3gw.s3 import bucket_settings, encryption
 from rs3gw.s3.core.policies.decision import Rights
@@ -44,6 +45,7 @@ def request_facts(
         payload_hash=sent.declared_sha256,
         bucket_owner=rights.principal.account if bucket is None else bucket.owner,
         upload_headers=partial(_upload_headers, request),
+        key_arn=partial(_key_arn, rights.principal.account),
     )
     if bucket is not None:
         facts.bucket_tags = partial(_bucket_tags, bucket)
@@ -52,6 +54,10 @@ def request_facts(
     if operation == "UntagResource":
         facts.removed_tag_keys = tuple(request.query_values("tagKeys"))
     return facts
+
+
+def _key_arn(account: str, reference: str) -> str:
+    return named_keys.service().arn_of(account, reference) if named_keys.exist() else ""
 
 
 def _tls_version(request: S3Request) -> str:

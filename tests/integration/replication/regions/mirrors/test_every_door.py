@@ -21,6 +21,7 @@ from replication.regions.importing import import_jobs
 from replication.regions.rules import rule_writes
 from rs3gw.common import clock
 from rs3gw.common.web.pages import member_rules
+from rs3gw.kms import key_registers
 from rs3gw.s3.accounts import access_keys, memberships
 from rs3gw.s3.core import operation_routing
 from rs3gw.s3.iam import iam_endpoint
@@ -38,6 +39,7 @@ from tests.integration.replication.regions.mirrors.standby_requests import (
     OF_BUCKETS,
     OF_EARLIER,
     OF_INVITING,
+    OF_KEYS,
     OF_LIFECYCLE,
     OF_OBJECTS,
     OF_RULES,
@@ -64,6 +66,7 @@ def standby(regions):
         ada = memberships.user_id_of(make_member("ada", alice="owner"), "alice")
         access_keys.create_access_key(owner=ada, access_key_id="ADASKEY")
         make_member("wes", alice="writer")
+    us.api("POST", "encryption-keys/", {"account": "alice", "name": "pay"})
     us.put("files")
     us.put("empty")
     us.put("files", VERSIONING, {"versioning": ""})
@@ -115,6 +118,7 @@ def everything():
         list(AccessKey.objects.values_list("access_key_id", "ends_at")),
         get_user_model().objects.count(),
         invitations.open_invitations(),
+        registers.fingerprint(key_registers.KEYS, key_registers.SECRETS),
     )
 
 
@@ -165,7 +169,7 @@ def test_standby_refuses_what_the_main_region_takes(standby):
         )
         member, staff = client_of("ada"), client_of(f"admin-{EU}")
         of_both = [*OF_OBJECTS, *OF_LIFECYCLE, *OF_INVITING]
-        assert not_refused(member, [*of_both, *OF_BUCKETS, *OF_RULES, *OF_TEAMS]) == []
+        assert not_refused(member, [*of_both, *OF_BUCKETS, *OF_KEYS, *OF_RULES, *OF_TEAMS]) == []
         assert not_refused(staff, [*of_both, *OF_STAFF]) == []
 
         fail_over(US, main=EU)
@@ -178,7 +182,7 @@ def test_standby_refuses_what_the_main_region_takes(standby):
 
 
 def test_no_route_changes_a_copy_and_each_has_an_example_or_a_reason(standby):
-    examples = (*OF_OBJECTS, *OF_BUCKETS, *OF_RULES, *OF_LIFECYCLE)
+    examples = (*OF_OBJECTS, *OF_BUCKETS, *OF_KEYS, *OF_RULES, *OF_LIFECYCLE)
     examples += (*OF_TEAMS, *OF_INVITING, *OF_EARLIER, *OF_STAFF)
     tried = {(method, resolve(url.partition("?")[0]).func) for method, url, _ in examples}
     # Many views have a second path, without the slash or with a format.
