@@ -1,4 +1,4 @@
-"""The checklist on a new node's overview, and its test object."""
+"""The next step on the overview, and the test object of a new node."""
 
 from dataclasses import dataclass
 
@@ -11,10 +11,10 @@ from django.views.decorators.http import require_POST
 from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig
 from replication.regions.agreed import mirror_terms
-from replication.regions.mirrors.api import PERMISSION as MIRROR_PERMISSION
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.buttons import Button
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
+from rs3gw.console.checklist.checklist_items import Checklist
 from rs3gw.storage import blobs
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.models import Bucket, ObjectVersion
@@ -22,43 +22,40 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 TEST_KEY = "rs3gw-test-object.txt"
 TEST_TEXT = b"Written from the overview of rs3gw to show where it arrives. You may delete it.\n"
+# Items of the checklist that protect data without another machine.
+MOST_URGENT = ("backup", "alerts")
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An item of the checklist, with a button if it can be done here."""
+    """Something to do, with a button if it can be done in the admin."""
 
-    text: str
-    is_done: bool
-    button: Button | None = None
+    title: str
+    advice: str
+    button: Button | None
+    command: str = ""
 
 
-def first_steps(*, has_others: bool, has_regions: bool) -> tuple[Step, ...]:
-    """Return the checklist; empty when everything on it is done."""
+def first_step() -> Step | None:
+    """Return the next step towards the first object; None once there is one."""
     mirrors = mirror_terms.active_mirrors()
-    # A standby refuses the remaining steps: its buckets and objects come from the main region.
+    # A standby refuses these steps: its buckets and objects come from the main region.
     if any(mirror_terms.main_region(mirror) == mirror.region for mirror in mirrors):
-        return ()
-    has_bucket = Bucket.objects.filter(state__in=SERVED_STATES).exists()
-    has_copy = has_others or bool(mirrors)
-    has_copy = has_copy or (has_regions and BucketReplicationConfig.objects.exists())
-    has_object = ObjectVersion.objects.exists()
-    if has_bucket and has_copy and has_object:
-        return ()
-    new_bucket = Button("New bucket", "admin:storage_bucket_add")
-    mirror = Button("Set up a mirror", "admin:mirrors", permission=MIRROR_PERMISSION)
+        return None
+    if not Bucket.objects.filter(state__in=SERVED_STATES).exists():
+        new = Button("New bucket", "admin:storage_bucket_add", permission="storage.add_bucket")
+        return Step("Create a bucket", "A bucket holds objects. Any S3 client can create one.", new)
+    if ObjectVersion.objects.exists():
+        return None
     needs = "storage.change_objectversion"
     write = Button("Write it", "admin:test-object", field="object", value="test", permission=needs)
-    return (
-        Step("This node is up", is_done=True),
-        Step("Keep a second copy: in another region, or on more nodes", has_copy, mirror),
-        Step("Create a bucket", has_bucket, new_bucket),
-        Step(
-            "Write a test object, and see where it arrives",
-            has_object,
-            write if has_bucket else None,
-        ),
-    )
+    return Step("Write a test object", "You will see where it is stored.", write)
+
+
+def step_towards_production(checklist: Checklist) -> Step | None:
+    to_do = (item for item in checklist.items if item.is_open)
+    item = min(to_do, key=lambda one: one.id not in MOST_URGENT, default=None)
+    return Step(item.task, item.advice, item.button, item.command) if item else None
 
 
 @page("test-object/", "test-object")

@@ -1,8 +1,7 @@
-"""The sidebar of the admin, and the page "All pages" for what the sidebar leaves out."""
+"""The menu of the admin, the tabs of its sections, and the page "All pages"."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import chain
 
 from django.http import HttpRequest, HttpResponse
 
@@ -13,118 +12,117 @@ from rs3gw.common.web.pages import page, respond
 from rs3gw.console.page_catalog import ALL_PAGES, CHAPTERS, all_pages, url_of
 
 COUNT_MAX = 99
-# Sections that show a count of pending decisions, by model name.
+# Pages that show a count of pending decisions, by model name.
 DECISIONS = {
     "conflictrecord": "admin:storage_conflictrecord_changelist",
     "deletehold": "admin:replication_deletehold_changelist",
     "quarantinedversion": "admin:replication_quarantinedversion_changelist",
 }
+# These have a tab only while something waits there, or while they are open.
+RARE_TABS = (DECISIONS["deletehold"], DECISIONS["quarantinedversion"])
 
 
 @dataclass(frozen=True, slots=True)
-class SidebarItem:
-    """A sidebar link; `waiting` counts the pending decisions on its page."""
+class Link:
+    """An entry of the menu, or a tab; `waiting` counts the pending decisions behind it."""
 
     label: str
     url: str
-    icon: str
     is_current: bool
     waiting: str = ""
+    icon: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class SidebarGroup:
-    title: str
-    items: tuple[SidebarItem, ...]
+class Menu:
+    entries: Sequence[Link] = ()
+    tabs: Sequence[Link] = ()
+
+    @property
+    def parent(self) -> Link | None:
+        """Return where breadcrumbs and "Cancel" lead: the current tab, or else entry."""
+        return next((one for one in (*self.tabs, *self.entries) if one.is_current), None)
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A section of the sidebar.
+    """An entry of the menu. It opens its first tab, and is highlighted on `subpages` too."""
 
-    It is highlighted on its `subpages` too. One that is `is_quiet` appears only while something
-    waits there, or while it is open.
-    """
-
-    page: str
+    label: str
     icon: str
+    tabs: tuple[str, ...]
     subpages: tuple[str, ...] = ()
-    is_quiet: bool = False
 
 
-# With the quiet sections, this just fits a window of 768 px. Other pages go under "All pages".
-SECTIONS = {
-    "": (
-        Section("admin:index", "overview", ("admin:pause",)),
-        Section(
+# At most ten. A new page becomes a tab of one of them, or is found under "All pages".
+SECTIONS = (
+    Section("Overview", "overview", ("admin:index",), ("admin:pause",)),
+    Section(
+        "Buckets",
+        "bucket",
+        (
             "admin:buckets",
-            "bucket",
-            (
-                "admin:minio",
-                "admin:storage_bucket_changelist",
-                "admin:storage_objectversion_changelist",
-                "admin:storage_multipartupload_changelist",
-            ),
+            "admin:usage",
+            "admin:notifications",
+            "admin:replication_storageclass_changelist",
         ),
-        Section(
+        (
+            "admin:minio",
+            "admin:storage_bucket_changelist",
+            "admin:storage_objectversion_changelist",
+            "admin:storage_multipartupload_changelist",
+        ),
+    ),
+    Section(
+        "Access",
+        "key",
+        (
             "admin:access",
-            "key",
-            (
-                "admin:s3_s3user_changelist",
-                "admin:s3_accesskey_changelist",
-                "admin:s3_s3group_changelist",
-                "admin:s3_s3policy_changelist",
-            ),
-        ),
-        Section("admin:usage", "history"),
-    ),
-    "Replication": (
-        Section("admin:mirrors", "copy", ("admin:held-changes",)),
-        Section("admin:replication_bucketreplicationconfig_changelist", "rule"),
-        Section("admin:failover", "outage"),
-        Section("admin:events", "event"),
-        Section(DECISIONS["conflictrecord"], "conflict"),
-        Section(DECISIONS["deletehold"], "held", is_quiet=True),
-        Section(DECISIONS["quarantinedversion"], "quarantine", is_quiet=True),
-        Section("admin:trace", "trace"),
-    ),
-    "Operation": (
-        Section("admin:replication_replicationregion_changelist", "region"),
-        Section(
-            "admin:nodes",
-            "node",
-            (
-                "admin:disks",
-                "admin:backups",
-                "admin:backup-schedule",
-                "admin:outage",
-                "admin:cluster_node_changelist",
-                "admin:cluster_nodetransition_changelist",
-                "admin:cluster_peerview_changelist",
-                "admin:cluster_jointoken_changelist",
-                "admin:cluster_removednode_changelist",
-            ),
-        ),
-        Section("admin:work", "work"),
-        Section("admin:alerts", "alert"),
-        Section(
-            "admin:auth_user_changelist",
-            "people",
-            (
-                "admin:teams",
-                "admin:people_apitoken_changelist",
-                "mfa_index",
-                "admin:password_change",
-            ),
-        ),
-        Section(
+            "admin:s3_s3group_changelist",
+            "admin:s3_s3policy_changelist",
+            "admin:access-sessions",
             "admin:audit_auditentry_changelist",
-            "audit",
-            ("admin:replication_registerrevision_changelist",),
         ),
-        Section(ALL_PAGES.name, "menu", tuple(each.name for each in all_pages())),
+        ("admin:s3_s3user_changelist", "admin:s3_accesskey_changelist"),
     ),
-}
+    Section(
+        "Teams and people",
+        "people",
+        ("admin:teams", "admin:auth_user_changelist", "admin:people_apitoken_changelist"),
+        ("mfa_index", "admin:password_change"),
+    ),
+    Section(
+        "Replication",
+        "region",
+        (
+            "admin:mirrors",
+            "admin:replication_bucketreplicationconfig_changelist",
+            "admin:replication_replicationregion_changelist",
+            "admin:failover",
+            "admin:events",
+            *DECISIONS.values(),
+            "admin:trace",
+        ),
+        ("admin:held-changes",),
+    ),
+    Section(
+        "Nodes",
+        "node",
+        ("admin:nodes", "admin:work", "admin:tasks", "admin:settings"),
+        (
+            "admin:outage",
+            "admin:cluster_node_changelist",
+            "admin:cluster_nodetransition_changelist",
+            "admin:cluster_peerview_changelist",
+            "admin:cluster_jointoken_changelist",
+            "admin:cluster_removednode_changelist",
+        ),
+    ),
+    Section("Disks", "disk", ("admin:disks",)),
+    Section("Backups", "history", ("admin:backups",)),
+    Section("Alerts", "alert", ("admin:alerts",)),
+    Section(ALL_PAGES.label, "menu", (ALL_PAGES.name,)),
+)
 MEMBER_SECTIONS = (
     ("Buckets", "admin:buckets", "bucket"),
     ("Keys", "admin:my-keys", "key"),
@@ -145,51 +143,56 @@ def pending_decision_counts() -> dict[str, int]:
     }
 
 
-def sidebar_groups(
-    path: str, waiting: Mapping[str, int], has_perm: Callable[[str], bool]
-) -> list[SidebarGroup]:
-    """Return the sidebar for a path. `waiting` is what `pending_decision_counts` returns."""
-    current = _current_section(path)
-    column = []
-    for title, members in SECTIONS.items():
-        items = []
-        for one in members:
-            target, count = _PAGES[one.page], waiting.get(one.page, 0)
-            is_shown = not one.is_quiet or one is current or count
-            if is_shown and target.is_offered(has_perm):
-                items.append(
-                    SidebarItem(
-                        target.label, target.url, one.icon, one is current, _badge_text(count)
-                    )
-                )
-        if items:
-            column.append(SidebarGroup(title, tuple(items)))
-    return column
+def staff_menu(path: str, waiting: Mapping[str, int], has_perm: Callable[[str], bool]) -> Menu:
+    """Return the menu for a path. `waiting` is what `pending_decision_counts` returns."""
+    offered = {
+        section: names
+        for section in SECTIONS
+        if (names := [name for name in section.tabs if _PAGES[name].is_offered(has_perm)])
+    }
+    by_page = {name: one for one, names in offered.items() for name in (*names, *one.subpages)}
+    current = _closest_page(path, by_page)
+    entries = [
+        Link(
+            section.label,
+            url_of(names[0]),
+            section is by_page[current],
+            _badge_text(sum(waiting.get(name, 0) for name in names)),
+            section.icon,
+        )
+        for section, names in offered.items()
+    ]
+    tabs = [
+        Link(_PAGES[name].label, url_of(name), name == current, _badge_text(waiting.get(name, 0)))
+        for name in offered[by_page[current]]
+        if name not in RARE_TABS or name == current or waiting.get(name)
+    ]
+    return Menu(entries, tabs if len(tabs) > 1 else ())
 
 
-def member_sidebar(path: str) -> list[SidebarGroup]:
-    items = (
-        SidebarItem(label, url, icon, is_current=path.startswith(url))
-        for label, name, icon in MEMBER_SECTIONS
-        if (url := url_of(name))
+def member_menu(path: str) -> Menu:
+    return Menu(
+        [
+            Link(label, url, path.startswith(url), icon=icon)
+            for label, name, icon in MEMBER_SECTIONS
+            if (url := url_of(name))
+        ]
     )
-    return [SidebarGroup("", tuple(items))]
 
 
 def _badge_text(waiting: int) -> str:
     return f"{COUNT_MAX}+" if waiting > COUNT_MAX else str(waiting or "")
 
 
-def _current_section(path: str) -> Section | None:
-    """Return the section of a path: the first one with the longest matching URL."""
+def _closest_page(path: str, names: Iterable[str]) -> str:
+    """Return the page with the longest URL that the path begins with, or else "All pages"."""
     index = url_of("admin:index")
-    best, length = None, 0
-    for section in chain.from_iterable(SECTIONS.values()):
-        for url in filter(None, map(url_of, (section.page, *section.subpages))):
-            is_there = path == url if url == index else path.startswith(url)
-            if is_there and len(url) > length:
-                best, length = section, len(url)
-    return best
+    above = [
+        name
+        for name in names
+        if (url := url_of(name)) and (path == url if url == index else path.startswith(url))
+    ]
+    return max(above, key=lambda name: len(url_of(name)), default=ALL_PAGES.name)
 
 
 @page("inner/", "inner")

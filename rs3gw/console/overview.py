@@ -5,7 +5,7 @@ Its cost does not grow with the number of waiting changes: there may be very man
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache
 from itertools import islice
 
 from django.conf import settings
@@ -21,7 +21,7 @@ from rs3gw.console import replication_map
 from rs3gw.console.assessment import assess
 from rs3gw.console.checklist import checklist_items
 from rs3gw.console.core.charts import Chart, Sparkline, lag_chart, sparkline
-from rs3gw.console.first_steps import first_steps
+from rs3gw.console.first_steps import first_step, step_towards_production
 from rs3gw.console.storage_tiles import storage_tiles, unresponsive_nodes_text
 from rs3gw.console.tiles import overview_tiles
 from rs3gw.monitoring.core.state_facts import LinkFacts
@@ -70,19 +70,22 @@ def overview_page(request: HttpRequest) -> HttpResponse:
         last_hour if span_seconds == HOUR_SECONDS else link_samples.read_history(span_seconds)
     )
     storage = storage_figures()
+    is_alone = len(nodes) <= 1 and not regions and not links
+    # Read on demand: among the live parts, only a lone node's next step needs it.
+    checklist = cache(lambda: checklist_items.current(state.copies))
     context = {
         "title": "Overview",
         "is_sending": any(region.is_enabled for region in regions),
         "paused": [region.name for region in regions if region.pause],
         "verdict": state.headline,
-        "steps": first_steps(has_others=len(nodes) > 1, has_regions=bool(regions)),
-        # Only the whole page calls it, so the refreshes of the live parts cost no more.
-        "read_checklist": partial(checklist_items.current, state.copies),
+        "is_alone": is_alone,
+        "step": first_step() or (step_towards_production(checklist()) if is_alone else None),
+        "read_checklist": checklist,
         "may_dismiss": request.user.has_perm(checklist_items.PERMISSION),
-        "storage_tiles": storage_tiles(storage),
+        "storage_tiles": storage_tiles(storage, is_brief=is_alone),
         "region_backups": [one for one in node_backups.of_region() if one.last_backup_at],
         "storage_silent": unresponsive_nodes_text(storage),
-        "tiles": overview_tiles(links, signals, last_hour),
+        "tiles": [] if is_alone else overview_tiles(links, signals, last_hour),
         "needs": problems[:problems_shown],
         "needs_left_out": max(0, len(problems) - problems_shown),
         "map": replication_map.draw_map(nodes, links, regions, state.reports, state.watch),

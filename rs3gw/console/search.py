@@ -27,7 +27,7 @@ def search_page(request: HttpRequest) -> HttpResponse:
 @register_finder("Pages and actions", icon="overview", rank=0, knows_members=True)
 def find_pages_by_label(text: str) -> Iterator[Hit]:
     if members.is_member(current_login.person()):
-        items = navigation.member_sidebar("")[0].items
+        items = navigation.member_menu("").entries
         return (
             Hit(title=one.label, url=one.url) for one in items if match(text, one.label, "", "")
         )

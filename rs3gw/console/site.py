@@ -71,13 +71,13 @@ class Rs3gwAdminSite(admin.AdminSite):
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
         context = super().each_context(request)
-        sections = []
+        menu = navigation.Menu()
         is_staff = context["has_permission"] and request.user.is_staff
         if context["has_permission"] and not is_staff:
-            sections = navigation.member_sidebar(request.path)
+            menu = navigation.member_menu(request.path)
         elif is_staff:
             has_perm: Any = request.user.has_perm
-            sections = navigation.sidebar_groups(
+            menu = navigation.staff_menu(
                 request.path, navigation.pending_decision_counts(), has_perm
             )
         context.update(
@@ -85,8 +85,8 @@ class Rs3gwAdminSite(admin.AdminSite):
             region_name=settings.RS3GW_REGION,
             release=settings.RS3GW_VERSION,
             unconfirmed=_unconfirmed_banner(request) if is_staff else None,
-            navigation=sections,
-            section=next((i for group in sections for i in group.items if i.is_current), None),
+            menu=menu,
+            section=menu.parent,
         )
         return context
 

@@ -12,8 +12,10 @@ FORECAST_DAYS_MAX = 730
 NODES_NAMED_MAX = 5
 
 
-def storage_tiles(figures: StorageFigures) -> list[Tile]:
-    rates = [_requests_tile(figures), _errors_tile(figures)]
+def storage_tiles(figures: StorageFigures, *, is_brief: bool = False) -> list[Tile]:
+    rates = [_requests_tile(figures)]
+    if figures.errors_per_second or not is_brief:
+        rates.append(_errors_tile(figures))
     if figures.silent_nodes:
         heard = f"{figures.node_count - len(figures.silent_nodes)} of {figures.node_count} nodes"
         rates = [replace(tile, detail=f"on {heard}") for tile in rates]

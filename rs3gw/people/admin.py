@@ -153,6 +153,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     list_display = ["username", "role", "email", "second_factor", "nodes", "last_login", "status"]
     list_filter = ["is_active"]
     search_fields = ["username", "email", "first_name", "last_name"]
+    search_help_text = "Search by name or e-mail"
     ordering = ["username"]
     actions = ["take_second_factor", "share"]
     filter_horizontal = ()

@@ -1,6 +1,7 @@
 """An operator sees firing alerts, edits a rule with its preview, and chooses recipients."""
 
 import pytest
+from playwright.sync_api import expect
 
 from rs3gw.alerts import selectors, services
 from rs3gw.alerts.models import AlertMessage, AlertStanding, Reading
@@ -81,6 +82,7 @@ def test_alerts_page_renders_in_both_themes_and_widths(alarmed, open_page):
 
 def test_alert_rule_preview_updates_while_editing(alarmed, open_page):
     page = open_page("/admin/alerts/")
+    page.get_by_text("All alert rules").click()
     page.locator(".rules a", has_text="Changes arrive late").click()
     page.locator("#preview .times", has_text="4 times").wait_for()
     page.fill("#id_for_seconds", "10m")
@@ -98,6 +100,7 @@ def test_alert_is_muted_and_mute_is_undone(alarmed, open_page):
     page.locator(".firing li", has_text="93 % full").get_by_role("button").click()
     page.locator("#toasts li", has_text="Muted").hover()  # It stays while the pointer is on it.
     page.locator(".firing li", has_text="Unmute").wait_for()
+    expect(page.locator(".rules tbody tr:visible")).to_have_count(2)
     page.locator("#toasts .undo").click()
     page.locator("#toasts", has_text="Unmuted").wait_for()
     assert not selectors.get_rule("Rs3gwDiskFull").muted_until
@@ -106,4 +109,5 @@ def test_alert_is_muted_and_mute_is_undone(alarmed, open_page):
 def test_healthy_node_shows_no_alerts(node, open_page):
     page = open_page("/admin/alerts/")
     assert page.locator(".verdict", has_text="No alerts are firing").is_visible()
+    expect(page.locator(".rules")).to_be_hidden()
     shoot(page, "alerts-quiet")

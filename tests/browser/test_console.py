@@ -4,7 +4,6 @@ import pytest
 from playwright.sync_api import expect
 
 from replication.models import ReplicationRegion
-from rs3gw.console import navigation
 from rs3gw.storage.models import Bucket
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
@@ -22,6 +21,7 @@ PAGES = [
     "/admin/nodes/node-1/leave/",
     "/admin/nodes/maintenance/",
     "/admin/backups/schedule/",
+    "/admin/backups/",
     "/admin/disks/",
     "/admin/disks/new/add/",
     "/admin/disks/lost-objects/",
@@ -46,21 +46,17 @@ PAGES = [
     "/admin/audit/auditentry/",
     "/admin/cluster/jointoken/",
     "/admin/cluster/jointoken/add/",
-    "/admin/cluster/leaverun/",
     "/admin/cluster/node/",
     "/admin/cluster/nodetransition/",
     "/admin/cluster/peerview/",
-    "/admin/cluster/removednode/",
     "/admin/replication/bandwidthlimit/",
     "/admin/replication/bandwidthlimit/add/",
     "/admin/replication/bucketreplicationconfig/",
     "/admin/replication/bucketreplicationconfig/add/",
     "/admin/replication/comparison/",
     "/admin/replication/copyjob/",
-    "/admin/replication/damagedbody/",
     "/admin/replication/deletehold/",
     "/admin/replication/delivery/",
-    "/admin/replication/eviction/",
     "/admin/replication/healingitem/",
     "/admin/replication/healingjob/",
     "/admin/replication/lane/",
@@ -106,13 +102,14 @@ def test_all_pages_pass_accessibility_checks(busy_node, open_page):
     assert found == {}
 
 
-def test_menu_fits_a_height_of_768_px(busy_node, open_page, monkeypatch):
-    waiting = dict.fromkeys(navigation.DECISIONS.values(), 1)
-    monkeypatch.setattr(navigation, "pending_decision_counts", lambda: waiting)
-    page = open_page("/admin/inner/", width=1366, height=768)
-    shoot(page, "menu")
+def test_actions_of_a_list_appear_when_a_row_is_ticked(busy_node, open_page):
+    page = open_page("/admin/replication/bucketreplicationconfig/")
+    expect(page.get_by_role("button", name="Apply")).to_be_hidden()
+    page.check("#action-toggle")
+    page.select_option("[name=action]", "pause")
+    page.get_by_role("button", name="Apply").click()
 
-    assert page.locator("#sections").evaluate("menu => menu.scrollHeight <= menu.clientHeight")
+    expect(page.locator("td[data-label=State]")).to_contain_text("Paused")
 
 
 def test_login_page_has_no_navigation(node, open_page):
@@ -147,7 +144,7 @@ def test_navigation_is_drawer_on_phone(node, open_page):
 
 def test_bucket_is_created_through_form(node, open_page):
     page = open_page()
-    page.locator(".steps a", has_text="New bucket").click()
+    page.locator(".next-step a", has_text="New bucket").click()
     page.fill("#id_name", "Not A Name")
     page.click("input[name=_save]")
     page.locator(".errorlist").wait_for()

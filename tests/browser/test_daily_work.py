@@ -126,7 +126,7 @@ def me(visit, world):
 
 
 def test_rule_form_input_survives_session_expiry(me, world):
-    me.open("Rules", "(Add|New) .*rule")
+    me.open("Replication", "Rules", "(Add|New) .*rule")
     assert me.field("Bucket").input_value() == ""
     for group in ("Names", "Which objects", "How fast"):
         focused(me.page.locator("summary", has_text=group)).press("Enter")
@@ -148,13 +148,13 @@ def test_rule_form_input_survives_session_expiry(me, world):
 
 def test_rule_change_appears_in_audit_log_and_can_be_reverted(me, world):
     world.api(world.nodes[0], "PATCH", "/api/rules/to-eu/", {"bandwidth_bytes_per_second": 2**20})
-    me.open("Audit log")
+    me.open("Access", "Audit log")
     me.sees("Created rule “to-eu”", "audit")
     focused(me.page.get_by_role("row", name="Changed rule “to-eu”").get_by_role("link")).press(
         "Enter"
     )
     me.sees("1 MiB/s", "audit-entry")
-    me.open("Rules", "to-eu", "History", "Go back to this")
+    me.open("Replication", "Rules", "to-eu", "History", "Go back to this")
     me.page.locator(".messagelist .success").wait_for()
     assert not world.api(world.nodes[0], "GET", "/api/rules/to-eu/")["bandwidth_bytes_per_second"]
 
@@ -230,7 +230,7 @@ def test_conflict_is_resolved_and_resolution_is_undone(me, world):
     for node in (east, west):
         world.api(node, "POST", "/api/replication/resume")
     wait_until(lambda: world.api(east, "GET", "/api/conflicts/")["results"], SECONDS, "a conflict")
-    me.open("Conflicts", "eu.both")
+    me.open("Replication", "Conflicts.*", "eu.both")
     focused(me.page.get_by_role("radio", name="us-east-1")).press("Space")
     me.press("Keep it everywhere")
     me.press("Undo the decision")
@@ -238,7 +238,7 @@ def test_conflict_is_resolved_and_resolution_is_undone(me, world):
 
 
 def test_secret_key_is_retained_across_form_errors_but_never_shown(me, world):
-    me.open("Regions", "Connect a region")
+    me.open("Replication", "Regions", "Connect a region")
     focused(me.page.get_by_role("radio", name="S3 endpoint")).press("Space")
     me.fill({"Name": "Not A Name", "Endpoints": world.nodes[2]["s3_url"], "Access key": "WRONG"})
     me.fill({"Secret key": world.report["secret_key"]})
@@ -255,7 +255,7 @@ def test_secret_key_is_retained_across_form_errors_but_never_shown(me, world):
 
 def test_required_second_factor_applies_on_every_node(me, visit, world):
     first, second, _ = world.nodes
-    me.open("People", "(Add|New) .*")
+    me.open("Teams", "People", "New person")
     me.fill({"Username": "vera", "Password": PASSWORD, "Repeat the password": PASSWORD})
     focused(me.field("Require a second factor")).press("Space")
     me.sees("Viewer", "person")

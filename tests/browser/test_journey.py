@@ -28,7 +28,7 @@ KINDS = {
 PICTURES = {
     "overview": "",
     "trace": "trace/?bucket=photos&key=important%2Freport.txt",
-    "checklist": "#checklist",
+    "checklist": "?checklist=open#checklist",
     "rules": "replication/bucketreplicationconfig/",
     "rule": "replication/bucketreplicationconfig/{rule}/change/",
     "events": "events/",

@@ -75,4 +75,4 @@ def test_screens_lead_from_first_page_to_working_mirror(admins):
     check_page(west, "read-only copy of us-east-1", "standby-buckets")
     west.goto("/admin/")
     expect(west.locator("svg.map.tall")).to_contain_text("standby")
-    expect(west.get_by_text("First steps")).to_have_count(0)
+    expect(west.get_by_text("Next step")).to_have_count(0)

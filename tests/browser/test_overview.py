@@ -98,15 +98,17 @@ def test_overview_shows_problems_and_chart_of_last_hour(work, past, open_page):
     assert overflow(page) <= 0
 
 
-def test_new_node_shows_the_first_steps(node, open_page):
+def test_lone_node_shows_a_sentence_its_use_and_the_next_step(node, open_page):
     page = open_page()
-    assert page.locator(".steps li").count() >= 4
-    assert not page.locator("[data-fragment=lag]").is_visible()
+    expect(page.locator("main :is(h2, h3):visible")).to_have_text(
+        ["This is a standalone node", "Next step Create a bucket", "Ready for production?"]
+    )
     shoot(page, "overview-empty")
 
 
 def test_checklist_item_is_dismissed_and_brought_back(node, open_page):
     item = open_page().locator("#checklist-drill")
+    item.page.click("#checklist summary")
     item.get_by_role("button", name="Dismiss").click()
     expect(item).to_contain_text("Dismissed by olga")
     item.page.wait_for_load_state()

@@ -33,15 +33,18 @@ EPISODES_SHOWN = 8
 def alerts_page(request: HttpRequest) -> HttpResponse:
     rules = selectors.rules()
     firing = selectors.firing_alerts(rules)
+    states = selectors.rule_states(rules, firing)
     context = {
         "title": "Alerts",
         "firing": firing,
         "ended": selectors.ended_alerts(rules),
-        "rules": selectors.rule_states(rules, firing),
+        "rules": states,
+        "silenced": [one for one in states if one.muted_until or not one.rule.is_enabled],
         "channels": selectors.channel_states(),
         "is_watching": selectors.has_recent_measurements(),
     }
-    return respond(request, "alerts/alerts.html", context, live=("firing", "rules", "channels"))
+    live = ("firing", "channels", "silenced", "rules")
+    return respond(request, "alerts/alerts.html", context, live=live)
 
 
 @page("alerts/rule/", "alert-rule")
@@ -55,7 +58,7 @@ def edit_rule(request: HttpRequest) -> HttpResponse:
             return redirect("admin:alerts")
     state = rule and selectors.rule_states([rule], [])[0]
     context = {
-        "title": rule.title if rule else "New rule",
+        "title": rule.title if rule else "New alert rule",
         "form": form,
         "rule": rule,
         "state": state,

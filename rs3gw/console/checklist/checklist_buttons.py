@@ -19,5 +19,5 @@ def dismiss_or_restore(request: HttpRequest, action: str) -> HttpResponse:
     item_id, author = request.POST.get("item", ""), request.user.get_username()
     with errors_as_messages(request):
         checklist_items.set_dismissed(item_id, is_dismissed=action == "dismiss", author=author)
-        return redirect(reverse("admin:index", fragment="checklist"))
+        return redirect(reverse("admin:index", query={"checklist": "open"}, fragment="checklist"))
     return redirect("admin:index")

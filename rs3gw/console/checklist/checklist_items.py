@@ -17,46 +17,60 @@ PERMISSION = ADMIN_ONLY
 @dataclass(frozen=True, slots=True)
 class _Goal:
     title: str
+    task: str
     check: Callable[[RemoteCopies], readiness.Remedy | None]
     button: Button | None = None
     applies: Callable[[], bool] = lambda: True
 
 
 _GOALS = {
-    "tls": _Goal("Clients connect with TLS", lambda _: readiness.client_tls()),
-    "cluster_tls": _Goal("Nodes and sites talk with TLS", lambda _: readiness.cluster_tls()),
+    "tls": _Goal(
+        "Clients connect with TLS", "Turn on TLS for clients", lambda _: readiness.client_tls()
+    ),
+    "cluster_tls": _Goal(
+        "Nodes and regions talk with TLS",
+        "Turn on TLS between nodes",
+        lambda _: readiness.cluster_tls(),
+    ),
     "durability": _Goal(
         "A write survives the loss of a node",
+        "Keep each write on two nodes",
         lambda _: readiness.durability(),
         Button("Show durability", "admin:nodes"),
     ),
     "second_site": _Goal(
-        "A second site has every bucket",
+        "A second region has every bucket",
+        "Keep a copy in a second region",
         readiness.second_site,
-        Button("Mirror this site", "admin:mirrors"),
+        Button("Set up a mirror", "admin:mirrors"),
     ),
     "backup": _Goal(
         "Backups run on a schedule",
+        "Schedule backups",
         lambda _: readiness.backup(),
         Button("Plan a backup", "admin:backups"),
     ),
     "alerts": _Goal(
-        "Alerts reach somebody from each site",
+        "Alerts reach somebody from each region",
+        "Send alerts to somebody",
         lambda _: readiness.alerts(),
-        Button("Choose who is told", "admin:alerts"),
+        Button("Open alerts", "admin:alerts"),
     ),
     "second_factor": _Goal(
         "Admins use a second factor",
+        "Add a second factor",
         lambda _: readiness.second_factor(),
         Button("Protect your login", "mfa_index"),
     ),
     "sign_on_lapse": _Goal(
         "People who leave the provider lose their access",
+        "Let unused access lapse",
         lambda _: readiness.sign_on_lapse(),
         applies=lambda: bool(settings.RS3GW_OIDC_ISSUER),
     ),
     "drill": _Goal(
         "A fail-over drill has passed",
+        "Run a fail-over drill",
         lambda _: readiness.drill(),
         Button("Open drills", "admin:failover"),
     ),
@@ -78,6 +92,10 @@ class ChecklistItem:
     @property
     def is_open(self) -> bool:
         return not (self.is_done or self.is_dismissed)
+
+    @property
+    def task(self) -> str:
+        return _GOALS[self.id].task
 
     @property
     def button(self) -> Button | None:

@@ -82,10 +82,10 @@ def durability() -> Remedy | None:
 def second_site(copies: RemoteCopies) -> Remedy | None:
     is_any_copied = copies.total > len(copies.missing) + len(copies.not_needed)
     if not is_any_copied and not mirror_terms.active_mirrors():
-        advice = "Everything would be lost with this site. Mirror it to another one."
+        advice = "Everything would be lost with this region. Mirror it to another one."
         return Remedy(advice, "rs3gw mirror invite")
     if names := [*copies.without_copy, *copies.partial]:
-        advice = f"No other site has confirmed all of {_listed(names)}."
+        advice = f"No other region has confirmed all of {_listed(names)}."
         if copies.missing or copies.partial:
             advice += ' Copy each bucket whole, or mark it "needs no copy".'
         return Remedy(advice, "rs3gw sync")

@@ -1,6 +1,13 @@
-"""The text of an empty list: what would appear there, and what creates it."""
+"""The lists of models: their table, and the text of an empty one."""
+
+from typing import Any
 
 from django import template
+from django.contrib.admin.templatetags.admin_list import result_headers, results
+from django.contrib.admin.views.main import ChangeList
+from django.utils.html import format_html, strip_tags
+from django.utils.safestring import SafeString
+from django.utils.text import capfirst
 
 register = template.Library()
 
@@ -67,3 +74,27 @@ HINTS = {
 def empty_hint(label: str) -> str:
     """Return the text for a model, such as `cluster.node`."""
     return HINTS.get(label, "")
+
+
+@register.filter
+def has_rows_to_filter(page: ChangeList) -> bool:
+    """Return whether there are any rows; some filters hide rows by default."""
+    return bool(page.result_count) or page.root_queryset.exists()
+
+
+@register.inclusion_tag("admin/list_table.html")
+def list_table(page: ChangeList) -> dict[str, Any]:
+    headers = list(result_headers(page))
+    labels = [capfirst(strip_tags(str(header["text"]))) for header in headers]
+    rows = [list(map(_labelled_cell, row, labels)) for row in results(page)]
+    return {"headers": headers, "rows": rows}
+
+
+def _labelled_cell(cell: str, label: str) -> str:
+    """Add its column's name to a cell that Django rendered, for the cards of a narrow window."""
+    if not label or not cell.startswith("<td"):
+        return cell
+    tag, _, content = cell.removesuffix("</td>").partition(">")
+    return format_html(
+        '{} data-label="{}"><div>{}</div></td>', SafeString(tag), label, SafeString(content)
+    )

@@ -47,7 +47,6 @@ class GroupForm(forms.ModelForm):  # type: ignore[type-arg]
 class _NamedAdmin(ServiceModelAdmin):
     """Rows that cannot be renamed. People who may not change them see `viewer_fields`."""
 
-    change_list_template = "s3/access_list.html"
     search_fields = ["name"]
     search_help_text = "Search by name"
     viewer_fields: list[str]

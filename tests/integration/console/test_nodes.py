@@ -181,7 +181,7 @@ def test_pending_node_is_admitted_from_the_page(members, console):
     )
     page = console.get(reverse("admin:nodes"))
     assert "1234-5678-9abc" in page.content.decode()
-    nodes = next(i for g in page.context["navigation"] for i in g.items if i.label == "Nodes")
+    nodes = next(i for i in page.context["menu"].entries if i.label == "Nodes")
     assert nodes.waiting == "1"
     console.post(reverse("admin:newcomer", args=["approve"]), {"token": "a1b2c3d4e5f6"})
     assert JoinToken.objects.get().state == TokenState.APPROVED
@@ -190,24 +190,30 @@ def test_pending_node_is_admitted_from_the_page(members, console):
 def test_every_admin_list_belongs_to_one_section(node):
     for model in admin.site._registry:
         path = reverse(f"admin:{model._meta.app_label}_{model._meta.model_name}_changelist")
-        items = [
-            item
-            for group in navigation.sidebar_groups(path, {}, lambda right: True)
-            for item in group.items
-        ]
+        items = navigation.staff_menu(path, {}, lambda right: True).entries
         assert sum(item.is_current for item in items) == 1, path
 
 
-def test_sidebar_shows_counts_of_pending_decisions(console):
-    assert "Held deletes" not in console.get("/admin/").content.decode()
+def test_menu_has_at_most_ten_entries_and_opens_only_permitted_pages():
+    def entries(has_perm):
+        return {one.label: one.url for one in navigation.staff_menu("", {}, has_perm).entries}
+
+    of_admin, of_viewer = entries(lambda _: True), entries(lambda _: False)
+    assert len(of_admin) <= 10
+    assert {"/admin/teams/", "/admin/backups/", "/admin/disks/"} < set(of_admin.values())
+    assert of_viewer["Replication"] == "/admin/replication/bucketreplicationconfig/"
+    assert "/admin/teams/" not in of_viewer.values()
+
+
+def test_menu_and_tabs_show_counts_of_pending_decisions(console):
+    assert "Held deletes" not in console.get("/admin/trace/").text
     DeleteHold.objects.create(name="photos", bucket="photos", state="held", held=140)
     AlertStanding.objects.create(rule="disk-full", since=1.0)
-    response = console.get("/admin/")
-    page = response.content.decode()
-    alerts = [i for g in response.context["navigation"] for i in g.items if i.label == "Alerts"]
-    assert [item.waiting for item in alerts] == ["1"]
-    assert "Held deletes" in page
-    assert "99+" in page
+    response = console.get("/admin/trace/")
+    menu = response.context["menu"]
+    counts = {one.label: one.waiting for one in (*menu.entries, *menu.tabs) if one.waiting}
+    assert counts == {"Alerts": "1", "Replication": "99+", "Held deletes": "99+"}
+    assert "Held deletes" in response.text
 
 
 def test_admin_search_finds_objects_rules_regions_users_and_pages_by_name(

@@ -35,7 +35,7 @@ from rs3gw.common.web.pages import redirect_back
 from rs3gw.common.web.undo import Undo, show_success
 
 _NAME = "replication_bucketreplicationconfig"
-COLUMNS = ["name", "route", "objects", "status", "pause_button", "lag", "problem"]
+COLUMNS = ["name", "route", "status", "lag", "pause_button"]
 BUCKET_BADGES = {
     BucketStatus.NOT_CREATED: "No bucket yet",
     BucketStatus.DELETED: "Bucket deleted",
@@ -75,23 +75,19 @@ class RuleListMixin(AdminMixin):
         may_change = self.has_change_permission(request)
         return [name for name in COLUMNS if name != "pause_button" or may_change]
 
-    @admin.display(description="Objects")
-    def objects(self, rule: BucketReplicationConfig) -> SafeString | str:
-        text = describe_filter(ReplicationFilter.from_json(rule.filter))
-        return truncated_cell(text[:1].upper() + text[1:] if text else "All")
-
-    @admin.display(description="From and to", ordering="bucket")
-    def route(self, rule: BucketReplicationConfig) -> str:
+    @admin.display(description="Copies", ordering="bucket")
+    def route(self, rule: BucketReplicationConfig) -> SafeString:
         is_renamed = rule.destination_bucket not in ("", rule.bucket)
-        there = f"/{rule.destination_bucket}" if is_renamed else ""
-        return f"{rule.bucket} → {rule.region.name}{there}"
+        there = rule.region.name + (f"/{rule.destination_bucket}" if is_renamed else "")
+        which = describe_filter(ReplicationFilter.from_json(rule.filter)) or "all objects"
+        objects = truncated_cell(which[:1].upper() + which[1:])
+        return format_html("<bdi>{}</bdi> <bdi>→ {}</bdi>{}", rule.bucket, there, objects)
 
     @admin.display(description="State", ordering="is_enabled")
     def status(self, rule: Any) -> SafeString:
-        state = self._badge(rule)
-        if rule.is_mirror:
-            return format_html("{} mirror", state)
-        return format_html("{} shared by {}", state, rule.home) if rule.home else state
+        origin = "mirror" if rule.is_mirror else rule.home and f"shared by {rule.home}"
+        problem = truncated_cell(rule.state.problem) if rule.state.problem else ""
+        return format_html("{} {}{}", self._badge(rule), origin, problem)
 
     def _badge(self, rule: Any) -> SafeString:
         if label := BUCKET_BADGES.get(rule.state.bucket_status):
@@ -115,11 +111,7 @@ class RuleListMixin(AdminMixin):
     def lag(self, rule: Any) -> str:
         return format_duration(rule.state.lag_seconds) if rule.state.lag_seconds else "–"
 
-    @admin.display(description="Last failure")
-    def problem(self, rule: Any) -> SafeString | str:
-        return truncated_cell(rule.state.problem)
-
-    @admin.display(description="Pause")
+    @admin.display(description="Action")
     def pause_button(self, rule: BucketReplicationConfig) -> SafeString | str:
         if not rule.is_enabled:
             return "–"
