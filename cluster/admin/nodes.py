@@ -125,7 +125,7 @@ class NodeAdmin(ReadOnlyModelAdmin):
     def release(self, row: Node) -> str:
         return format_release(row.version, row.metadata.get(LABEL_COMMIT, ""))
 
-    @admin.display(description="Why it is not a member yet")
+    @admin.display(description="Why it has not joined yet")
     def waits_because(self, row: Node) -> str:
         return selectors.node_info_from_row(row).waits_because or "–"
 

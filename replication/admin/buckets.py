@@ -40,7 +40,10 @@ class BucketForm(forms.ModelForm):  # type: ignore[type-arg]
         help_text="3 to 63 lower-case letters, digits, hyphens and dots. It cannot be changed.",
     )
     owner = forms.CharField(
-        max_length=64, initial="root", help_text="The account that the bucket belongs to."
+        label="Team",
+        max_length=64,
+        initial="root",
+        help_text="The team that the bucket belongs to.",
     )
 
     class Meta:

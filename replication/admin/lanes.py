@@ -114,7 +114,7 @@ class LaneAdmin(AdminWithEstimates):
 
     @admin.display(description="Kind", ordering="destination_kind")
     def kind(self, lane: Lane) -> str:
-        return lane.destination_kind
+        return "node" if lane.destination_kind == "member" else lane.destination_kind
 
     @admin.display(description="State", ordering="state")
     def status(self, lane: Lane) -> SafeString:
@@ -178,7 +178,7 @@ class LaneAdmin(AdminWithEstimates):
             operator_actions.retry_lane(lane)
         messages.success(request, f"Lanes to be retried now: {len(queryset)}.")
 
-    @admin.action(description="Evict the member: it must join again", permissions=["operate"])
+    @admin.action(description="Evict the node: it must join again", permissions=["operate"])
     def evict(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
         author = request.user.get_username()
         names = {lane.destination for lane in queryset if lane.destination_kind == "member"}

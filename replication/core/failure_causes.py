@@ -105,7 +105,7 @@ CATALOGUE: dict[Cause, Advice] = {
     ),
     Cause.UNTRUSTED: Advice(
         "{it} and this node do not trust each other",
-        "If it is a node, one of the two is no longer a member: see Nodes. If it is an S3 region, "
+        "If it is a node, one of the two has left the region: see Nodes. If it is an S3 region, "
         "this node does not trust its certificate: test the connection.",
     ),
     Cause.CLOCK_SKEW: Advice(
@@ -142,7 +142,7 @@ CATALOGUE: dict[Cause, Advice] = {
         "the same secret key.",
     ),
     Cause.NOT_SHARED: Advice(
-        "{it} does not share accounts and settings with this region",
+        "{it} does not share teams and settings with this region",
         "Let both regions share them, or skip these changes.",
         shows_message=True,
     ),
@@ -153,7 +153,7 @@ CATALOGUE: dict[Cause, Advice] = {
     ),
     Cause.NOT_ALLOWED: Advice(
         "{it} does not allow writes to the destination bucket",
-        "Give the rule another destination bucket, or have that bucket opened to this account: by "
+        "Give the rule another destination bucket, or have that bucket opened to this team: by "
         "an admin there, or by a bucket policy that allows s3:ReplicateObject. The changes are "
         "then sent automatically.",
         Page.RULES,

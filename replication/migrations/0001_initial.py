@@ -53,7 +53,7 @@ class Migration(migrations.Migration):
             name='Lane',
             fields=[
                 ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('destination_kind', models.CharField(choices=[('member', 'Member of this region'), ('region', 'Remote region')], max_length=6)),
+                ('destination_kind', models.CharField(choices=[('member', 'Node of this region'), ('region', 'Remote region')], max_length=6)),
                 ('destination', models.CharField(max_length=63)),
                 ('shard', models.PositiveSmallIntegerField(default=0)),
                 ('state', models.CharField(choices=[('running', 'Running'), ('paused', 'Paused'), ('held', 'Held for a decision')], default='running', max_length=7)),

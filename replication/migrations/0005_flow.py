@@ -14,7 +14,7 @@ class Migration(migrations.Migration):
             name='PeerLink',
             fields=[
                 ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('kind', models.CharField(choices=[('member', 'Member of this region'), ('region', 'Remote region')], max_length=6)),
+                ('kind', models.CharField(choices=[('member', 'Node of this region'), ('region', 'Remote region')], max_length=6)),
                 ('destination', models.CharField(max_length=63)),
                 ('traffic', models.CharField(choices=[('data', 'Copying'), ('control', 'Confirming writes')], max_length=7)),
                 ('state', models.CharField(choices=[('closed', 'Sending'), ('open', 'Not sending'), ('half_open', 'Being probed')], default='closed', max_length=9)),

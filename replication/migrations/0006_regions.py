@@ -123,7 +123,7 @@ class Migration(migrations.Migration):
             name='LinkCanary',
             fields=[
                 ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('kind', models.CharField(choices=[('member', 'Member of this region'), ('region', 'Remote region')], max_length=6)),
+                ('kind', models.CharField(choices=[('member', 'Node of this region'), ('region', 'Remote region')], max_length=6)),
                 ('destination', models.CharField(max_length=63)),
                 ('sent_at', models.DateTimeField()),
                 ('took_seconds', models.FloatField(default=0.0)),

@@ -28,7 +28,7 @@ class Migration(migrations.Migration):
                 ('waiting_bytes', models.BigIntegerField(default=0)),
                 ('rate_bytes_per_second', models.FloatField(default=0.0)),
                 ('parked', models.BigIntegerField(default=0)),
-                ('kind', models.CharField(choices=[('member', 'Member of this region'), ('region', 'Remote region')], max_length=6)),
+                ('kind', models.CharField(choices=[('member', 'Node of this region'), ('region', 'Remote region')], max_length=6)),
                 ('destination', models.CharField(max_length=63)),
             ],
             options={
@@ -59,7 +59,7 @@ class Migration(migrations.Migration):
             name='ToldLinks',
             fields=[
                 ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('kind', models.CharField(choices=[('member', 'Member of this region'), ('region', 'Remote region')], max_length=6)),
+                ('kind', models.CharField(choices=[('member', 'Node of this region'), ('region', 'Remote region')], max_length=6)),
                 ('name', models.CharField(max_length=63)),
                 ('links', models.JSONField(default=list)),
                 ('nodes_up', models.PositiveIntegerField(default=0)),

@@ -26,7 +26,7 @@ class Migration(migrations.Migration):
             fields=[
                 ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
                 ('region', models.CharField(max_length=63)),
-                ('account', models.CharField(db_index=True, max_length=64)),
+                ('account', models.CharField(db_index=True, max_length=64, verbose_name='team')),
                 ('buckets', models.JSONField(blank=True, default=list, help_text='Existing buckets at an S3 endpoint that the account may name. * is any text.')),
                 ('is_from_upgrade', models.BooleanField(default=False, editable=False, help_text='It was made for rules that the account had before grants were needed.')),
                 ('granted_by', models.CharField(blank=True, default='', editable=False, max_length=150)),

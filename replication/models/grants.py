@@ -15,7 +15,7 @@ class ReplicationGrant(models.Model):
     """Lets an account name a region or S3 endpoint in PutBucketReplication."""
 
     region = models.CharField(max_length=63)
-    account = models.CharField(max_length=64, db_index=True)
+    account = models.CharField("team", max_length=64, db_index=True)
     buckets = models.JSONField(
         default=list,
         blank=True,

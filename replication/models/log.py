@@ -63,7 +63,7 @@ class ReplicationEventRecord(models.Model):
 
 
 class DestinationKind(models.TextChoices):
-    MEMBER = "member", "Member of this region"
+    MEMBER = "member", "Node of this region"
     REGION = "region", "Remote region"
 
 

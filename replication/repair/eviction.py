@@ -309,7 +309,7 @@ def _target_bucket(row: QuarantinedVersion) -> Bucket:
         )
     if bucket_owners.owner_of_incarnation(row.bucket_incarnation) not in (None, bucket.owner):
         raise ControlError(
-            f"The bucket {row.bucket!r} was deleted, and another account has its name now. "
+            f"The bucket {row.bucket!r} was deleted, and another team has its name now. "
             "Discard the object."
         )
     values = key_heads.read_version(bucket.pk, row.key, row.version_id)

@@ -113,7 +113,7 @@ CHAPTERS = {
             keywords="accessdenied access 403 forbidden policy simulator explain",
         ),
         Page(
-            "Accounts and users",
+            "Teams and users",
             "admin:s3_s3user_changelist",
             "Their quotas and own policies.",
             keywords="iam tenants account quota",
@@ -131,8 +131,8 @@ CHAPTERS = {
         Page(
             "Teams",
             "admin:teams",
-            "Accounts whose members see only their own buckets.",
-            keywords="members tenants owners self-service",
+            "Who owns buckets. Members see only those of their teams.",
+            keywords="accounts members tenants owners self-service",
             permission="auth.view_user",
         ),
         Page(
@@ -143,10 +143,10 @@ CHAPTERS = {
             permission="people.view_apitoken",
         ),
         Page(
-            "Your account",
+            "Your login",
             "mfa_index",
             "Your password and second factor.",
-            keywords="mfa 2fa totp authenticator profile",
+            keywords="mfa 2fa totp authenticator profile account",
         ),
         Page(
             "Audit log",
@@ -202,7 +202,7 @@ CHAPTERS = {
         Page(
             "Grants",
             "admin:replication_replicationgrant_changelist",
-            "Accounts that may write their own rules.",
+            "Teams that may write their own rules.",
             keywords="putbucketreplication role",
         ),
         Page(
@@ -325,7 +325,7 @@ CHAPTERS = {
         Page(
             "Changes of settings",
             "admin:replication_registerrevision_changelist",
-            "Earlier values of rules, regions and accounts.",
+            "Earlier values of rules, regions and teams.",
             keywords="change history revisions",
         ),
         Page(
@@ -381,7 +381,7 @@ CHAPTERS = {
         Page(
             "Registers",
             "admin:replication_register_changelist",
-            "Settings, rules, regions and accounts, as all nodes share them.",
+            "Settings, rules, regions and teams, as all nodes share them.",
         ),
         Page(
             "Healing",
@@ -444,7 +444,7 @@ ACTIONS = (
         permission="s3.add_accesskey",
     ),
     Page(
-        "New account", "admin:s3_s3user_add", keywords="tenant s3 user", permission="s3.add_s3user"
+        "New user", "admin:s3_s3user_add", keywords="tenant s3 account", permission="s3.add_s3user"
     ),
     Page("New team", "admin:team-new", keywords="member owner", permission="auth.change_user"),
     Page("New group", "admin:s3_s3group_add", keywords="iam", permission="s3.add_s3group"),

@@ -17,7 +17,7 @@ def tls_findings() -> Iterator[Finding]:
     if not shutting_out.should_be_over():
         return
     if shutting_out.exposed_until_ms() is None:
-        detail = "Not all members have the new cluster secret."
+        detail = "Not all nodes have the new cluster secret."
         yield declared.REMOVED_NODE_HAS_KEYS.finding(detail=detail, buttons=[OPEN_NODES])
     elif names := key_replacement.late_regions():
         detail = f"The pairing key is not replaced yet with {', '.join(names)}."

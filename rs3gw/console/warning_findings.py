@@ -231,7 +231,7 @@ def _quota_findings() -> Iterator[Finding]:
     for usage in sorted(quota_usage.all_quotas(), key=lambda usage: -usage.used_ratio):
         page = "buckets" if usage.kind == "bucket" else "access"
         yield declared.QUOTA_USED.finding(
-            buttons=[Button(f"Open {usage.kind}s", f"admin:{page}")],
+            buttons=[Button(f"Open {page}", f"admin:{page}")],
             about=f"The {usage.kind} {usage.name}",
             value=int(100 * usage.used_ratio),
             tone=usage.tone,

@@ -98,7 +98,7 @@ class IdentityImport:
         name, account, author = item.name, self.spec.name, self.spec.author
         users.raise_if_problem(checks.user_id_problem(name))
         if name in (account, checks.ROOT):
-            raise Skipped("An account with this name already exists here.")
+            raise Skipped("A team with this name already exists here.")
         disabled = [group for group in user.groups if not self.iam.groups[group].is_enabled]
         if disabled and user.is_enabled:
             item.notes.append(

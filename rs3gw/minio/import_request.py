@@ -44,7 +44,7 @@ class MinioOrderSerializer(Serializer):
     name = serializers.CharField(
         max_length=63,
         default="minio",
-        help_text="Name of the connection to MinIO, and of the account that gets its buckets "
+        help_text="Name of the connection to MinIO, and of the team that gets its buckets "
         "and users.",
     )
     prefix = serializers.CharField(

@@ -38,7 +38,7 @@ def run_import(spec: ImportRequest, *, is_dry_run: bool) -> Report:
     if iam.policies and settings.RS3GW_STS_ACCOUNT not in ("", spec.name) and not spec.prefix:
         raise ControlError(
             "Choose a prefix. Without one, people who sign on with the names of MinIO's groups or "
-            f"policies would get their rights in the account {settings.RS3GW_STS_ACCOUNT}."
+            f"policies would get their rights in the team {settings.RS3GW_STS_ACCOUNT}."
         )
     endpoints = [spec.endpoint.rstrip("/")]
     options = region_writes.S3Options(
@@ -126,7 +126,7 @@ def _check_account(spec: ImportRequest, listed: set[str]) -> None:
     has_others = any(one.name not in listed or not selectors.is_bucket_empty(one) for one in owned)
     if has_others or (account is not None and not account.is_account()):
         raise ControlError(
-            f"{spec.name} is a user here, or an account with buckets of its own. Choose another "
+            f"{spec.name} is a user here, or a team with buckets of its own. Choose another "
             "name, so that MinIO's users get no rights there."
         )
 

@@ -62,7 +62,7 @@ def _existing_target_changes(
 ) -> dict[str, Any]:
     """Return MinIO's format and token for a target that exists, if no bucket uses it yet."""
     if not stored.allows(spec.name):
-        raise Skipped(f"It exists here. Let the account {spec.name} use it, and import again.")
+        raise Skipped(f"It exists here. Let the team {spec.name} use it, and import again.")
     item.result = Result.EXISTS
     changes: dict[str, Any] = {}
     kind, is_unused = (

@@ -45,7 +45,7 @@ class TargetForm(forms.Form):
     )
     has_token = forms.BooleanField(label="Keep the stored token", required=False, initial=True)
     message_format = forms.ChoiceField(choices=list(FORMATS.items()), required=False)
-    accounts = forms.CharField(required=False)
+    accounts = forms.CharField(label="Teams", required=False)
     retention_days = CountField(label="Days to retry")
     queue_limit = CountField(label="Queue limit")
     is_enabled = forms.BooleanField(label="Send events", required=False)

@@ -70,7 +70,7 @@ def save(name: str, changes: Mapping[str, Any], *, author: str) -> str:
     }:
         user = registers.ACCOUNTS.read(account)
         if user is None or user.get("account_id", "") not in ("", account):
-            raise BadTarget(f"There is no account {account}.", "accounts")
+            raise BadTarget(f"There is no team {account}.", "accounts")
     secret, generated = _resolve_secret(changes, former, fields)
     fields["target_secret"] = secretbox.seal_for_cluster(secret.encode(), purpose=SECRET_PURPOSE)
     if token := _resolve_token(changes, former, kind):
@@ -121,7 +121,7 @@ def delete(name: str, *, author: str) -> None:
     if buckets := status.target_status(get(name)).buckets:
         raise BadTarget(
             f"These buckets send events to {name}: {', '.join(buckets[:5])}. "
-            "Remove their rules, or remove their accounts from the target."
+            "Remove their rules, or remove their teams from the target."
         )
     discarded = queue.ranges_through_pending(name)
     register_writes.write_register(TARGETS, name, None, author=author)

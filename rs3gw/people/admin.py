@@ -64,7 +64,7 @@ class RoleForm(forms.ModelForm):  # type: ignore[type-arg]
     accounts = forms.CharField(
         label="Teams",
         required=False,
-        help_text="For a member: each account with reader, writer or owner, as in blue:owner, "
+        help_text="For a member: each team with reader, writer or owner, as in blue:owner, "
         "red:reader.",
     )
 

@@ -69,7 +69,7 @@ class NotSharedError(Rs3gwError):
 
 class NotMemberError(Rs3gwError):
     code = "InvalidRequest"
-    default_message = "Only a person with the role member belongs to accounts."
+    default_message = "Only a person with the role member belongs to teams."
 
 
 class LastAdminError(Rs3gwError):

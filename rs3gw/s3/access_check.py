@@ -105,7 +105,7 @@ def explain_access(attempt: Attempt) -> Explanation:
     if blocked := _acl_refusal(request):
         return Explanation(False, *blocked, action, resource)
     if not questions:
-        summary = "The account owns the bucket, which has no policy."
+        summary = "The team owns the bucket, which has no policy."
         return Explanation(True, "owner", summary, action, resource)
     asked = next((one for one in questions if one.action == action), questions[0])
     return _mention_deciding_action(explain(asked), action, request)
@@ -256,5 +256,5 @@ def _resolve_caller(attempt: Attempt) -> tuple[Identity, str]:
     if user is None:
         raise users.NoSuchUser(f"There is no user {attempt.user}. Give the ID of a user.")
     if not user.is_enabled:
-        return ANONYMOUS, "The user or its account is disabled."
+        return ANONYMOUS, "The user or its team is disabled."
     return identity_of(user), ""

@@ -16,7 +16,7 @@ class S3User(HasQuota, models.Model):
     is what all buckets of an account may hold; see `rs3gw.storage.core.quotas`.
     """
 
-    user_id = models.CharField("user ID", max_length=64, unique=True)
+    user_id = models.CharField("name in policies", max_length=64, unique=True)
     account_id = models.CharField("account", max_length=64, db_index=True, editable=False)
     display_name = models.CharField(max_length=128, blank=True)
     email = models.CharField("e-mail", max_length=254, blank=True, default="", db_index=True)

@@ -3,6 +3,7 @@
 from django import forms
 from django.conf import settings
 from django.contrib import messages
+from django.db.models import F
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.views.decorators.http import require_safe
@@ -14,9 +15,12 @@ from rs3gw.people.core.roles import TeamRole
 from rs3gw.people.login import PASSWORD_HELP
 from rs3gw.s3.accounts import makers
 from rs3gw.s3.admin.addresses import require_permission
+from rs3gw.s3.models import S3User
 from rs3gw.storage.core.quotas import Quota
 from rs3gw.teams import invitation_pages, invitations, key_pages, services, team_forms  # noqa: F401  (importing registers the page)
 from rs3gw.teams.team_permissions import may_manage_teams, may_see_teams
+
+OTHERS_SHOWN = 50
 
 
 def _password_field() -> forms.CharField:
@@ -32,7 +36,7 @@ def _password_field() -> forms.CharField:
 
 class TeamForm(forms.Form):
     account = forms.CharField(
-        label="Name", max_length=64, help_text="Also the ID of the team's account, such as blue."
+        label="Name", max_length=64, help_text="Such as blue. Policies name the team by it."
     )
     quota = SizeField(
         required=False, help_text="For all its buckets, such as 500 GiB. Empty for no limit."
@@ -63,10 +67,19 @@ def show_teams(request: HttpRequest) -> HttpResponse:
     context = {
         "title": "Teams",
         "teams": [(team, [one for one in invited if one.team == team.account]) for team in teams],
+        "others": _other_teams(teams) if request.user.is_staff else [],
+        "others_max": OTHERS_SHOWN,
         "may_add": request.user.is_staff or services.owners_may_add_people(),
         "owned": members.owned_accounts(request.user),
     }
     return respond(request, "teams/teams.html", context)
+
+
+def _other_teams(shown: list[services.Team]) -> list[str]:
+    """Return the names of the teams that only keys use, such as root."""
+    rows = S3User.objects.filter(account_id=F("user_id"))
+    rows = rows.exclude(user_id__in=[team.account for team in shown])
+    return list(rows.values_list("user_id", flat=True)[:OTHERS_SHOWN])
 
 
 @page("teams/new/", "team-new")

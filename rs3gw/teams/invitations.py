@@ -93,7 +93,7 @@ def invite(
     standby_refusals.refuse_account_change(team)
     require_upgraded_nodes()
     if not users.get_user(team).is_enabled:
-        raise TeamError(f"The team {team} is disabled. Enable its account first.")
+        raise TeamError(f"The team {team} is disabled. Enable it first.")
     for stale in _stored(team):
         if not _is_open(stale):
             _write(stale.id, None)

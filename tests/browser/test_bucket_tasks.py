@@ -226,6 +226,8 @@ def test_usage_reports_and_access_logs_cover_all_nodes(page, s3, world):
     wait_until(is_counted, 120, "the traffic of both nodes")
     wait_until(lambda: logs().count(b"Signature=hidden") == 2, 120, "the logs of both nodes")
     press(page, "Sections")
+    press(page, "Buckets")
+    page.wait_for_url("**/buckets/")
     for name in ("Usage", "7 days", "Growth", "videos"):
         press(page, name)
     see(page, "Only the bucket")

@@ -1,5 +1,7 @@
 """An operator's way through the admin, in light and dark, wide and narrow."""
 
+import re
+
 import pytest
 from playwright.sync_api import expect
 
@@ -10,6 +12,8 @@ from tests.browser.page_checks import overflow, shoot
 
 pytestmark = [pytest.mark.browser, pytest.mark.needs("chromium"), pytest.mark.timeout(1200)]
 
+# Screens say team, login and region.
+OTHER_WORDS = re.compile(r"(?<![\w-])(?:account|user id|site)s?\b(?!-)", re.IGNORECASE)
 PAGES = [
     "/admin/",
     "/admin/trace/",
@@ -97,6 +101,8 @@ def test_all_pages_pass_accessibility_checks(busy_node, open_page):
         shoot(page, f"light{path.replace('/', '-')}")
         assert page.locator("h1, #verdict").first.is_visible(), path
         assert page.locator("#sections [aria-current=page]").count() == 1, path
+        if path != "/admin/settings/":
+            assert OTHER_WORDS.findall(page.inner_text("body")) == [], path
         if lines := violations_in_both_schemes(page):
             found[path] = lines
     assert found == {}

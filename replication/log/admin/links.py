@@ -24,7 +24,7 @@ CAUSES = {
     Outcome.FAILED: "It answers with errors",
     Outcome.CONFIG_ERROR: "It refuses this node",
     Outcome.PEER_FULL: "It is out of disk space",
-    Outcome.UNTRUSTED: "One side is no longer a member, or its certificate is not trusted",
+    Outcome.UNTRUSTED: "One side has left the region, or its certificate is not trusted",
     Outcome.NEEDS_UPGRADE: "It runs an incompatible release",
 }
 

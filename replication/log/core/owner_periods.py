@@ -99,6 +99,6 @@ def describe(status: BucketStatus, bucket: str, owner: str) -> str:
         BucketStatus.NOT_CREATED: f"There is no bucket {bucket} yet.",
         BucketStatus.DELETED: f"The bucket {bucket} of {owner} was deleted.",
         BucketStatus.OTHER_OWNER: (
-            f"The bucket {bucket} of {owner} was deleted, and another account has its name now."
+            f"The bucket {bucket} of {owner} was deleted, and another team has its name now."
         ),
     }[status]

@@ -91,7 +91,7 @@ def save_region(  # noqa: PLR0913  (the fields of a region's form)
         raise ControlError("A new region needs a pairing key: the same one on both sides.")
     had_same_accounts = current is None or current.has_same_accounts
     if has_same_accounts is False and had_same_accounts:
-        _refuse_if_mirrored(name, "it needs the same accounts")
+        _refuse_if_mirrored(name, "it needs the same teams")
     if current is None or not current.sealed_pairing_key:
         # A node from before 1901a5e7 may have removed a region of this name, and left its openings.
         openings.close_all(name, author=author)

@@ -119,7 +119,7 @@ class Share(StrEnum):
 
 
 MEANINGS: Mapping[Share, str] = {
-    Share.USERS: "S3 accounts, their users, groups, policies and access keys",
+    Share.USERS: "Teams, their users, groups, policies and access keys",
     Share.REGIONS: "remote regions that are S3 endpoints, with their credentials",
     Share.RULES: "bucket rules; their destination regions must be shared too",
     Share.FAILOVER: "either region may run drills, and make itself the main region of buckets that "

@@ -100,7 +100,7 @@ def _wanted_bucket(wave: Wave) -> Wanted:
         texts = {one: text for one, text in texts.items() if not SETTINGS[one].grants_access}
     elif _was_owner_deleted(wave):
         raise ControlError(
-            f"The account {owner} was deleted. To give the objects to a new account of that "
+            f"The team {owner} was deleted. To give the objects to a new team of that "
             "name, create it, and undo the deletes into a bucket that you name."
         )
     return Wanted(name=into or name, owner=owner, settings=texts)

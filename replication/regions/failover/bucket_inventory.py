@@ -170,4 +170,4 @@ def _blocking_reasons(mirror: Mirror, buckets: Sequence[Bucket]) -> dict[str, st
     rules = RulesTo(mirror.region)
     foreign = [one.name for one in buckets if rules.copies_to_other_account(mirror, one)]
     reasons = {one.name: reason for one in buckets if (reason := rules.blocking_reason(one))}
-    return dict.fromkeys(foreign, "A rule copies it into another account's bucket.") | reasons
+    return dict.fromkeys(foreign, "A rule copies it into another team's bucket.") | reasons

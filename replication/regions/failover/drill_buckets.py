@@ -46,7 +46,7 @@ def handle_drill_step(region: str, name: str, action: str) -> dict[str, Any]:
 def _get_drill_bucket(name: str) -> Bucket:
     bucket = selectors.get_bucket(name)
     if bucket.owner != DRILL_OWNER:
-        raise ControlError(f"{name} belongs to an account, not to a drill. Run the drill again.")
+        raise ControlError(f"{name} belongs to a team, not to a drill. Run the drill again.")
     return bucket
 
 

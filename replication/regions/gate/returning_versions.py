@@ -92,10 +92,10 @@ def prepare_bucket(wanted: Wanted) -> Bucket:
         raise ControlError(f"{settings.RS3GW_REGION} is being refilled. The undo follows then.")
     if bucket := selectors.find_bucket(name):
         if bucket.owner != owner:
-            raise ControlError(f"Another account has {name} now. Delete it, or {OTHER_BUCKET}.")
+            raise ControlError(f"Another team has {name} now. Delete it, or {OTHER_BUCKET}.")
         return bucket
     if registers.ACCOUNTS.exists(name=owner, is_deleted=True):
-        raise ControlError(f"The account {owner} was deleted. Create it again.")
+        raise ControlError(f"The team {owner} was deleted. Create it again.")
     # A change that members are slow to confirm is stored here, and must not stop the later ones.
     with suppress(WriteIndeterminate):
         bucket_writes.create_bucket(name=name, owner=owner)

@@ -10,8 +10,8 @@ from replication.regions.grants import services
 from rs3gw.common.web.admin import table, truncated_cell
 
 NOTHING_GRANTED = {
-    "account": "None. This account cannot set up replication through S3.",
-    "region": "None. Only the account root can name this region in PutBucketReplication.",
+    "account": "None. This team cannot set up replication through S3.",
+    "region": "None. Only the team root can name this region in PutBucketReplication.",
 }
 
 

@@ -28,7 +28,7 @@ def find(*, account: str, region: str) -> ReplicationGrant | None:
 def get(*, account: str, region: str) -> ReplicationGrant:
     found = find(account=account, region=region) if f"{account}{region}".isprintable() else None
     if found is None:
-        raise NoSuchGrant(f"The account {account[:64]!a} has no grant for {region[:63]!a}.")
+        raise NoSuchGrant(f"The team {account[:64]!a} has no grant for {region[:63]!a}.")
     return found
 
 
@@ -59,7 +59,7 @@ def validate_grant(*, account: str, buckets: Iterable[str]) -> list[str]:
         ControlError: A pattern is invalid, or the account is root.
     """
     if account == ROOT:
-        raise ControlError("The account root may use every region. It needs no grant.")
+        raise ControlError("The team root may use every region. It needs no grant.")
     try:
         return validate_patterns(buckets)
     except ValueError as error:
@@ -81,9 +81,9 @@ def grant(
     patterns = validate_grant(account=account, buckets=buckets or ())
     owner = grant_rows.account_of(account) if account.isprintable() else None
     if owner is None:
-        raise ControlError(f"There is no account {account[:64]!a}. Create it first.")
+        raise ControlError(f"There is no team {account[:64]!a}. Create it first.")
     if owner != account:
-        raise ControlError(f"{account} is a user. Grant the region to its account, {owner}.")
+        raise ControlError(f"{account} is a user. Grant the region to its team, {owner}.")
     row = ReplicationRegion.objects.filter(name=region).first() if region.isprintable() else None
     if row is None or not (row.sealed_pairing_key or row.sealed_credentials):
         raise ControlError(f"There is no region {region[:63]!a}. Connect it first.")
@@ -95,7 +95,7 @@ def grant(
     if patterns and row.kind != RegionKind.S3:
         raise ControlError(
             f"Leave the buckets empty: {region} is an rs3gw region, and decides itself which of "
-            "its buckets an account may use."
+            "its buckets a team may use."
         )
     former = find(account=account, region=region)
     if buckets is None and former:

@@ -42,7 +42,7 @@ EFFECTS_OF_ENDING = (
     "Nothing more is copied, not even changes that still wait.",
     "The copies stay, and take writes again.",
     "The mirror’s rules are deleted; rules from before the mirror stay.",
-    "Accounts, people and notification targets are no longer shared, unless they were before.",
+    "Teams, people and notification targets are no longer shared, unless they were before.",
     "Each region keeps those that it has, so their keys and logins still work in both.",
 )
 
@@ -160,7 +160,7 @@ def refill(request: HttpRequest) -> HttpResponse:
         "title": "Refill a rebuilt region",
         "intro": (
             "Start the lost region under its old name, and enter a token there. It becomes the "
-            f"standby of {settings.RS3GW_REGION}, and gets all buckets, accounts and people of the "
+            f"standby of {settings.RS3GW_REGION}, and gets all buckets, teams and people of the "
             "mirror. Nothing changes until the token is used."
         ),
         "button": "Make a token",
@@ -250,7 +250,7 @@ def compare(request: HttpRequest, region: str) -> HttpResponse:
         raise Http404 from None
     except PeerError as error:
         context["problem"] = error.message
-    context["title"] = f"Accounts and logins, compared with {region}"
+    context["title"] = f"Teams and logins, compared with {region}"
     return respond(request, "replication/mirror_compare.html", context)
 
 

@@ -29,7 +29,7 @@ def pair_refusal_reason(region: str, *, is_origin: bool) -> str:
         )
     if not row.has_same_accounts:
         return (
-            f"A mirror shares all accounts, but {own} treats those of {region} as unrelated. "
+            f"A mirror shares all teams, but {own} treats those of {region} as unrelated. "
             f"Turn has_same_accounts on for {region} in {own} first."
         )
     return local_refusal_reason(region, is_origin=is_origin)

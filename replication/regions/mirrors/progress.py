@@ -419,7 +419,7 @@ def _own_report(mirror: Mirror, local: Sequence[Bucket]) -> tuple[Report, list[s
 
 def _copies_to_other_account(rule: str, mirror: Mirror) -> str:
     return (
-        f"In {mirror.region}, another account has a bucket with this name. The rule {rule} still "
+        f"In {mirror.region}, another team has a bucket with this name. The rule {rule} still "
         "copies into it, outside the mirror. Leave the bucket out, or delete that rule and bucket."
     )
 

@@ -20,7 +20,7 @@ from rs3gw.storage.selectors import SERVED_STATES, get_bucket
 
 may_open = permission_required("replication.change_replicationregion", raise_exception=True)
 INTRO = (
-    "The account's rules in that region may then write, replace and delete objects in the bucket. "
+    "The team's rules in that region may then write, replace and delete objects in the bucket. "
     "The bucket keeps its owner, its policy and its access lists, and locked versions stay. "
     "Changes that were refused are sent again automatically."
 )
@@ -30,7 +30,7 @@ class OpeningForm(forms.Form):
     bucket = forms.ChoiceField(label="Bucket here")
     region = forms.ChoiceField(label="Paired region")
     account = forms.CharField(
-        label="Account in that region",
+        label="Team in that region",
         max_length=64,
         help_text="The owner of the bucket that is copied, such as root.",
     )

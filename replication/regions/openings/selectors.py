@@ -136,7 +136,7 @@ def _opening(row: BucketOpening, owner: str | None) -> Opening:
     elif owner != row.owner:
         why_not = f"It was opened for a bucket of {row.owner}. The name now belongs to {owner}."
     elif has_bucket_owner_changed(row):
-        why_not = f"It was opened for a bucket of a deleted account that was also called {owner}."
+        why_not = f"It was opened for a bucket of a deleted team that was also called {owner}."
     return Opening(
         region=row.region,
         bucket=row.bucket,

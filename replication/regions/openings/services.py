@@ -88,7 +88,7 @@ def check_account(account: str) -> None:
     """Raise `ControlError` if a text cannot be the ID of an account."""
     if account == "*" or not _ACCOUNT.fullmatch(account):
         raise ControlError(
-            "Give the ID of one account of that region, such as root: 1 to 64 characters, "
+            "Give the name of one team of that region, such as root: 1 to 64 characters, "
             "without spaces or slashes."
         )
 

@@ -105,16 +105,16 @@ def refusal_advice(cause: str, *, region: str, owner: str | None, may_write: boo
     if owner is None:
         return (
             "No bucket has this name here, and none was created. If the copy is wanted, create a "
-            f"bucket and open it to that account. Otherwise have the rule changed in {region}."
+            f"bucket and open it to that team. Otherwise have the rule changed in {region}."
         )
     if may_write:
         return (
-            "The account may write to this bucket, but these changes were not allowed. Check the "
+            "The team may write to this bucket, but these changes were not allowed. Check the "
             f"bucket's policy, or have the rule changed in {region}."
         )
     return (
         f"The bucket belongs to {owner} of this region. If the copy is wanted, open the bucket to "
-        f"the sending account. Otherwise have the rule changed in {region}."
+        f"the sending team. Otherwise have the rule changed in {region}."
     )
 
 

@@ -43,7 +43,7 @@ class Subject(StrEnum):
     RULE = "rule"
     JOB = "job"
     TASK = "task"
-    QUOTA = "bucket or account"
+    QUOTA = "bucket or team"
     STORAGE_CLASS = "storage class"
     TARGET = "notification target"
     CHANNEL = "channel"

@@ -176,7 +176,7 @@ REMOVED_NODE_HAS_KEYS = Condition(
     id="removed_node_has_keys",
     tone="warn",
     sentence="A removed node still has keys that work",
-    advice="They are replaced once all members and paired regions answer. Start those that are "
+    advice="They are replaced once all nodes and paired regions answer. Start those that are "
     "down, or remove them.",
     is_of_region=True,
     alerts=[
@@ -488,14 +488,14 @@ MIRROR_CATCHING_UP = Condition(
 MIRROR_ACCESS_DIFFERS = Condition(
     id="mirror_access_differs",
     tone="warn",
-    sentence="Accounts, keys or people differ from those in {about}",
+    sentence="Teams, keys or people differ from those in {about}",
     advice="Run `rs3gw mirror compare` to see the differences.",
     subject=Subject.REGION,
     is_of_region=True,
     alerts=[
         Alert(
             "Rs3gwMirrorAccessDiffers",
-            "Accounts, keys or people differ in a mirror",
+            "Teams, keys or people differ in a mirror",
             for_seconds=15 * _MINUTE,
         )
     ],
@@ -672,7 +672,7 @@ QUOTA_USED = Condition(
     tone="bad",
     sentence="{about} uses {value} of its quota",
     advice="Writes over the quota are refused. Raise the quota, or delete objects.",
-    title="Part of the quota of a bucket or account that is in use",
+    title="Part of the quota of a bucket or team that is in use",
     subject=Subject.QUOTA,
     unit=Unit.PERCENT,
     is_of_region=True,

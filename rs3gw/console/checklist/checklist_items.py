@@ -48,7 +48,7 @@ _GOALS = {
         "Backups run on a schedule",
         "Schedule backups",
         lambda _: readiness.backup(),
-        Button("Plan a backup", "admin:backups"),
+        Button("Open backups", "admin:backups"),
     ),
     "alerts": _Goal(
         "Alerts reach somebody from each region",

@@ -29,7 +29,7 @@ HINTS = {
     "people.apitoken": "Programs log in with tokens. Create one with POST /api/tokens/.",
     "replication.bandwidthlimit": "Without a limit, replication uses the whole link.",
     "replication.replicationgrant": (
-        "A grant lets an account replicate its buckets to a region with PutBucketReplication."
+        "A grant lets a team replicate its buckets to a region with PutBucketReplication."
     ),
     "replication.storageclass": "Lifecycle rules move old objects to a class at an S3 endpoint.",
     "replication.bucketreplicationconfig": (
@@ -60,7 +60,7 @@ HINTS = {
     "s3.s3policy": "Write a policy once, and attach it to users and groups.",
     "replication.replicationregion": "Connect another region, or any provider's S3 endpoint.",
     "s3.accesskey": "Clients sign their requests with an access key. Each new user gets one.",
-    "s3.s3user": "Accounts own buckets; their users may do what policies allow.",
+    "s3.s3user": "Teams own buckets; their users may do what policies allow.",
     "storage.bucket": "Create the first bucket here, or with any S3 client.",
     "storage.conflictrecord": (
         "When two nodes write the same key at once, you can compare and decide here."

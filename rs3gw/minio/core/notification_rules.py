@@ -70,9 +70,7 @@ def convert_rules(
         arn.text = f"arn:minio:sqs::{names.get(target, target.name)}:{target.kind}"
     rules = parse_notification(tostring(root), region="", new_id=str)
     missing = sorted({rule.target for rule in rules}.difference(usable))
-    notes += [
-        f"Add the notification target {one} for the account; import again." for one in missing
-    ]
+    notes += [f"Add the notification target {one} for the team; import again." for one in missing]
     return tostring(root, encoding="unicode") if rules and not missing else ""
 
 

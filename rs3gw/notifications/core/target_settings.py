@@ -33,7 +33,7 @@ HELP = {
     "token": "Webhooks only: sent in the header Authorization, after the word Bearer. If omitted, "
     "the stored token is kept.",
     "has_token": "Turn this off to remove the stored token.",
-    "accounts": "The accounts whose buckets may use this target, separated by commas; * for all.",
+    "accounts": "The teams whose buckets may use this target, separated by commas; * for all.",
     "is_enabled": "While the target is disabled, events are queued.",
     "retention_days": "Events that have waited longer are dropped.",
     "queue_limit": "When more events wait, the oldest are dropped. Each takes about 400 bytes.",
@@ -107,7 +107,7 @@ def validate_settings(name: str, fields: Mapping[str, Any]) -> dict[str, Any]:
     if fields["message_format"] == MINIO_ACCESS and kind != "redis":
         raise BadTarget("Only Redis has lists. Choose the format minio.", "message_format")
     if not all(isinstance(one, str) and one.isprintable() for one in fields["accounts"]):
-        raise BadTarget("Accounts must be a list of names.", "accounts")
+        raise BadTarget("Teams must be a list of names.", "accounts")
     for field, most in _MAXIMA.items():
         if not 1 <= fields[field] <= most:
             raise BadTarget(f"Set {field.replace('_', ' ')} to between 1 and {most:,}.", field)

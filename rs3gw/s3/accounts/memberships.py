@@ -62,7 +62,7 @@ def check_accounts(accounts: Collection[str]) -> None:
     for account in accounts:
         is_valid = not checks.user_id_problem(account)
         if account != checks.ROOT and not (is_valid and users.account_of(account) == account):
-            raise users.UserError(f"There is no account {account[:100]}. Create the team first.")
+            raise users.UserError(f"There is no team {account[:100]}. Create it first.")
 
 
 def set_roles(person: Any, roles: Mapping[str, TeamRole]) -> None:

@@ -208,7 +208,7 @@ def update_user(  # noqa: PLR0913  (one for each field)
         if quota is not None:
             if not user.is_account():
                 raise UserError(
-                    f"{user.user_id} owns no buckets. Give the account {user.account_id} a quota."
+                    f"{user.user_id} owns no buckets. Give the team {user.account_id} a quota."
                 )
             value["quota"] = quota.to_text()
         if attached_policies or groups:
@@ -233,7 +233,7 @@ def delete_user(user: S3User, *, author: str = "") -> None:
         UserConflict: It is the account root, or still has buckets, access keys or users.
     """
     if user.user_id == checks.ROOT:
-        raise UserConflict("The account root cannot be deleted.")
+        raise UserConflict("The team root cannot be deleted.")
     buckets = Bucket.objects.filter(owner=user.user_id).exclude(state=BucketState.DELETED)
     keys = AccessKey.objects.filter(owner=user.user_id)
     users = S3User.objects.filter(account_id=user.user_id).exclude(user_id=user.user_id)
@@ -332,7 +332,7 @@ def _check_account(user_id: str, account_id: str) -> None:
     if not account.is_account():
         raise UserError(f"{account_id} is a user of {account.account_id} and cannot have users.")
     if Bucket.objects.filter(owner=user_id).exclude(state=BucketState.DELETED).exists():
-        raise UserConflict(f"{user_id} owns buckets already, so it can only be an account.")
+        raise UserConflict(f"{user_id} owns buckets already, so it can only be a team.")
     namesakes = iam_entities.users_of(account_id).filter(
         user_id__startswith=iam_records.USER_PREFIX, display_name__iexact=user_id
     )
@@ -352,7 +352,7 @@ def _check_number_is_free(account: str) -> None:
     for other in others - {account}:
         taken = derive_number(other)
         if number == (cached_users.account_number(other) if taken in others else taken):
-            raise UserConflict(f"{number} is the number of the account {other}. Choose another ID.")
+            raise UserConflict(f"{number} is the number of the team {other}. Choose another ID.")
 
 
 def _check_no_inherited_access(account: str) -> None:
@@ -361,9 +361,9 @@ def _check_no_inherited_access(account: str) -> None:
         found := former_access.settings_granting_access(account, deleted_hlc=deleted_hlc)
     ):
         raise UserConflict(
-            f"The deleted {account} is still named in {abbreviate_names(found)}, and a new account "
+            f"The deleted {account} is still named in {abbreviate_names(found)}, and a new team "
             f"would inherit that access. Remove {account} there, or choose another ID. If a policy "
-            "is meant for the new account, save it again first."
+            "is meant for the new team, save it again first."
         )
 
 
@@ -389,8 +389,8 @@ def raise_if_problem(problem: str) -> None:
 def reject_account_user(user: S3User) -> None:
     if user.is_account():
         raise UserError(
-            f"{user.user_id} is an account and has full access to its buckets. Policies and groups "
-            "are for the users of an account."
+            f"{user.user_id} is a team and has full access to its buckets. Policies and groups "
+            "are for the users of a team."
         )
 
 
@@ -403,7 +403,7 @@ def require_existing_names(
         raise UserError(f"Choose at most {checks.ATTACHED_MAX} {model._meta.verbose_name_plural}.")
     for name in unique:
         if (owner := iam_records.owner_of(name)) not in ("", account):
-            raise UserError(f"{name} is only for the users and groups of the account {owner}.")
+            raise UserError(f"{name} is only for the users and groups of the team {owner}.")
     known = set(model.objects.values_list("name", flat=True))
     if model is S3Policy and account:
         known.update(iam_records.BUILT_IN_POLICIES)
@@ -448,5 +448,5 @@ def list_users(*, find: str = "", limit: int) -> tuple[list[UserSummary], int]:
 USERS = replace(
     account_registers.USERS,
     apply=apply_user,
-    sharing=Sharing(share=Share.USERS, compared_as=Comparison("users", "Accounts and users")),
+    sharing=Sharing(share=Share.USERS, compared_as=Comparison("users", "Teams and users")),
 )

@@ -26,7 +26,9 @@ def _textarea(example: str) -> forms.Textarea:
 
 
 class AttemptForm(forms.Form):
-    user = _text_field("User ID", "Leave it empty for an anonymous request.")
+    user = _text_field(
+        "User or team", "Its name in policies. Leave it empty for an anonymous request."
+    )
     action = forms.ChoiceField(
         choices=[(name, name) for name in access_check.ACTIONS], initial="s3:GetObject"
     )

@@ -76,11 +76,11 @@ def offer_only_usable(field: Any, kind: iam_entities.Kind, account: str, chosen:
 
 def _user_id_field() -> forms.CharField:
     return forms.CharField(
-        label="User ID",
+        label="Name in policies",
         required=False,
         max_length=checks.USER_ID_CHARS_MAX,
         validators=[_validator(checks.user_id_problem)],
-        help_text="Policies refer to this ID. Random if left empty; it cannot be changed later.",
+        help_text="Random if left empty; it cannot be changed later.",
     )
 
 
@@ -102,10 +102,11 @@ class NewUserForm(_UserForm):
     user_id = _user_id_field()
     account = forms.ModelChoiceField(
         queryset=S3User.objects.filter(account_id=F("user_id")),
+        label="Team",
         to_field_name="user_id",
         required=False,
-        empty_label="None: create an account",
-        help_text="A user of an account may do only what policies allow.",
+        empty_label="None: create a team",
+        help_text="A user of a team may do only what policies allow.",
     )
 
     class Meta:
@@ -180,11 +181,11 @@ class GrantForm(forms.Form):
         required=False,
         max_length=63,
         validators=[_validator(check_bucket_name)],
-        help_text="Leave it out for all buckets of the account. The bucket need not exist yet.",
+        help_text="Leave it out for all buckets of the team. The bucket need not exist yet.",
         widget=forms.TextInput(attrs={"list": "bucket-names", "autocomplete": "off"}),
     )
     sees_names = forms.BooleanField(
-        label="May see the names of the account's other buckets",
+        label="May see the names of the team's other buckets",
         required=False,
         initial=True,
         help_text="Many programs list the buckets when they connect, and fail without this.",
@@ -200,12 +201,12 @@ class UserWithKeyForm(GrantForm):
     )
     user_id = _user_id_field()
     account = forms.CharField(
-        label="Account",
+        label="Team",
         required=False,
         initial=checks.ROOT,
         max_length=checks.USER_ID_CHARS_MAX,
         help_text=(
-            "The user works with the buckets of this account. Leave it out to create an account, "
+            "The user works with the buckets of this team. Leave it out to create a team, "
             "which has full access to its own buckets, whatever you choose below."
         ),
     )

@@ -34,7 +34,7 @@ class ReplicationGrantForm(forms.ModelForm):  # type: ignore[type-arg]
         label="Existing buckets",
         required=False,
         help_text="Only for an S3 endpoint: one name per line, or a pattern such as acme-*. The "
-        "account can always name a bucket that does not exist there yet.",
+        "team can always name a bucket that does not exist there yet.",
     )
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -43,11 +43,12 @@ class ReplicationGrantForm(forms.ModelForm):  # type: ignore[type-arg]
             accounts = S3User.objects.filter(account_id=F("user_id")).exclude(user_id=ROOT)
             self.fields["account"] = _choice_field(
                 list(accounts.values_list("user_id", flat=True)),
-                "It may name the region in PutBucketReplication. The account root needs no grant.",
+                "It may name the region in PutBucketReplication. The team root needs no grant.",
             )
+            self.fields["account"].label = "Team"
             self.fields["region"] = _choice_field(
                 services.usable_regions(ROOT),
-                "A paired region decides itself which of its buckets the account may use.",
+                "A paired region decides itself which of its buckets the team may use.",
             )
 
 
@@ -64,7 +65,7 @@ class ReplicationGrantAdmin(ServiceModelAdmin):
     delete_confirmation_template = "replication/revoke_grant.html"
     list_display = ["account", "region", "usable_buckets", "origin"]
     search_fields = ["account", "region"]
-    search_help_text = "Search by account or region"
+    search_help_text = "Search by team or region"
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[ReplicationGrant]:
         return grant_rows.grants()

@@ -36,7 +36,7 @@ class AccessKeyForm(forms.ModelForm):  # type: ignore[type-arg]
         to_field_name="user_id",
         initial="root",
         empty_label=None,
-        help_text="The account or user that the key belongs to.",
+        help_text="The team or user that the key belongs to.",
     )
     policy = PolicyField(
         required=False, help_text="Optional JSON. Limits the key to a part of what its user may do."

@@ -20,12 +20,12 @@ from rs3gw.storage.quota_fields import QUOTA_FIELDS
 
 @admin.register(S3User)
 class S3UserAdmin(ServiceModelAdmin):
-    list_title = "accounts and users"
+    list_title = "teams and users"
     form = NewUserForm
     list_display = ["user_id", "account", "display_name", "email", "keys", "status"]
     list_filter = ["is_enabled"]
     search_fields = ["user_id", "account_id", "display_name", "email"]
-    search_help_text = "Search by id, account, name or e-mail"
+    search_help_text = "Search by name, team or e-mail"
     actions = ["disable", "enable"]
     fixed_fields = ["user_id", "account", "status", "keys", "created_at"]
 
@@ -35,9 +35,9 @@ class S3UserAdmin(ServiceModelAdmin):
         rows: QuerySet[S3User] = super().get_queryset(request)
         return rows.annotate(key_count=Coalesce(Subquery(counts), 0))
 
-    @admin.display(description="Account", ordering="account_id")
+    @admin.display(description="Team", ordering="account_id")
     def account(self, user: S3User) -> str:
-        return "an account itself" if user.is_account() else user.account_id
+        return "a team itself" if user.is_account() else user.account_id
 
     @admin.display(description="Access keys", ordering="key_count")
     def keys(self, user: S3User) -> SafeString:

@@ -14,7 +14,7 @@ class Migration(migrations.Migration):
             name='S3User',
             fields=[
                 ('id', models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name='ID')),
-                ('user_id', models.CharField(max_length=64, unique=True, verbose_name='user ID')),
+                ('user_id', models.CharField(max_length=64, unique=True, verbose_name='name in policies')),
                 ('account_id', models.CharField(db_index=True, editable=False, max_length=64, verbose_name='account')),
                 ('display_name', models.CharField(blank=True, max_length=128)),
                 ('email', models.CharField(blank=True, db_index=True, default='', max_length=254, verbose_name='e-mail')),

@@ -52,7 +52,7 @@ def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     target = selectors.get_bucket(job.options["to_bucket"])
     started_ms, account = round(job.started_at.timestamp() * 1000), job.options.get("to_owner", "")
     if bucket_owners.owner_at(target.name, started_ms, account) != target.owner:
-        turn.finish(f"{target.name} was deleted, and another account has its name now.")
+        turn.finish(f"{target.name} was deleted, and another team has its name now.")
         return
     for entry in _remaining_entries(job, bucket):
         job_askers.require_asker(job.options)

@@ -91,7 +91,7 @@ class DocumentForm(SettingForm):
 
     def to_document(self, values: Values) -> bytes:
         if "::ACCOUNT-ID:" in values["text"]:
-            raise forms.ValidationError("Replace ACCOUNT-ID with the ID of the other account.")
+            raise forms.ValidationError("Replace ACCOUNT-ID with the name of the other team.")
         return str(values["text"]).replace("\r\n", "\n").encode()
 
 

@@ -22,8 +22,7 @@ class NotificationForm(RuleForm):
     to_xml = staticmethod(notification_xml)
     target = forms.ChoiceField(
         label="Send to",
-        help_text="Under Notifications, an administrator can let this bucket's account use a "
-        "target.",
+        help_text="Under Notifications, an administrator can let this bucket's team use a target.",
     )
     events = forms.MultipleChoiceField(label="When an object", widget=forms.CheckboxSelectMultiple)
     start = PrefixField(

@@ -10,9 +10,9 @@ from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage.models import Bucket
 
 OWNERS = {
-    "ObjectWriter": "The account that writes them",
-    "BucketOwnerPreferred": "The bucket's account, if the writer agrees",
-    "BucketOwnerEnforced": "The bucket's account; access control lists are off",
+    "ObjectWriter": "The team that writes them",
+    "BucketOwnerPreferred": "The bucket's team, if the writer agrees",
+    "BucketOwnerEnforced": "The bucket's team; access control lists are off",
 }
 
 
@@ -31,7 +31,7 @@ class OwnershipForm(SettingForm):
 class Handler(S3SettingHandler):
     title = "Owner of objects"
     tab = Tab.ACCESS
-    meaning = "This matters when other accounts write here."
+    meaning = "This matters when other teams write here."
     form = OwnershipForm
     is_for_team_owners = True
     is_exported = False

@@ -63,7 +63,7 @@ class Handler(S3SettingHandler):
         config = bucket_settings.for_bucket(bucket)
         state = "Private."
         if cached_users.is_disabled(bucket.owner):
-            state = "Closed to everybody while its account is disabled."
+            state = "Closed to everybody while its team is disabled."
         elif is_bucket_public(bucket):
             state = "Public: anybody has access."
         elif policies_and_acls.honors_public_acls(config):

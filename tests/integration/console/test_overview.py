@@ -273,6 +273,17 @@ def test_topology_report_for_region_includes_only_links_to_that_region(console, 
     assert topology.links_response("ap-south-1")["links"] == []
 
 
+def test_lone_node_gets_one_step_at_a_time_and_no_empty_parts(console, put_object):
+    assert "Create a bucket" in live(console)["steps"]
+    put_object(bucket_writes.create_bucket(name="photos", owner="root"), "a")
+    parts = live(console)
+    assert {name for name, html in parts.items() if html.strip()} == {"verdict", "storage", "steps"}
+    assert "Schedule backups" in parts["steps"]
+
+    console.post(reverse("admin:checklist", args=["dismiss"]), {"item": "backup"})
+    assert "Send alerts to somebody" in live(console)["steps"]
+
+
 def test_sample_object_is_written_to_replicated_bucket(console, bucket, region):
     url = reverse("admin:test-object")
     assert "Write a test object" in live(console)["steps"]

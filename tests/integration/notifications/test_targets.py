@@ -52,7 +52,7 @@ def test_invalid_targets_are_refused(hook, admin_client):
         "Enter a topic": {"endpoint": "nats://127.0.0.1:9", "topic": "a b"},
         "user's password": {"endpoint": "amqp://u@127.0.0.1:9", "topic": "a"},
         "16 characters": {"secret": "short"},
-        "no account nobody": {"accounts": "root,nobody"},
+        "no team nobody": {"accounts": "root,nobody"},
         "between 1": {"queue_limit": 0},
     }.items():
         answer = admin_client.put(f"{API}hook/", fields, JSON)

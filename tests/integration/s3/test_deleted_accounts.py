@@ -44,7 +44,7 @@ def test_account_id_is_not_reused_while_bucket_grants_it_access(alice, setting, 
     bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=text)
     users.delete_user(alice)
     if is_refused:
-        with pytest.raises(users.UserConflict, match="of payroll, and a new account would inherit"):
+        with pytest.raises(users.UserConflict, match="of payroll, and a new team would inherit"):
             users.create_user(user_id="alice")
         bucket_writes.put_bucket_setting(bucket=bucket, name=name, value=text)
     assert users.create_user(user_id="alice").is_account()

@@ -134,7 +134,7 @@ def test_several_users_may_have_no_email():
 
 def test_id_that_already_owns_bucket_cannot_become_user_of_another_account(alice):
     bucket_writes.create_bucket(name="photos", owner="carol")
-    with pytest.raises(users.UserConflict, match="only be an account"):
+    with pytest.raises(users.UserConflict, match="only be a team"):
         users.create_user(user_id="carol", account_id="alice")
 
     assert users.create_user(user_id="carol").is_account()

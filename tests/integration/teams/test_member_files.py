@@ -79,8 +79,8 @@ def test_first_page_shows_only_the_quota_of_the_team(writer):
 
     page = writer.get("/admin/", follow=True).text
 
-    assert "Account blue: 10 B of 100 B" in page
-    assert "Account red" not in page
+    assert "Team blue: 10 B of 100 B" in page
+    assert "Team red" not in page
 
 
 def test_denied_object_cannot_be_read_in_any_way(owner, photos):

@@ -48,7 +48,7 @@ ADDRESS_BADGES = {
 COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
 PAIRING_FIELDS = ["pairing_key", "has_same_accounts"]
 S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
-GRANTS = ("Accounts that may replicate to it through S3", {"fields": ["grants"]})
+GRANTS = ("Teams that may replicate to it through S3", {"fields": ["grants"]})
 OFFER_STATUS_BADGES = {
     OfferStatus.IN_EFFECT: ("In effect", "ok"),
     OfferStatus.NAME_TAKEN: ("Name taken", "warn"),
@@ -96,13 +96,13 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
 
     # Not a check box: a form that leaves it out must not turn it off.
     has_same_accounts = forms.TypedChoiceField(
-        label="Accounts with the same name",
+        label="Teams with the same name",
         required=False,
-        choices=[(True, "are the same accounts"), (False, "are different accounts")],
+        choices=[(True, "are the same teams"), (False, "are different teams")],
         coerce=lambda text: text == "True",
         empty_value=None,
         help_text=(
-            "The same: an account there may copy into new buckets here, and into the buckets of "
+            "The same: a team there may copy into new buckets here, and into the buckets of "
             "its name. Different: that region may write only to buckets that are opened to it, "
             "and to the copies that it has already made."
         ),

@@ -116,7 +116,7 @@ def _remove_effects(facts: Facts) -> Iterator[Effect]:
 
 
 def _resume_effects(facts: Facts) -> Iterator[Effect]:
-    yield Effect("ok", f"{facts.node_id} stays a member and accepts new data again.")
+    yield Effect("ok", f"{facts.node_id} stays in the region and accepts new data again.")
     yield Effect(
         "info",
         "Extra copies that were already made on other nodes are removed in the background.",

@@ -43,7 +43,7 @@ BUCKET_BADGES = {
 }
 BUCKET_ADVICE = {
     BucketStatus.NOT_CREATED: "The rule applies to the first bucket that gets this name.",
-    BucketStatus.DELETED: "The rule applies again if the same account creates the bucket again.",
+    BucketStatus.DELETED: "The rule applies again if the same team creates the bucket again.",
     BucketStatus.OTHER_OWNER: "The rule does not copy the new bucket. To copy it, add a new rule.",
 }
 Rules = QuerySet[BucketReplicationConfig]

@@ -16,7 +16,7 @@ from rs3gw.s3.core.policies.review import replace_surrogates
 
 NEAR_MISSES_MAX = 10
 _SUMMARIES: dict[Reason, str] = {
-    "owner": "The account owns the bucket or object, and no statement denies it.",
+    "owner": "The team owns the bucket or object, and no statement denies it.",
     "user_policy": "A policy of the user allows it.",
     "bucket_policy": "The bucket policy allows it.",
     "bucket_acl": "The access control list of the bucket allows it.",
@@ -26,19 +26,19 @@ _SUMMARIES: dict[Reason, str] = {
     "key_policy": "The access key is limited by a policy that does not allow it.",
     "public_access_block": (
         "The bucket policy is public, and RestrictPublicBuckets of the public access block "
-        "refuses everybody outside the bucket's account."
+        "refuses everybody outside the bucket's team."
     ),
     "no_allow": "No statement allows it.",
     "other_account": (
-        "The bucket belongs to another account, and neither its policy nor an access control "
+        "The bucket belongs to another team, and neither its policy nor an access control "
         "list allows it."
     ),
     "object_ownership": (
-        "The object belongs to another account, and its access control list does not allow it. "
+        "The object belongs to another team, and its access control list does not allow it. "
         "The bucket policy covers only the objects of the bucket's owner."
     ),
     "empty_acl": "The access control list of the bucket has no grant, so nobody may write.",
-    "account_disabled": "The bucket's account is disabled, so nobody has access.",
+    "account_disabled": "The bucket's team is disabled, so nobody has access.",
 }
 
 
@@ -104,7 +104,7 @@ def _summary(question: AccessQuery, reason: Reason) -> tuple[str, str]:
         )
     if reason == "no_allow" and question.bucket_owner and not question.is_same_account:
         return reason, (
-            "No policy of the user allows it. In a bucket of another account, both the user's "
+            "No policy of the user allows it. In a bucket of another team, both the user's "
             "policies and the bucket must allow a request."
         )
     if reason == "other_account" and question.principal.is_anonymous:
@@ -150,7 +150,7 @@ def _mismatches(statement: Statement, query: PolicyQuery) -> Iterator[str]:
         yield f"Its actions do not include {query.action}."
     if not statement.matches_principal(query):
         if statement.matches_principal(replace(query, by_name=False)):
-            yield "It names the user's own account, which leaves it to the user's policies."
+            yield "It names the user's own team, which leaves it to the user's policies."
         else:
             yield f"Its principals do not include {query.principal.arn or 'anonymous requests'}."
     if not statement.matches_resource(query):

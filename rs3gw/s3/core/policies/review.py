@@ -186,7 +186,7 @@ def _review_principals(statement: Statement) -> Iterator[Finding]:
     # A role stands for its account when another region replicates.
     refs = statement.principals or ()
     if all(ref.kind in ("service", "other") and not ref.account for ref in refs):
-        message = "services and federated providers send no requests here. Name accounts or users."
+        message = "services and federated providers send no requests here. Name teams or users."
         yield Finding(message, never_matches=True)
 
 

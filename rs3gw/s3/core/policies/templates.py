@@ -38,7 +38,7 @@ TEMPLATES: Mapping[str, Template] = {
 _OTHER_ACCOUNT = {"AWS": "arn:aws:iam::ACCOUNT-ID:root"}
 BUCKET_TEMPLATES: Mapping[str, Mapping[str, object]] = {
     "Anybody may download": {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"},
-    "Another account may read": {
+    "Another team may read": {
         "Effect": "Allow",
         "Principal": _OTHER_ACCOUNT,
         "Action": ["s3:GetObject", "s3:ListBucket"],

@@ -340,7 +340,7 @@ def test_quarantined_object_returns_only_to_a_bucket_of_its_owner(three, bucket,
     cluster_selectors.invalidate_cache()
     bucket_writes.delete_bucket(bucket=bucket)
     taken = bucket_writes.create_bucket(name=bucket.name, owner="bob")
-    with pytest.raises(ControlError, match="another account has its name"):
+    with pytest.raises(ControlError, match="another team has its name"):
         eviction.accept_quarantined(row, author="olga")
     assert listed_keys(taken) == []
     bucket_writes.delete_bucket(bucket=taken)

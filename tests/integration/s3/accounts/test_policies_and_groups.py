@@ -60,7 +60,7 @@ def test_user_has_its_attached_policies_and_those_of_its_enabled_groups(api):
         ("put", "s3-policies/bad", {"policy": "{}"}, "Missing required field"),
         ("put", "s3-groups/new", {"attached_policies": ["nope"]}, "no policy nope"),
         ("put", "s3-groups/new", {"members": ["nobody"]}, "no user nobody"),
-        ("put", "s3-groups/new", {"members": ["root"]}, "root is an account"),
+        ("put", "s3-groups/new", {"members": ["root"]}, "root is a team"),
         ("post", "s3-policies/read/attach", {}, "either a user or a group"),
         ("patch", "s3-users/shop", {"groups": ["nope"]}, "no group nope"),
         ("delete", "s3-policies/read", None, "from group staff"),

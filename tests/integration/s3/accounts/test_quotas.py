@@ -243,7 +243,7 @@ def test_quota_cannot_be_set_on_user_of_account(api, s3):
     body = json.dumps({"quota_bytes": 1})
     refused = api.patch("/api/s3-users/bob/", body, content_type="application/json")
     assert refused.status_code == 400
-    assert "Give the account root a quota" in refused.content.decode()
+    assert "Give the team root a quota" in refused.content.decode()
 
 
 def test_bucket_is_created_with_quota(api, s3):

@@ -76,7 +76,7 @@ def test_move_stops_when_another_account_owns_the_destination_name(api, s3):
     start(api, "move", prefix="a/", to_prefix="", to_bucket="safe")
     bucket_writes.delete_bucket(bucket=safe)
     bucket_writes.create_bucket(name="safe", owner="bob")
-    assert "another account has its name" in finish().last_error
+    assert "another team has its name" in finish().last_error
     assert contents(s3) == before
 
 

@@ -68,7 +68,7 @@ def test_admin_and_rest_show_its_names(exported, iam, api, console):
 def test_admin_cannot_give_it_to_another_account(exported, blue):
     other = users.create_user(user_id="other", account_id="blue")
 
-    with pytest.raises(users.UserError, match="of the account root"):
+    with pytest.raises(users.UserError, match="of the team root"):
         users.update_user(other, groups=[S3Group.objects.get().name])
 
 

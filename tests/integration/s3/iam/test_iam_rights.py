@@ -145,7 +145,7 @@ def test_number_is_never_the_id_of_another_account(blue):
     number = number_of(blue)
     # Policies store it, so it must never change.
     assert number == "105420929205"
-    with pytest.raises(users.UserConflict, match="number of the account blue"):
+    with pytest.raises(users.UserConflict, match="number of the team blue"):
         users.create_user(user_id=number)
 
     users.ensure_account(number)

@@ -44,7 +44,7 @@ def test_only_admins_can_create_and_revoke_grants_by_rest(api):
 @pytest.mark.parametrize(
     ("name", "buckets", "reason"),
     [
-        ("cloud/nobody", [], "no account"),
+        ("cloud/nobody", [], "no team"),
         ("cloud/root", [], "needs no grant"),
         ("nowhere/alice", [], "no region"),
         ("cloud/alice", ["Upper/case"], "not a bucket name"),

@@ -101,7 +101,7 @@ def test_removing_region_deletes_its_openings_and_refusals(bucket, region):
 
 @pytest.mark.parametrize("account", ["", "*", "a/b", "a b", "a\x00", "\ud800", "a" * 65])
 def test_bucket_is_not_opened_to_an_invalid_account(bucket, region, account):
-    with pytest.raises(ControlError, match="ID of one account"):
+    with pytest.raises(ControlError, match="name of one team"):
         openings.open_bucket(bucket=bucket, region=WEST, account=account, author="")
 
 

@@ -164,7 +164,7 @@ def test_job_is_cancelled_when_another_account_has_its_bucket_name(rule, kind):
     recreate_for("bob")
     turns.run_jobs([job])
     assert job.state == "cancelled"
-    assert job.last_error.startswith("The bucket photos of alice was deleted, and another account")
+    assert job.last_error.startswith("The bucket photos of alice was deleted, and another team")
 
 
 def test_former_owners_paused_job_does_not_block_next_owners_job(rule):

@@ -205,7 +205,7 @@ def test_import_ignores_bucket_recreated_by_another_account(origin):
         assert bool(fetch_on_read.find_at_source(bucket, "private", is_stored=False)) == is_served
     turns.run_jobs([job])
     assert (job.state, selectors.is_bucket_empty(bucket)) == ("cancelled", True)
-    assert "another account has its name" in job.last_error
+    assert "another team has its name" in job.last_error
 
 
 def test_import_into_deleted_bucket_removes_source_region(origin):

@@ -230,7 +230,7 @@ def test_objects_of_a_deleted_bucket_gain_no_readers(mirrored, account, is_misse
     answer(eu, "reject", us)
     bucket = "files"
     if account == "bob":
-        assert "Another account" in waves(eu)[0]["problem"]
+        assert "Another team" in waves(eu)[0]["problem"]
         answer(eu, "reject", us, into=(bucket := "saved"))
     for region in mirrored:
         assert shown(region, bucket) == KEYS
