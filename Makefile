@@ -192,7 +192,7 @@ bench-crowd: setup ## 2,000 slow clients beside MinIO; WORDS=--help lists option
 	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
 	$(BIN)/python -m tests.bench.crowd_bench --write-docs $(WORDS)
 
-bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/reference/reliability.md
+bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/internals/failure-tests.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
 
 gossip-sim: setup ## gossip and failure detection of up to 1000 simulated nodes; writes into docs/reference/benchmarks.md

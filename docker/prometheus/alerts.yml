@@ -415,7 +415,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Accounts, keys or people differ from those in {{ $labels.subject }}."
+          summary: "Teams, keys or people differ from those in {{ $labels.subject }}."
           runbook: docs/alerts.md#rs3gwmirroraccessdiffers
       - alert: Rs3gwMirrorTermsOld
         expr: max without (instance) (rs3gw_condition_value{id="mirror_terms_old"}) > 0

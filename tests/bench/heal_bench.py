@@ -15,7 +15,7 @@ from tests.bench import backlog_bench, rebuild_bench
 from tests.chaos.report import write_table
 from tests.probe.cluster import DevCluster
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/reference/reliability.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/internals/failure-tests.md"
 START_SECONDS_MAX = 300
 EVENTS = 10_000
 LARGE, SMALL = 500, 4000

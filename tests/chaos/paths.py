@@ -3,4 +3,4 @@
 from pathlib import Path
 
 HERE = Path(__file__).parent
-PAGE = HERE.parents[1] / "docs/reference/reliability.md"
+PAGE = HERE.parents[1] / "docs/internals/failure-tests.md"

@@ -19,7 +19,7 @@ RULE = """\
 
 def render(part: str) -> str:
     if part == "table":
-        header = ["`id`", "Level", "Says", "What to do", "Alert"]
+        header = ["`id`", "Level", "Says", "Its alert, or what to do"]
         return table(header, map(_row, CONDITIONS.values()))
     if part == "runbooks":
         return "\n\n".join(
@@ -43,8 +43,9 @@ def _sentence(one: Condition) -> str:
 
 def _row(one: Condition) -> list[str]:
     links = ", ".join(f"[{alert.name}](../alerts.md#{alert.name.lower()})" for alert in one.alerts)
-    reason = one.why_no_alert and f"None. {one.why_no_alert}"
-    return [f"`{one.id}`", LEVELS[one.tone], _sentence(one), one.advice, links or reason]
+    reason = one.why_no_alert and f"No alert: {one.why_no_alert}"
+    advice = links or f"{one.advice} {reason}".strip()
+    return [f"`{one.id}`", LEVELS[one.tone], _sentence(one), advice]
 
 
 def _rule(one: Condition, alert: Alert) -> str:

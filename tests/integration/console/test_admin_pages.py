@@ -192,11 +192,11 @@ def test_lists_can_be_searched_and_filtered(console, make_events, park, lane, bu
     looks = [
         ("admin:replication_replicationeventrecord_changelist", f"q={event.key}", "1 event"),
         ("admin:replication_delivery_changelist", "state__exact=parked", "1 delivery"),
-        ("admin:replication_delivery_changelist", "state__exact=done", "Nothing matches."),
+        ("admin:replication_delivery_changelist", "state__exact=done", "Nothing matches"),
         ("admin:replication_lane_changelist", "q=node-2", "1 lane"),
         ("admin:storage_bucket_changelist", "q=phot", "1 bucket"),
-        ("admin:storage_bucket_changelist", "state=deleted", "Nothing matches."),
-        ("admin:storage_objectversion_changelist", "q=a/", "Nothing matches."),
+        ("admin:storage_bucket_changelist", "state=deleted", "Nothing matches"),
+        ("admin:storage_objectversion_changelist", "q=a/", "Nothing matches"),
     ]
     for name, query, expected in looks:
         page = " ".join(console.get(f"{reverse(name)}?{query}").content.decode().split())

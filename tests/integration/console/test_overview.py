@@ -112,7 +112,7 @@ def test_deliveries_parked_for_same_cause_are_retried_together(console, make_eve
     Delivery.objects.update(cause="config_error")
     other = park(make_events(1, start=2000))[0]
     needs = live(console)["needs"]
-    assert "<h3>node-2 refuses our key</h3>" in needs
+    assert "<h3><bdi>node-2 refuses our key</bdi></h3>" in needs
     assert "3 changes wait since" in needs
     assert "cause=config_error&amp;state=parked" in needs
     named = "member:node-2:config_error"
