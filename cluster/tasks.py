@@ -34,7 +34,7 @@ def heartbeat(**_: object) -> NextRun:
     runs_unconfirmed=True,
 )
 def gossip(**_: object) -> NextRun:
-    """Exchange the list of members with other nodes."""
+    """Exchange the list of nodes with other nodes."""
     heartbeat_and_gossip.gossip_tick(clock.monotonic(), _rng)
     return AGAIN
 

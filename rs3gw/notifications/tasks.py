@@ -11,7 +11,7 @@ from rs3gw.notifications import targets
     hangs_after_seconds=60,
 )
 def remove_deleted_accounts(**_: object) -> NextRun:
-    """Remove accounts that another region has deleted from notification targets."""
+    """Remove teams that another region has deleted from notification targets."""
     targets.revoke_deleted_accounts()
     return IDLE
 

@@ -101,9 +101,8 @@ def test_all_pages_pass_accessibility_checks(busy_node, open_page):
         shoot(page, f"light{path.replace('/', '-')}")
         assert page.locator("h1, #verdict").first.is_visible(), path
         assert page.locator("#sections [aria-current=page]").count() == 1, path
-        if path != "/admin/settings/":
-            assert OTHER_WORDS.findall(page.inner_text("body")) == [], path
-        if lines := violations_in_both_schemes(page):
+        words = [] if path == "/admin/settings/" else OTHER_WORDS.findall(page.inner_text("body"))
+        if lines := words + violations_in_both_schemes(page):
             found[path] = lines
     assert found == {}
 

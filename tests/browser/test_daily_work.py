@@ -184,6 +184,7 @@ def test_mail_is_set_up_and_tested(me, smtp):
     me.fill({"Port": str(smtp.server_address[1])})
     me.press("Save")
     me.sees("It accepted the test")
+    focused(me.page.locator("summary", has_text="All alert rules")).press("Enter")
     me.press("Changes arrive late")
     me.fill({"Fires above": "5 s", "Ends at": "0", "Fires after": "0"})
     me.sees("fires above", "alert-rule")

@@ -161,4 +161,6 @@ def test_list_with_long_names_fits_a_laptop_screen(busy_node, open_page):
         filter={"prefix": "2026/campaigns/", "tags": {"tier": "premium"}},
     )
     page = open_page("/admin/replication/bucketreplicationconfig/", width=1360)
-    assert page.locator("#changelist .results").evaluate("e => e.scrollWidth - e.clientWidth") <= 0
+    assert (
+        page.locator("#changelist-form .scroll").evaluate("e => e.scrollWidth - e.clientWidth") <= 0
+    )

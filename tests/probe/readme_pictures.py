@@ -25,8 +25,8 @@ CHART_SECONDS = 900
 TIMEOUT_MS = 120_000
 
 
-def save_both_schemes(page, name):
-    for scheme in ("light", "dark"):
+def save(page, name, *schemes):
+    for scheme in schemes:
         page.emulate_media(color_scheme=scheme)
         page.screenshot(path=ROOT / f"docs/screenshots/{name}-{scheme}.png", animations="disabled")
 
@@ -43,11 +43,13 @@ def take_pictures(directory):
         page.fill("[name=password]", cluster["admin_password"])
         page.press("[name=password]", "Enter")
         page.locator(".verdict.tone-ok", has_text="Everything").wait_for()
-        save_both_schemes(page, "demo")
+        save(page, "demo", "light", "dark")
         page.set_viewport_size({"width": 1280, "height": 720})
         for name in ("mirrors", "failover"):
             page.goto(f"{admin_url}{name}/")
-            save_both_schemes(page, name)
+            save(page, name, "light")
+        page.goto(f"{admin_url}?checklist=open#checklist")
+        save(page, "checklist", "light")
         browser.close()
 
 

@@ -225,6 +225,8 @@ def test_viewer_can_open_every_menu_item(client, operator, bucket, region, lane)
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
     menu = client.get("/admin/").text.partition('<nav class="sections"')[2].partition("</nav>")[0]
     offered = re.findall(r'<a [^>]*href="([^"]+)"', menu)
+    offered += [tab.url for url in offered for tab in client.get(url).context["menu"].tabs]
+    offered = set(offered)
     assert len(offered) > 10
     refused = [url for url in offered if client.get(url).status_code != 200]
     assert refused == []
