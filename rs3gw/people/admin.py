@@ -64,7 +64,7 @@ class RoleForm(forms.ModelForm):  # type: ignore[type-arg]
     accounts = forms.CharField(
         label="Teams",
         required=False,
-        help_text="For a member: each account with reader, writer or owner, as in blue:owner, "
+        help_text="For a member: each team with reader, writer or owner, as in blue:owner, "
         "red:reader.",
     )
 
@@ -153,6 +153,7 @@ class PersonAdmin(ServiceModelAdmin, _UserAdmin):
     list_display = ["username", "role", "email", "second_factor", "nodes", "last_login", "status"]
     list_filter = ["is_active"]
     search_fields = ["username", "email", "first_name", "last_name"]
+    search_help_text = "Search by name or e-mail"
     ordering = ["username"]
     actions = ["take_second_factor", "share"]
     filter_horizontal = ()

@@ -192,11 +192,11 @@ def test_lists_can_be_searched_and_filtered(console, make_events, park, lane, bu
     looks = [
         ("admin:replication_replicationeventrecord_changelist", f"q={event.key}", "1 event"),
         ("admin:replication_delivery_changelist", "state__exact=parked", "1 delivery"),
-        ("admin:replication_delivery_changelist", "state__exact=done", "Nothing matches."),
+        ("admin:replication_delivery_changelist", "state__exact=done", "Nothing matches"),
         ("admin:replication_lane_changelist", "q=node-2", "1 lane"),
         ("admin:storage_bucket_changelist", "q=phot", "1 bucket"),
-        ("admin:storage_bucket_changelist", "state=deleted", "Nothing matches."),
-        ("admin:storage_objectversion_changelist", "q=a/", "Nothing matches."),
+        ("admin:storage_bucket_changelist", "state=deleted", "Nothing matches"),
+        ("admin:storage_objectversion_changelist", "q=a/", "Nothing matches"),
     ]
     for name, query, expected in looks:
         page = " ".join(console.get(f"{reverse(name)}?{query}").content.decode().split())
@@ -225,6 +225,8 @@ def test_viewer_can_open_every_menu_item(client, operator, bucket, region, lane)
     client.force_login(people.make_person(username="vera", role=Role.VIEWER))
     menu = client.get("/admin/").text.partition('<nav class="sections"')[2].partition("</nav>")[0]
     offered = re.findall(r'<a [^>]*href="([^"]+)"', menu)
+    offered += [tab.url for url in offered for tab in client.get(url).context["menu"].tabs]
+    offered = set(offered)
     assert len(offered) > 10
     refused = [url for url in offered if client.get(url).status_code != 200]
     assert refused == []

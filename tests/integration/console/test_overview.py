@@ -112,7 +112,7 @@ def test_deliveries_parked_for_same_cause_are_retried_together(console, make_eve
     Delivery.objects.update(cause="config_error")
     other = park(make_events(1, start=2000))[0]
     needs = live(console)["needs"]
-    assert "<h3>node-2 refuses our key</h3>" in needs
+    assert "<h3><bdi>node-2 refuses our key</bdi></h3>" in needs
     assert "3 changes wait since" in needs
     assert "cause=config_error&amp;state=parked" in needs
     named = "member:node-2:config_error"
@@ -271,6 +271,17 @@ def test_topology_report_for_region_includes_only_links_to_that_region(console, 
         ["region", "eu-west-1", "goes"]
     ]
     assert topology.links_response("ap-south-1")["links"] == []
+
+
+def test_lone_node_gets_one_step_at_a_time_and_no_empty_parts(console, put_object):
+    assert "Create a bucket" in live(console)["steps"]
+    put_object(bucket_writes.create_bucket(name="photos", owner="root"), "a")
+    parts = live(console)
+    assert {name for name, html in parts.items() if html.strip()} == {"verdict", "storage", "steps"}
+    assert "Schedule backups" in parts["steps"]
+
+    console.post(reverse("admin:checklist", args=["dismiss"]), {"item": "backup"})
+    assert "Send alerts to somebody" in live(console)["steps"]
 
 
 def test_sample_object_is_written_to_replicated_bucket(console, bucket, region):
