@@ -69,7 +69,7 @@ class Stream:
             if frame := self._frames.feed(data):
                 (status, headers), body = frame
                 round_trips.record(self._pool.address, self._sent_at)
-                self._pool.idle.append(self)
+                self._pool.put(self)
                 return PeerResponse(status, headers, body)
         raise ConnectionResetError("it closed the stream")
 
@@ -97,7 +97,7 @@ class _Pool:
         self.address, self.terms = address, terms
         self.idle: deque[Stream] = deque()
         self.streams: WeakSet[Stream] = WeakSet()
-        self._opens_at = 0.0
+        self._opens_at, self._is_closed = 0.0, False
 
     def take(self) -> Stream | None:
         with suppress(IndexError):
@@ -109,6 +109,15 @@ class _Pool:
     def close_idle(self) -> None:
         while stream := self.take():
             stream.close()
+
+    def close(self) -> None:
+        self._is_closed = True
+        self.close_idle()
+
+    def put(self, stream: Stream) -> None:
+        self.idle.append(stream)
+        if self._is_closed:
+            self.close_idle()
 
     def grow(self, client: PeerClient) -> None:
         if (now := clock.monotonic()) >= self._opens_at and len(self.streams) < STREAMS_MAX:
@@ -128,7 +137,13 @@ class _Pool:
             self._opens_at = 0.0
 
 
-_pools: dict[str, _Pool] = process_state.resettable({})
+_pools: dict[str, _Pool] = {}
+
+
+@process_state.on_reset
+def _close_all() -> None:
+    while _pools:
+        _pools.popitem()[1].close()
 
 
 def _pool_of(client: PeerClient) -> _Pool | None:
@@ -137,7 +152,7 @@ def _pool_of(client: PeerClient) -> _Pool | None:
     pool = _pools.get(client.name)
     if pool is None or pool.terms != terms:
         if pool is not None:
-            pool.close_idle()
+            pool.close()
         pool = _pools[client.name] = _Pool(client.address, terms)
     return pool
 

@@ -81,6 +81,7 @@ SECTIONS = (
             "admin:s3_s3group_changelist",
             "admin:s3_s3policy_changelist",
             "admin:access-sessions",
+            "admin:encryption-keys",
             "admin:audit_auditentry_changelist",
         ),
         ("admin:s3_s3user_changelist", "admin:s3_accesskey_changelist"),

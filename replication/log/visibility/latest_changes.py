@@ -28,6 +28,7 @@ from replication.log.visibility.promise_requests import READ_WAIT_SECONDS, WRITE
 from replication.log.visibility.promise_table import Member, lock
 from rs3gw.common import cache, clock, database, process_state
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.errors import StorageBusy
 
 logger = logging.getLogger(__name__)
@@ -123,8 +124,17 @@ def fetch_prefix(bucket_name: str, prefix: str) -> None:
     _fetch(_members(), scope, slot_of(bucket_name), is_read=True)
 
 
-def fetch_bucket(bucket_name: str) -> dict[int, int]:
-    """Like `fetch_prefix` for all keys; return the number up to which each writer was fetched."""
+def fetch_bucket(bucket_name: str, known: VectorClock) -> dict[int, int]:
+    """Like `fetch_prefix` for all keys; return the number up to which each writer was fetched.
+
+    Args:
+        known: Changes that are here. They may have overtaken others, which are fetched too.
+    """
+    slot = slot_of(bucket_name)
+    for member in _members():
+        member.record_notes(
+            (w.actor, slot, known[w.actor]) for w in member.writers if w.actor in known
+        )
     fetch_prefix(bucket_name, "")
     return {
         actor: progress.through

@@ -131,7 +131,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
     mode = bucket_consistency.write_mode(bucket)
     write_modes.preflight(mode)
     shard = clock_shards.shard_of(bucket.name, "")
-    fetched = latest_changes.fetch_bucket(bucket.name)
+    latest_changes.fetch_prefix(bucket.name, "")
 
     def check() -> int:
         # Lock every shard, so that no object is written to the bucket at the same time.
@@ -148,6 +148,7 @@ def delete_bucket(*, bucket: Bucket) -> None:
     # An emptied bucket may have millions of tombstones. They are read without the lock.
     newest_id = commit.run(check)
     history = bucket_rows.combined_history(bucket)
+    fetched = latest_changes.fetch_bucket(bucket.name, history)
     if bucket_state.delete_context(history, fetched) is None:
         raise BucketStillFilling
     short_transactions.delete_in_batches(UploadPart.objects.filter(upload__bucket=bucket))

@@ -95,7 +95,9 @@ def get_inventory(region: str, *, is_fresh: bool = False) -> Inventory:
         is_unchanged = known.version == version and now - known.read_at <= KEEP_SECONDS
         is_recent = known.mirrors == mirrors and now < known.reused_until
         # On a quiet node the callers keep their results until the next commit.
-        if is_unchanged or (is_recent and commit_detection.quiet_marker() is None):
+        if is_unchanged or (
+            is_recent and commit_detection.quiet_marks() == commit_detection.Marks()
+        ):
             return known.inventory
     inventory = _read_inventory(region, served_buckets(is_fresh=is_fresh))
     seconds = clock.monotonic() - now if len(inventory.mirrored) >= MANY_BUCKETS else 0.0

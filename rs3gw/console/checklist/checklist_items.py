@@ -70,7 +70,8 @@ _GOALS = {
         applies=lambda: bool(settings.RS3GW_OIDC_ISSUER),
     ),
     "encryption_keys": _Goal(
-        "This site can use every encryption key",
+        "This region can use every encryption key",
+        "Make every encryption key usable",
         lambda _: readiness.encryption_keys(),
         Button("Show keys", "admin:encryption-keys"),
         applies=named_keys.exist,
