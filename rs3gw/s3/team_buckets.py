@@ -108,7 +108,7 @@ def discard_deleted_files(bucket: Bucket, request: S3Request | None) -> None:
     if is_protected or not _is_versioning_unasked(bucket):
         return
     region_hooks.check_deletion(bucket)
-    latest_changes.fetch_bucket(bucket.name)
+    latest_changes.fetch_prefix(bucket.name, "")
     if listing.list_keys(bucket=bucket, max_keys=1).entries:
         return
     versions = list(islice(_deletable_versions(bucket, request), DISCARDED_MAX + 1))

@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from rs3gw.common.environment.systemd_node import HIDDEN_FROM_SERVICES
 from rs3gw.common.text_files import decode_text
 from rs3gw.setup import node_processes
 from rs3gw.setup.core.choices import SetupError
-from rs3gw.setup.node_files import HIDDEN_FROM_SERVICES, NodeFiles
+from rs3gw.setup.node_files import NodeFiles
 
 SECRET_BYTES_MAX = 64 * 1024
 _OF_ENDPOINT = ("endpoint", "signing_region", "access_key")
