@@ -510,7 +510,7 @@ groups:
           runbook: docs/alerts.md#rs3gwbackupoverdue
       - alert: Rs3gwEncryptionKeysUnusable
         expr: rs3gw_condition_value{id="encryption_keys_unusable"} > 0
-        for: 0m
+        for: 1m
         labels: { severity: critical }
         annotations:
           summary: "Encryption keys that {{ $labels.instance }} cannot use: {{ $value }}."

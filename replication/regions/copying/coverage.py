@@ -96,8 +96,9 @@ def stored_receipts() -> StoredReceipts:
     if not regions:
         return StoredReceipts({})
     stored, by_rule = receipts.RECEIPTS.read_all(), {}
-    buckets = _served_buckets() if rule_index.enabled_rules() else []
-    for region in regions:
+    with_rules = rule_index.enabled_rules()
+    buckets = _served_buckets() if with_rules else []
+    for region in (name for name in regions if name in with_rules):
         receiver, rules = receipts.receiver_id(region), rule_index.rules_to_region(region).by_bucket
         for name, incarnation, owner in buckets if rules else ():
             for rule in (one for one in rules.get(name, ()) if one.owner in ("", owner)):

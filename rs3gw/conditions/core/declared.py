@@ -902,7 +902,7 @@ ENCRYPTION_KEYS_UNUSABLE = Condition(
             "Rs3gwEncryptionKeysUnusable",
             "Encryption keys cannot be used",
             Severity.CRITICAL,
-            for_seconds=30,
+            for_seconds=60,
         )
     ],
 )

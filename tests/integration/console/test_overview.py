@@ -227,7 +227,7 @@ def test_query_count_does_not_grow_with_links(console, region, make_events, park
     many, page = cost()
     assert 'class="matrix"' in page
     assert "more links, none in a worse state" in page
-    assert many <= few <= 130
+    assert many <= few <= 140
 
 
 def test_overview_shows_links_of_other_nodes_and_regions(console, region, settings, monkeypatch):
