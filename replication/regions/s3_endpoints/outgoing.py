@@ -17,6 +17,7 @@ from replication.log.errors import EventRefused
 from replication.regions.s3_endpoints.core import Piece, SourceIdentity, location_hash, plan_parts
 from replication.regions.transforms import body_transforms
 from replication.regions.transforms.core.event_rewriting import body_steps, bucket_mapping
+from rs3gw.common.crypto.named_keys import KeyRefused
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.storage.core.capabilities import Capabilities
 from rs3gw.storage.core.objects import MODIFIED_MS, Entry, ObjectHeaders
@@ -78,7 +79,7 @@ def prepare_version(
     try:
         shaped = body_transforms.transform_event(event_for_version(bucket, entry), rule)
     except Rs3gwError as error:
-        if error.retryable:
+        if error.retryable or isinstance(error, KeyRefused):
             raise
         raise EventRefused(error.message, Cause.CANNOT_SEND) from None
     except Exception as error:

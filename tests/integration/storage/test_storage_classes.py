@@ -29,12 +29,14 @@ from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
+from rs3gw.kms import services as keys
 from rs3gw.notifications import delivery, targets
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.setting_handlers import handlers
 from rs3gw.s3.tiers import classes, moved_versions, store, transition_job
 from rs3gw.s3.tiers.core.copies import Copy
 from rs3gw.storage import blobs, clock_shards, commit, rows, selectors, versions
+from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import ObjectHeaders
 from rs3gw.storage.errors import BodyLost
 from tests import webhooks
@@ -616,3 +618,19 @@ def test_copies_on_all_pages_of_the_listing_are_counted_and_deleted(tier, far_cl
             delete(key)
         run(3)
     assert remote_keys(tier) == []
+
+
+def test_object_under_a_disabled_key_moves_as_ciphertext(tier):
+    s3, named = client_of_views(), {"Bucket": "photos", "Key": "old/a"}
+    s3.put_object(**named, Body=DATA, ServerSideEncryption="aws:kms")
+    name = selectors.find_entry(photos(), "old/a").sha256
+    key = keys.change(keys.get("root", "default"), is_enabled=False, author="")
+    run()
+    remote = classes.open_store(tier)
+    [copy], size_bytes = remote.page()[0], encrypted_size(len(DATA))
+    assert DATA[:32] not in b"".join(remote.read(copy, size_bytes, 0, size_bytes))
+    assert not blobs.has_file(name)
+    with pytest.raises(ClientError, match="DisabledException"):
+        s3.get_object(**named)
+    keys.change(key, is_enabled=True, author="")
+    assert s3.get_object(**named)["Body"].read() == DATA
