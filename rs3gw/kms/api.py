@@ -147,7 +147,7 @@ class DisableView(_KeysView):
     @operation("encryption_keys_disable", answer=EncryptionKeySerializer)
     def post(self, request: Request, account: str, name: str) -> Key:
         """Refuse all reads and writes with a key, at every site."""
-        return services.change(services.get(account, name), is_enabled=False, author=self.author)
+        return services.disable_all_named(account, name, author=self.author)
 
 
 class RotateView(_KeysView):

@@ -26,7 +26,12 @@ class Deletion(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyValue:
-    """A key, by its ID. `is_closed_by_admin` keeps owners from enabling it again."""
+    """A key, by its ID.
+
+    Attributes:
+        is_closed_by_admin: Keeps owners from enabling it again.
+        revoked: Grows with each disabling, so that a node that has missed one cannot undo it.
+    """
 
     account: str
     name: str
@@ -36,6 +41,7 @@ class KeyValue:
     aliases: list[str] = field(default_factory=list)
     is_enabled: bool = True
     is_closed_by_admin: bool = False
+    revoked: int = 0
     deletion: Deletion | None = None
 
 
@@ -80,7 +86,7 @@ KEYS = registers.Kind(
     "encryption_key",
     KeyValue,
     apply=registers.invalidate_cache,
-    merge=ByField(),
+    merge=ByField(together={"state": ("is_enabled", "is_closed_by_admin", "revoked")}),
     sharing=Sharing(
         share=Share.USERS,
         compared_as=Comparison("encryption_keys", "Encryption keys"),

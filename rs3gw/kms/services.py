@@ -33,6 +33,8 @@ from rs3gw.s3.core.policies.account_numbers import derive_number
 PERMISSION = "s3.change_accesskey"
 KEYS_MAX = 100
 VERSIONS_MAX = 100
+# An admin's disabling outweighs what owners do at another site meanwhile.
+ADMIN_WEIGHT = 1_000_000
 _creating_default = threading.Lock()
 
 
@@ -144,9 +146,23 @@ def change(
     return save(key, value, author)
 
 
+def disable_all_named(account: str, name: str, *, author: str) -> Key:
+    """Two regions can each have made a key of one name. An ID means one key only."""
+    key = change(get(account, name), is_enabled=False, author=author)
+    for other in stored_keys.of_account(account):
+        if other.owner and other.id != key.id and other.value.name == name:
+            change(other, is_enabled=False, author=author)
+    return key
+
+
 def disabled(value: KeyValue) -> KeyValue:
-    by_admin = value.is_closed_by_admin or owned_accounts() is None
-    return replace(value, is_enabled=False, is_closed_by_admin=by_admin)
+    is_admin = owned_accounts() is None
+    return replace(
+        value,
+        is_enabled=False,
+        is_closed_by_admin=value.is_closed_by_admin or is_admin,
+        revoked=value.revoked + (ADMIN_WEIGHT if is_admin else 1),
+    )
 
 
 def rotate(key: Key, *, author: str) -> Key:

@@ -26,7 +26,8 @@ def _read() -> dict[str, Fields]:
             "is_enabled": key.value.is_enabled,
             "versions": len(key.versions),
         }
-        for key in services.visible_keys()
+        # A name that two keys have means the older one.
+        for key in reversed(services.visible_keys())
         if key.owner and not key.value.deletion
     }
 
@@ -42,7 +43,9 @@ def _save(change: Change, author: str) -> None:
         key = services.change(key, is_enabled=True, author=author)
     for _ in range(after["versions"] - len(key.versions)):
         key = services.rotate(key, author=author)
-    services.change(key, aliases=after["aliases"], is_enabled=after["is_enabled"], author=author)
+    services.change(key, aliases=after["aliases"], author=author)
+    if not after["is_enabled"]:
+        services.disable_all_named(account, name, author=author)
 
 
 ENCRYPTION_KEYS = Section(

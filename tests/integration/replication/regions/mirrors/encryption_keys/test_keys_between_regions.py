@@ -4,7 +4,7 @@ import pytest
 
 from replication.log.errors import ControlError
 from replication.log.writes import bucket_writes
-from replication.log.writes.register_writes import write_register
+from replication.log.writes.register_writes import repeat_write, write_register
 from replication.models import Delivery
 from replication.regions.connections import region_writes
 from replication.regions.core.drill_names import DRILL_OWNER, DRILL_PREFIX
@@ -172,3 +172,49 @@ def test_rule_can_leave_such_objects_out(us, eu):
     work(us, eu)
     assert (eu.get("files/a"), eu.get("files/plain"), undelivered(us)) == (404, "plain", [])
     assert "x-amz-replication-status" not in get(us).headers
+
+
+def test_disabling_a_name_reaches_the_key_that_each_region_made(us, eu):
+    eu.put("theirs"), put(us, key=""), put(eu, "theirs/a", key="")
+    mirror(us, eu), work(us, eu)
+    assert len(us.api("GET", "encryption-keys/")["results"]) == 2
+    assert eu.get("files/a") == eu.get("theirs/a") == "text"
+    us.api("POST", "encryption-keys/alice/default/disable/")
+    work(us, eu)
+    assert eu.get("files/a") == eu.get("theirs/a") == 400
+
+
+def test_configuration_does_not_enable_a_key_for_its_namesake(us, eu):
+    older = create(us)
+    put(us), create(eu), mirror(us, eu), work(us, eu)
+    us.api("POST", f"encryption-keys/alice/{older['id']}/disable/")
+    keys = {"alice/pay": {"aliases": ["wages"]}}
+    us.api("POST", "config/apply", {"configuration": {"encryption_keys": keys}})
+    assert us.get("files/a") == 400
+
+
+def test_region_that_missed_the_disabling_does_not_undo_it(us, eu, mirrored):
+    us.api("POST", f"{PAY}disable/")
+    with eu.entered():
+        # As when regions agree to share users again, or a late node makes the same key.
+        repeat_write(*KEYS.current())
+    work(us, eu), work(us, eu)
+    assert us.get("files/a") == eu.get("files/a") == 400
+    us.api("POST", f"{PAY}enable/"), work(us, eu)
+    assert us.get("files/a") == eu.get("files/a") == "text"
+
+
+def test_read_through_needs_the_key_at_the_source(us, eu):
+    create(us), create(eu, "copies")
+    steps = [{"kind": "key", "name": "copies"}]
+    us.api("POST", "rules/", RULE | {"read_through": True, "transforms": steps})
+    us.put("files/plain"), work(us, eu), put(us)
+    assert eu.get("files/a") == "text"
+    us.api("POST", f"{PAY}disable/")
+    assert get(eu).status >= 400
+
+
+def test_read_through_does_not_serve_a_region_without_the_key(us, eu):
+    create(us), us.api("POST", "rules/", RULE | {"read_through": True})
+    us.put("files/first"), work(us, eu), put(us), us.put("files/plain", "plain")
+    assert (eu.get("files/a"), eu.get("files/plain")) == (503, "plain")
