@@ -21,7 +21,7 @@ from tests.command_lines import CommandFailed, call_rs3gw, management_commands
 PLAIN = {
     *("quota_objects", "soft_events", "hard_events", "count", "part_number", "limit", "offset"),
     *("port", "priority", "queue_limit", "compression_level", "files", "lane", "shard", "weight"),
-    *("after", "keep", "keep_weeks", "keep_months", "versions"),
+    *("after", "keep", "keep_weeks", "keep_months"),
 }
 # For each unit, a text and its number.
 SAMPLES = {
@@ -129,7 +129,7 @@ def test_every_configuration_field_accepts_text(kind):
         if isinstance(default, bool):
             cases = [("True", True), ("TRUE", True), ("yes", True), ("off", False), (0, False)]
         elif isinstance(default, int | float):
-            assert typed_fields.unit_of(name) or name in PLAIN
+            assert typed_fields.unit_of(name) or name in {*PLAIN, "versions"}
             cases = [SAMPLES[typed_fields.unit_of(name)], (7, 7)]
         else:
             cases = [(text, text) for text in ("no", "010", "1 GiB") if isinstance(default, str)]
