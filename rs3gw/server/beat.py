@@ -213,13 +213,15 @@ class NodeScheduler(Scheduler):
     """The scheduler class of `celery -A rs3gw beat`."""
 
     def setup_schedule(self) -> None:
-        """Wait until the node has its tables."""
+        """Start scheduling, once the node has its tables."""
         background.prepare()
         self._beat = Beat(self.app, settings.RS3GW_WORKER_THREADS)
         status_socket.serve(status_socket.Role.SCHEDULER)
+        self._beat.start()
 
     def tick(self, *_: Any, **__: Any) -> float:
-        return self._beat.start_due()
+        """Leave the main thread idle: a signal runs `close` in it, so it must hold no lock."""
+        return 1.0
 
     def close(self) -> None:
         """Wait for the running tasks."""
