@@ -27,13 +27,14 @@ from rs3gw.alerts.core.channel_choice import Channel, Secrets, ServerFields
 from rs3gw.alerts.core.service_formats import SERVICES
 from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import ChannelKind
-from rs3gw.common import hlc
+from rs3gw.common import clock, hlc
 from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.errors import Rs3gwError
 
 logger = logging.getLogger(__name__)
 CHANNEL_CHARS_MAX = 32_000
 PORT_MAX = 65_535
+FETCH_SECONDS_MAX, FETCH_PAUSE_SECONDS = 15.0, 0.5
 
 
 class Offer(TypedDict):
@@ -72,6 +73,21 @@ def _has_recipient() -> bool:
 def exchange_all() -> None:
     for mirror in mirror_terms.active_mirrors():
         exchange(mirror)
+
+
+def fetch_channel(name: str) -> None:
+    """Exchange offers now, and for a while longer if the channel of a named region is missing.
+
+    The node that answers there may not know of a new mirror or channel yet.
+    """
+    deadline = clock.monotonic() + FETCH_SECONDS_MAX
+    for mirror in mirror_terms.active_mirrors():
+        exchange(mirror)
+        while name.endswith(f"@{mirror.region}") and clock.monotonic() < deadline:
+            if any(one.name == name for one in channel_list.all_channels()):
+                return
+            clock.sleep(FETCH_PAUSE_SECONDS)
+            exchange(mirror)
 
 
 def exchange(mirror: Mirror) -> None:

@@ -164,5 +164,5 @@ def delete_channel(name: str, *, author: str) -> None:
 def test_channel(name: str) -> str:
     if not AlertChannel.objects.filter(name=name).exists():
         # The other site may have added or changed it a moment ago.
-        mirror_channels.exchange_all()
+        mirror_channels.fetch_channel(name)
     return alert_delivery.send_test(channel_list.find(name))

@@ -92,12 +92,15 @@ def take_over(region):
     region.api("POST", "failover/promote", {"region": region.region, "force": True})
 
 
-def test_standby_tests_a_channel_that_has_not_reached_it_yet(sites, network, hook):
+def test_standby_tests_a_channel_that_has_not_reached_it_yet(sites, network, hook, monkeypatch):
     us, eu = sites
     standby = network.sites.pop(EU)
     add(us, f"{hook.url}/new", name="new")
     network.sites[EU] = standby
     assert f"new@{US}" not in channels(eu)
+    # The first exchange brings nothing, as with a node that has not heard of the mirror yet.
+    exchanges = iter([lambda _: None, mirror_channels.exchange])
+    monkeypatch.setattr(mirror_channels, "exchange", lambda one: next(exchanges)(one))
 
     eu.api("POST", f"alert-channels/new@{US}/test/")
 
