@@ -50,6 +50,8 @@ def _show(result):
     say(f"\n{result.lane.name} ({result.log.relative_to(lanes.ROOT)}):")
     lines = LINES_OF_PASSED if result.has_passed else LINES_OF_FAILED
     say("\n".join(result.output.splitlines()[-lines:]))
+    if not result.has_passed:
+        say(f"{result.lane.name} ended with status {result.status}.")
 
 
 def main():
@@ -70,7 +72,8 @@ def main():
         say("Stopped.")
         return 130
 
-    for result in sorted(results, key=lambda result: not result.has_passed):
+    # A lane that has crashed comes last, because no summary names its failure.
+    for result in sorted(results, key=lambda result: (not result.has_passed, not result.counts)):
         _show(result)
     counts = sum((result.counts for result in results), Counter())
     failed = [result.lane.name for result in results if not result.has_passed]

@@ -2,8 +2,10 @@
 
 import os
 import re
+import shutil
 import signal
 import subprocess
+import tempfile
 import time
 from collections import Counter
 from dataclasses import dataclass
@@ -22,8 +24,12 @@ COUNT = re.compile(r"(\d+) (passed|failed|error|deselected)")
 @dataclass(frozen=True)
 class Result:
     lane: Lane
-    has_passed: bool
+    status: int
     log: Path
+
+    @property
+    def has_passed(self):
+        return self.status == 0
 
     @property
     def output(self):
@@ -48,9 +54,13 @@ class _Running:
     def __init__(self, lane, logs):
         self.lane, self.started = lane, time.monotonic()
         self.log = logs / f"{re.sub(r'[^a-z0-9]+', '-', lane.name.lower())}.log"
+        # Two runs of pytest that end together would both clean up their shared folder, and fail.
+        self.folder = tempfile.mkdtemp(prefix="rs3gw-lane-")
+        options = [f"--basetemp={self.folder}"] if "pytest" in lane.command else []
+        niceness = 0 if lane.node_cores else FILLER_NICENESS
         with self.log.open("wb") as output:
             self.process = subprocess.Popen(
-                ["nice", "-n", str(0 if lane.node_cores else FILLER_NICENESS), *lane.command],
+                ["nice", "-n", str(niceness), *lane.command, *options],
                 cwd=ROOT,
                 env=os.environ | lane.env,
                 stdin=subprocess.DEVNULL,
@@ -62,6 +72,13 @@ class _Running:
     def progress(self):
         percents = PERCENT.findall(self.log.read_text(errors="replace"))
         return " ".join([self.lane.name, *percents[-1:]])
+
+    def finish(self):
+        """Return the result. The files of a failed lane stay."""
+        result = Result(self.lane, self.process.returncode, self.log)
+        if result.has_passed:
+            shutil.rmtree(self.folder, ignore_errors=True)
+        return result
 
     def send(self, number):
         if self.process.poll() is None:
@@ -108,7 +125,7 @@ def run(lanes, *, at_once, logs):
             now = time.monotonic()
             for one in [one for one in running if one.process.poll() is not None]:
                 running.remove(one)
-                results.append(Result(one.lane, one.process.returncode == 0, one.log))
+                results.append(one.finish())
                 outcome = "passed" if results[-1].has_passed else "FAILED"
                 say(f"{one.lane.name}: {outcome} after {duration(now - one.started)}")
             if running and now - shown > PROGRESS_SECONDS:

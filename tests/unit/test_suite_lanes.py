@@ -59,7 +59,9 @@ def test_unmarked_test_cannot_run_external_program_under_make_test(monkeypatch):
         programs.program("sh")
 
 
-def test_suite_runner_reports_status_and_counts_per_lane(tmp_path):
+def test_suite_runner_reports_status_and_counts_per_lane(tmp_path, monkeypatch):
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+
     def lane(name, line, status):
         return lanes.Lane(
             name, (sys.executable, "-Sc", f"print({line!r}); raise SystemExit({status})")
