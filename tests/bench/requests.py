@@ -3,6 +3,7 @@
 One round writes objects, reads them, deletes them, and ends with large ones.
 """
 
+import hashlib
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -50,10 +51,12 @@ def request(
     body=b"",
     keys=(ACCESS_KEY, SECRET_KEY),
     length=None,
+    signs_payload=False,
 ):
     """Return a signed request, or its beginning if `length` is more than that of the body."""
     path, text = target_of(bucket, key, query)
-    headers = signed_headers(method, f"127.0.0.1:{port}", path, text, {}, keys=keys)
+    payload = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest()} if signs_payload else {}
+    headers = signed_headers(method, f"127.0.0.1:{port}", path, text, payload, keys=keys)
     lines = [f"{method} {path}{'?' if text else ''}{text} HTTP/1.1"]
     lines += [f"{name}: {value}" for name, value in headers.items()]
     if method in ("PUT", "POST"):

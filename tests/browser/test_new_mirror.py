@@ -43,6 +43,11 @@ def press(page, name):
     main.get_by_role("link", name=name).or_(main.get_by_role("button", name=name)).click()
 
 
+def open_section(page, name):
+    page.get_by_role("button", name="Sections").click()
+    page.locator("#sections").get_by_role("link", name=name).click()
+
+
 def check_page(page, text, name):
     expect(page.locator("main")).to_contain_text(text)
     shoot(page, f"mirror-{name}")
@@ -52,13 +57,14 @@ def check_page(page, text, name):
 
 def test_screens_lead_from_first_page_to_working_mirror(admins):
     east, west = admins
-    for name in ("Set up a mirror", "Mirror this region", "Offer the mirror"):
+    open_section(east, "Replication")
+    for name in ("Mirror this region", "Offer the mirror"):
         press(east, name)
     token = east.locator("#secret-1").inner_text()
     press(east, "I have copied it")
     check_page(east, "Waiting for the other region", "waiting")
 
-    press(west, "Set up a mirror")
+    open_section(west, "Replication")
     press(west, "Enter a token")
     west.get_by_label("Token").fill(token)
     press(west, "Connect and show the offer")

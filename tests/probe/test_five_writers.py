@@ -1,5 +1,6 @@
 """Five real quorum nodes with TLS and clients at all: what writes cost, and that all show them."""
 
+import itertools
 import os
 import time
 from collections import Counter
@@ -167,6 +168,18 @@ def test_concurrent_writes_share_frames_commits_and_syncs(five, size_bytes):
 
 def test_every_node_shows_a_write_at_once(five):
     assert_nothing_is_missed(lambda clients: clients.write_and_look(five.nodes))
+
+
+def test_emptied_bucket_is_deleted_while_other_writes_are_deferred(five):
+    def story(number):
+        nodes = itertools.islice(itertools.cycle(five.nodes), number, None)
+        steps = [("PUT", ""), ("PUT", "k"), ("DELETE", "k"), ("DELETE", "")]
+        for node, (method, key) in zip(nodes, steps, strict=False):
+            Clients().write(node, SMALL)
+            with closing(Client(node.port, keys=(ACCESS_KEY, SECRET_KEY))) as client:
+                client.ask(method, f"emptied-{number}", key, expected=(200, 204))
+
+    at_once(story, range(40), threads=10)
 
 
 def test_every_node_shows_a_write_while_streams_end_within_frames(five, monkeypatch):

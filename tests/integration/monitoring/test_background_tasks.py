@@ -146,6 +146,21 @@ def test_hanging_task_does_not_block_celery_worker_thread():
     wait_until(lambda: not message_threads.has_hanging_runs(), 30, "the run ends")
 
 
+def test_only_so_many_waiting_tasks_free_their_worker_thread(monkeypatch):
+    monkeypatch.setattr(message_threads, "ASIDE_MAX", 1)
+    release, ended, task = threading.Event(), [], declarations.find(DRAIN)
+
+    def wait_aside():
+        ended.append(message_threads.step_aside() and release.wait(60))
+
+    message_threads.run(task, wait_aside)
+    message_threads.run(task, wait_aside)
+    assert ended == [False]
+    release.set()
+    message_threads.wait_for_runs_aside(60)
+    assert ended == [False, True]
+
+
 def test_overdue_task_is_late_and_task_without_worker_is_stopped(console, worker, advance):
     advance(101)
     assert status(END_PAUSES).state == "late"
