@@ -39,7 +39,11 @@ PRAGMAS = (
     "PRAGMA mmap_size=134217728;"
     "PRAGMA journal_size_limit=67108864;"
 )
-_READS = re.compile(r"^\s*(SELECT|PRAGMA|EXPLAIN|SAVEPOINT|RELEASE|ROLLBACK)\b", re.IGNORECASE)
+_READS = re.compile(
+    r"\s*(SELECT|PRAGMA|EXPLAIN|SAVEPOINT|RELEASE|ROLLBACK"
+    r"|WITH(?!.*\b(INSERT|UPDATE|DELETE|REPLACE)\b))\b",
+    re.IGNORECASE | re.DOTALL,
+)
 _wal_sync_of = cache(WalSync)
 SPARE_CONNECTIONS_MAX = 32
 # Open connections that no thread uses, by file and pragmas. A new one would read the whole schema.

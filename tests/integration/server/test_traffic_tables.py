@@ -60,3 +60,20 @@ def test_change_by_another_program_is_noticed_later(quiet_sqlite, monkeypatch):
     monkeypatch.setattr(commit_detection, "RECHECK_SECONDS", 0.0)
 
     assert commit_detection.settings_marker() != before
+
+
+@pytest.mark.parametrize(
+    ("ending", "is_write"),
+    [("SELECT * FROM one", False), ("DELETE FROM cluster_seedcontact", True)],
+)
+def test_statement_that_begins_with_a_subquery_locks_only_to_write(quiet_sqlite, ending, is_write):
+    locked = []
+    connection.ensure_connection()
+    connection.connection.set_trace_callback(
+        lambda _: locked.append(connection.writer_lock.is_held)
+    )
+    try:
+        database.execute(f"WITH one AS (SELECT 1)\n{ending}", ())
+    finally:
+        connection.connection.set_trace_callback(None)
+    assert set(locked) == {is_write}
