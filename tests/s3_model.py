@@ -142,7 +142,7 @@ SelectObjectContent no
 UpdateBucketMetadataAnnotationTableConfiguration no
 UpdateBucketMetadataInventoryTableConfiguration no
 UpdateBucketMetadataJournalTableConfiguration no
-UpdateObjectEncryption no there are no keys of a key service
+UpdateObjectEncryption no copy the object onto itself with the new key
 UploadPart yes on any node
 UploadPartCopy yes with range
 WriteGetObjectResponse no
@@ -325,7 +325,7 @@ COMMON = frozenset(
 # Members that are taken and change nothing, because nothing here would be changed by them.
 NOTHING_TO_DO = {
     "AnnotationDirective": "objects have no annotations",
-    "BucketKeyEnabled": "it saves calls of a key service, and there is none",
+    "BucketKeyEnabled": "it is stored and reported; requests cost the same without it",
     "ConfirmRemoveSelfBucketAccess": "the owner of a bucket can always replace its policy",
     "MFA": "no bucket asks for a second factor",
     "OptionalObjectAttributes": "nothing is archived, so nothing has a state of its restoration",

@@ -14,7 +14,7 @@ from tests.probe.cluster import DevCluster
 EAST, WEST = "us-east-1", "eu-west-1"
 BUCKETS = 5000
 OBJECTS = 5
-IDLE_SECONDS = 30
+IDLE_SECONDS = 60
 STEP_SECONDS_MAX = 1200
 READS = ("/api/mirrors/", "/api/overview", "/api/failover", "/api/rules/", "/api/cluster/sync")
 INTRO = """\
@@ -125,8 +125,9 @@ class MirrorBench:
         for path in READS:
             with self.step(f"`GET {path}`"):
                 self.cluster.api(self.west, "GET", path)
-        with self.step("idle"):
-            time.sleep(IDLE_SECONDS)
+        for name in ("the next minute, with the work that follows a fail-over", "then idle"):
+            with self.step(name):
+                time.sleep(IDLE_SECONDS)
 
 
 def main():
