@@ -94,7 +94,8 @@ def validate_certificates() -> None:
             logger.warning("cannot write %s: %s", auto_certificate.path(), error)
     if tls_mode() is not TlsMode.OFF:
         node_tls().reload()
-    region_tls_context().reload()
+    if settings.RS3GW_REGION_CA:
+        region_tls_context().reload()
 
 
 def expiry_seconds() -> float:

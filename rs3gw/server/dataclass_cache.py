@@ -12,6 +12,7 @@ import sys
 from contextlib import suppress
 from functools import partial
 from importlib.util import MAGIC_NUMBER, cache_from_source
+from io import FileIO
 from pathlib import Path
 from types import CodeType
 from typing import Any
@@ -31,15 +32,16 @@ def install(folder: Path = FOLDER) -> None:
 
 
 def _compiled(source: str, folder: Path) -> CodeType:
-    path = folder / hashlib.blake2b(MAGIC_NUMBER + source.encode(), digest_size=16).hexdigest()
-    with suppress(OSError, EOFError, TypeError, ValueError):
-        kept = marshal.loads(path.read_bytes())  # noqa: S302  (as trusted as the modules beside it)
+    name = hashlib.blake2b(MAGIC_NUMBER + source.encode(), digest_size=16).hexdigest()
+    # A start reads thousands of these, so it makes no `Path` and no buffer for each.
+    with suppress(OSError, EOFError, TypeError, ValueError), FileIO(f"{folder}/{name}") as file:
+        kept = marshal.loads(file.readall())  # noqa: S302  (as trusted as the modules beside it)
         if isinstance(kept, CodeType):
             return kept
     code = compile(source, "<string>", "exec", dont_inherit=True)
     if not sys.dont_write_bytecode:
         with suppress(OSError):
-            _write(path, code)
+            _write(folder / name, code)
     return code
 
 

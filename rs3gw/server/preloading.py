@@ -34,6 +34,7 @@ LAZY_PROCESSES_MAX = 2
 def preload(*, has_worker: bool) -> None:
     if has_worker:
         preload_for_worker()
+    import_module("awscrt.checksums")
     import_module("encodings.idna")
     if settings.RS3GW_WEB_PROCESSES > LAZY_PROCESSES_MAX:
         import_module(settings.ROOT_URLCONF)

@@ -46,13 +46,18 @@ def node(tmp_path):
     node.stop()
 
 
+def imported_by(node):
+    log = (node.directory / "web.log").read_text()
+    return set(re.findall(r"^import time:.*\| +(\S+)$", log, re.MULTILINE))
+
+
 def test_s3_and_health_checks_load_no_heavy_modules(node):
+    assert "awscrt" not in imported_by(node), "a new node answers before it loads checksums"
     client = Client(node.port)
     client.ask("PUT", BUCKET, "key")
     client.ask("GET", BUCKET, "key")
     client.close()
     assert requests.get(f"http://127.0.0.1:{node.port}/healthz/ready", timeout=30).ok
-    log = (node.directory / "web.log").read_text()
-    imported = set(re.findall(r"^import time:.*\| +(\S+)$", log, re.MULTILINE))
+    imported = imported_by(node)
     assert "rs3gw.s3.operations" in imported
     assert imported & HEAVY_MODULES == set()

@@ -7,7 +7,7 @@ import struct
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from awscrt import checksums as crt
+from rs3gw.storage.core.checksums import crt
 
 BLOCK_BYTES_MIN = 2**20
 # With eight bytes each they fill less than the 4 KiB that ext4 has for all attributes of a file.
@@ -41,7 +41,7 @@ def unpack(data: bytes, size_bytes: int) -> BlockSums | None:
 
 def crc(data: bytes | memoryview, former: int = 0) -> int:
     """Return the CRC-64 of some bytes, after others that had the CRC `former`."""
-    return int(crt.crc64nvme(data, former))
+    return int(crt().crc64nvme(data, former))
 
 
 class BlockHasher:
@@ -72,7 +72,7 @@ class BlockHasher:
     def _double_block_size(self) -> None:
         """Double the block size by combining each pair of blocks."""
         halves = zip(self._sums[::2], self._sums[1::2], strict=True)
-        self._sums = [crt.combine_crc64nvme(a, b, self._block_bytes) for a, b in halves]
+        self._sums = [crt().combine_crc64nvme(a, b, self._block_bytes) for a, b in halves]
         self._block_bytes *= 2
 
     def result(self) -> BlockSums:

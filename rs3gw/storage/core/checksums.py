@@ -3,9 +3,8 @@
 import base64
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Sequence
+from functools import cache
 from typing import Any
-
-from awscrt import checksums as crt
 
 DIGEST_BYTES = {
     "crc32": 4,
@@ -22,12 +21,20 @@ DIGEST_BYTES = {
 # An upload that names no algorithm may still be completed with one of these.
 FIRST_ALGORITHMS = frozenset({"crc32", "crc32c", "crc64nvme", "sha1", "sha256"})
 _XXHASHES = {
-    "xxhash3": crt.XXHash.new_xxhash3_64,
-    "xxhash64": crt.XXHash.new_xxhash64,
-    "xxhash128": crt.XXHash.new_xxhash3_128,
+    "xxhash3": "new_xxhash3_64",
+    "xxhash64": "new_xxhash64",
+    "xxhash128": "new_xxhash3_128",
 }
 CRC_ALGORITHMS = frozenset({"crc32", "crc32c", "crc64nvme"})
 ALGORITHMS = tuple(DIGEST_BYTES)
+
+
+@cache
+def crt() -> Any:
+    """Return the checksums of awscrt, which needs a tenth of a second to load."""
+    from awscrt import checksums
+
+    return checksums
 
 
 class Digests:
@@ -49,7 +56,7 @@ class Digests:
             if name in CRC_ALGORITHMS:
                 self._crcs[name] = 0
             elif name in _XXHASHES:
-                self._hashes[name] = _XXHASHES[name]()
+                self._hashes[name] = getattr(crt().XXHash, _XXHASHES[name])()
             else:
                 self._hashes[name] = getattr(hashlib, name)(usedforsecurity=False)
         self._updated = self._hashes
@@ -63,7 +70,7 @@ class Digests:
     def update(self, data: bytes) -> None:
         self.size_bytes += len(data)
         for name, value in self._crcs.items():
-            self._crcs[name] = getattr(crt, name)(data, value)
+            self._crcs[name] = getattr(crt(), name)(data, value)
         for state in self._updated.values():
             state.update(data)
 
@@ -96,7 +103,7 @@ def is_well_formed(algorithm: str, text: str) -> bool:
 
 def combine_all(algorithm: str, parts: Iterable[tuple[str, int]]) -> str:
     """Return the CRC of an object, from the CRC and size of each part; all CRCs in base64."""
-    combine, total = getattr(crt, f"combine_{algorithm}"), 0
+    combine, total = getattr(crt(), f"combine_{algorithm}"), 0
     for text, size_bytes in parts:
         value = int.from_bytes(base64.b64decode(text), "big")
         total = combine(total, value, size_bytes)
