@@ -24,7 +24,7 @@ PAGE_ROWS = 100
 
 class NewKeyForm(forms.Form):
     account: forms.Field = forms.CharField(
-        max_length=64, initial="root", help_text="The account or team that may use the key."
+        label="Team", max_length=64, initial="root", help_text="Only this team can name the key."
     )
     name = forms.CharField(max_length=64, help_text="Such as payroll. Clients give this name.")
     vault_key = forms.CharField(

@@ -98,7 +98,7 @@ def create(
         raise BadKeyRequest(str(error)) from None
     _free_names(account, [name])
     if len({key.id for key in stored_keys.by_name(account).values()}) >= KEYS_MAX:
-        raise KeyConflict(f"An account has at most {KEYS_MAX} encryption keys. Delete one first.")
+        raise KeyConflict(f"A team has at most {KEYS_MAX} encryption keys. Delete one first.")
     return _store_new(account, name, vault_key, _free_names(account, aliases), author)
 
 
