@@ -85,10 +85,10 @@ browser: setup apt ## the admin in a real browser
 	$(PYTEST) tests/browser
 
 clients: all-clients ## all S3 clients against real nodes
-	$(PYTEST) tests/clients/test_client_matrix.py
+	$(PYTEST) tests/clients --ignore tests/clients/terraform
 
 terraform: setup programs ## OpenTofu and the AWS provider against real nodes
-	$(PYTEST) tests/clients/test_terraform.py
+	$(PYTEST) tests/clients/terraform
 
 coverage: setup apt programs ## write a coverage report to .coverage-html
 	$(BIN)/coverage run -m pytest -q tests/unit tests/property tests/integration
@@ -132,7 +132,7 @@ s3-clients: all-clients ## all S3 clients over HTTP and TLS, and against three n
 	$(BIN)/python -m tests.clients.matrix --write-docs
 
 screenshots: setup apt ## pictures of every page from real nodes, into .screenshots; renews those in docs/screenshots
-	SCREENSHOTS_DIR=.screenshots $(PYTEST) tests/browser/test_journey.py
+	SCREENSHOTS_DIR=.screenshots $(PYTEST) tests/browser/real_nodes/test_journey.py
 	for shown in docs/screenshots/*; do test ! -f .$${shown#docs/} || cp .$${shown#docs/} $$shown; done
 
 readme-pictures: setup apt ## the README's pictures, from a demo that runs for 15 minutes

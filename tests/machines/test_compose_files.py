@@ -7,7 +7,7 @@ import yaml
 
 from tests.programs import program
 
-pytestmark = [pytest.mark.timeout(1800), pytest.mark.repeats("machines/test_containers.py")]
+pytestmark = pytest.mark.timeout(1800)
 USER, PASSWORD = "storage", "a-long-password"
 USUAL = {
     "image": "rs3gw:minio",

@@ -105,7 +105,6 @@ class TestTwoSites:
         )
         first.wait_for(f'{ask}/overview | python3 -c "{check}"')
 
-    @pytest.mark.repeats("probe/test_rebuilt_sites.py")
     def test_standby_takes_over_during_a_power_cut_and_hands_back(self, sites):
         *east, west = sites.machines.values()
         (_, fail_over), (_, fail_back) = commands_in("fail-over.md")

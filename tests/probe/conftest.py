@@ -9,37 +9,15 @@ import pytest
 from tests.probe.cluster import LightCluster
 from tests.probe.remote_shell import laptop  # noqa: F401
 
-# Files that share a cluster follow each other, those that break it last. Then come all others.
-ORDER = [
-    *("test_idle", "test_mc", "test_admin", "test_remote_cli", "test_terraform"),
-    *("test_replication", "test_replication_status", "test_forwarded_bodies", "test_logs"),
-    *("test_versions_and_settings", "test_conflicts", "test_consistency", "test_multipart"),
-    *("test_faults", "test_notifications", "test_iam_on_several_nodes"),
-    *("test_invitation_on_several_nodes", "test_lagging_node"),
-    *("test_concurrent_settings", "test_catch_up", "test_celery"),
-    *("test_history", "test_read_through_and_site_routing"),
-]
 # On a busy machine a region alone may take minutes to start.
 TEST_SECONDS_MAX = 900
 _numbers = itertools.count(1)
 
 
-def _rank(item):
-    name = Path(item.path).stem
-    return ORDER.index(name) if name in ORDER else len(ORDER)
-
-
 def pytest_collection_modifyitems(items):
-    """Mark and order the tests of this directory, and leave all others where they are."""
-    here = Path(__file__).parent
-    places = [index for index, item in enumerate(items) if here in Path(item.path).parents]
-    ordered = sorted((items[index] for index in places), key=_rank)
-    for index, item in zip(places, ordered, strict=True):
-        item.add_marker(pytest.mark.probe)
-        item.add_marker(pytest.mark.timeout(TEST_SECONDS_MAX))
-        if "cluster" in item.fixturenames:
-            item.add_marker(pytest.mark.shared_cluster)
-        items[index] = item
+    for item in items:
+        if Path(__file__).parent in item.path.parents:
+            item.add_marker(pytest.mark.timeout(TEST_SECONDS_MAX))
 
 
 class Clusters:

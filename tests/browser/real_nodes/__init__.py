@@ -1,0 +1,1 @@
+"""Whole tasks in a browser, on clusters of real nodes."""

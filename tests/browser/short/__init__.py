@@ -1,0 +1,1 @@
+"""The main tasks in a browser, on a node in this process."""

@@ -1,0 +1,20 @@
+"""All clients against one node with TLS."""
+
+import pytest
+
+from tests.clients.documented_results import assert_as_documented
+from tests.clients.node import Node
+from tests.clients.roster import ROSTER
+
+pytestmark = pytest.mark.timeout(900)
+
+
+@pytest.fixture(scope="module")
+def server():
+    with Node("TLS") as running:
+        yield running
+
+
+@pytest.mark.parametrize("entry", ROSTER, ids=lambda entry: entry.name)
+def test_results_match_compatibility_page(server, entry):
+    assert_as_documented(entry, server)

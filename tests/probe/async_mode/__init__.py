@@ -1,0 +1,1 @@
+"""Nodes that answer a write before the others have it."""

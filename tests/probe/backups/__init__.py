@@ -1,0 +1,1 @@
+"""Regions come back from their backups."""

@@ -1,0 +1,1 @@
+"""Nodes and sites behind one address."""

@@ -1,0 +1,1 @@
+"""Copy jobs, and what crosses the line between regions."""

@@ -1,0 +1,1 @@
+"""Many clients and large objects."""

@@ -1,0 +1,1 @@
+"""A region repairs what a lost node or a wrong clock has left."""

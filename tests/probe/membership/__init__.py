@@ -1,0 +1,1 @@
+"""Nodes join, stop, leave and come back."""

@@ -1,0 +1,1 @@
+"""Real nodes beside MinIO and other S3 servers."""

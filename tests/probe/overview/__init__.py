@@ -1,0 +1,1 @@
+"""What real nodes report, when they fail and when they are idle."""

@@ -1,0 +1,116 @@
+"""The demo, and the commands of the README on it."""
+
+import re
+import shutil
+
+import pytest
+
+from tests.probe.cluster import ROOT, wait_until
+from tests.probe.demo import Demo
+
+README = ROOT / "README.md"
+SECONDS = 60
+SAMPLES = {"sample-documents", "sample-orders", "sample-sensors"}
+
+
+@pytest.fixture(scope="module")
+def demo():
+    with Demo() as running:
+        yield running
+
+
+def keys_in(demo, node, bucket):
+    return {row["Key"] for row in demo.s3(node).list_objects_v2(Bucket=bucket).get("Contents", [])}
+
+
+def contents_of(demo, node, bucket):
+    return {row["ETag"] for row in demo.s3(node).list_objects_v2(Bucket=bucket).get("Contents", [])}
+
+
+def wait_for_a_write(demo, node, bucket):
+    before = contents_of(demo, node, bucket)
+    wait_until(lambda: contents_of(demo, node, bucket) - before, SECONDS, f"a write to {bucket}")
+
+
+def wait_until_green(demo, node):
+    with demo.log_in(node) as session:
+        wait_until(
+            lambda: 'class="verdict tone-ok"' in session.get(node["admin_url"], timeout=90).text,
+            SECONDS,
+            f"a green overview on {node['node_id']}",
+        )
+
+
+def test_demo_regions_have_sample_data_and_healthy_overview(demo):
+    assert "not confirmed" not in demo.output
+    for node in (demo.node("us-east-1-1"), demo.node("eu-west-1-1")):
+        assert {row["Name"] for row in demo.s3(node).list_buckets()["Buckets"]} >= SAMPLES
+        assert "welcome.txt" in keys_in(demo, node, "sample-documents")
+        [mirror] = demo.api(node, "GET", "/api/mirrors/")["results"]
+        assert set(mirror["buckets"]["copied"]["names"]) == SAMPLES
+        wait_until_green(demo, node)
+        assert demo.api(node, "GET", "/api/overview")["level"] == "ok"
+    east = demo.nodes[0]
+    assert demo.api(east, "GET", "/api/buckets/sample-documents/history/")["days"] == 30
+    versions = demo.s3(east).list_object_versions(Bucket="sample-documents", Prefix="notes/")
+    assert (len(versions["Versions"]), len(versions["DeleteMarkers"])) == (4, 1)
+
+
+def test_writes_keep_arriving_at_the_standby(demo):
+    wait_for_a_write(demo, demo.node("eu-west-1-1"), "sample-sensors")
+    wait_for_a_write(demo, demo.node("eu-west-1-1"), "sample-orders")
+
+
+def test_printed_activation_line_enables_management_commands(demo):
+    [line] = re.findall(r"^ +(source .*)$", demo.output, re.MULTILINE)
+    assert "3 of 3 nodes are healthy" in demo.shell(f"{line}\nrs3gw cluster_status")
+
+
+def test_only_the_owner_can_read_scripts_and_secrets(demo):
+    files = [*demo.directory.glob("activate*"), *demo.directory.glob("secrets/*")]
+    assert {file.stat().st_mode & 0o077 for file in files} == {0}
+
+
+def test_commands_of_the_readme_work_as_written(demo):
+    section = README.read_text().split("## Run it")[1].split("\n## ")[0]
+    start, *blocks = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+    assert start.startswith("make run")
+    # Port 9000 may be taken, for example by the reader's own demo.
+    script = re.sub(
+        r"(?<=127\.0\.0\.1:)90(\d\d)", lambda m: str(demo.base_port + int(m[1])), "".join(blocks)
+    )
+    # On a busy machine, "not yet" is a right answer to this question.
+    script = script.replace("rs3gw sync ", "until rs3gw sync; do sleep 1; done ")
+    shutil.copy(README, demo.folder)
+
+    printed = demo.shell(script)
+
+    assert re.search(rf" {README.stat().st_size} README.md$", printed, re.MULTILINE)
+    restarted = demo.node("us-east-1-3")
+    wait_until(
+        lambda: keys_in(demo, restarted, "photos") == {"README.md", "meanwhile.md"},
+        SECONDS,
+        "the restarted node catches up",
+    )
+
+
+def test_demo_passes_failover_drill(demo):
+    assert "passed" in demo.shell("source .demo/activate\nrs3gw drill")
+
+
+def test_demo_writes_continue_after_first_node_is_killed(demo):
+    demo.kill("us-east-1-1")
+    wait_for_a_write(demo, demo.node("us-east-1-2"), "sample-sensors")
+
+
+def test_demo_restart_keeps_user_changes(demo):
+    node = demo.node("us-east-1-2")
+    demo.s3(node).delete_object(Bucket="sample-documents", Key="welcome.txt")
+    assert demo.interrupt() == 0
+    assert {node["state"] for node in demo.status()["nodes"]} == {"stopped"}
+
+    demo.start("--no-writes")
+
+    assert "keeps writing" not in demo.output
+    assert "welcome.txt" not in keys_in(demo, node, "sample-documents")
+    wait_until_green(demo, node)

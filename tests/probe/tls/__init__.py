@@ -1,0 +1,1 @@
+"""TLS between nodes and regions."""

@@ -1,0 +1,1 @@
+"""One life of two mirrored sites."""
