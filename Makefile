@@ -140,70 +140,25 @@ readme-pictures: setup apt ## the README's pictures, from a demo that runs for 1
 
 ##@ Benchmarks
 
-bench: setup ## compare five and three nodes with MinIO and Garage; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md and the README
+bench: setup ## compare five nodes with MinIO and Garage; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
 	$(BIN)/python -m tests.bench.cluster_bench $(BENCH_OUTPUT) $(WORDS)
 
 bench-nodes: setup ## compute the throughput of 1 to 15 nodes from measured costs; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.node_count_bench --write-docs $(WORDS)
 
-bench-consistency: setup ## what it costs that every node shows every write; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.consistency_bench $(BENCH_OUTPUT) $(WORDS)
-
-bench-single: setup .venv-3.14/.installed .venv-foreign/.installed .venv-bench/.installed ## compare a single node with other S3 servers (PEERS=raw,seaweedfs selects some); writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.server_bench --write-docs
-	$(BIN)/python -m tests.bench.s3_bench --write-docs $(if $(PEERS),--peers $(PEERS))
-
-bench-endurance: setup ## measure whether a node grows during the requests of a day; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.endurance --write-docs
-
-bench-replication: setup apt ## measure replication within a region (backlog: EVENTS=20000, GIGABYTES=0.5); writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.replication_bench --write-docs $(if $(EVENTS),--events $(EVENTS)) $(if $(GIGABYTES),--gigabytes $(GIGABYTES))
-
 bench-scale: setup apt ## measure a node with up to a million objects, OBJECTS=10000000 for more; writes into docs/reference/benchmarks.md
 	$(BIN)/python -m tests.bench.scale_bench --write-docs $(if $(OBJECTS),--objects $(OBJECTS))
 
-bench-throttle: setup ## measure how exactly bandwidth limits are kept; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.throttle_bench
-
-bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit only prints a comparison, WORDS=--help lists more tables; writes into docs/reference/benchmarks.md and the README
+bench-regions: setup ## a mirror on a long line beside MinIO; BEFORE=commit only prints a comparison, WORDS=--help lists options; writes into docs/reference/benchmarks.md
 	bash .ci/conda.sh minio-server minio-client
 	$(BIN)/python -m tests.bench.distance $(BENCH_OUTPUT) $(WORDS)
 
-bench-sync: setup apt .venv-foreign/.installed ## compare replication between regions with rclone, aws-cli and SeaweedFS; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.region_bench $(BENCH_OUTPUT) $(WORDS)
-
-bench-growth: setup ## how each request's cost grows with ten times the versions, buckets and more; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.growth_bench --write-docs
-
-bench-overview: setup ## how long the overview of a large node takes; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.overview_bench --write-docs
-
-bench-backup: setup apt .venv-3.14/.installed ## a backup of a million objects and 20 GiB beside rclone and restic, and its restore; writes into docs/reference/benchmarks.md
-	.venv-3.14/bin/python -m tests.bench.backup_bench --write-docs $(WORDS)
-
-bench-mirror: setup ## measure a mirror of 5,000 buckets and its fail-overs (BUCKETS=500 for fewer); writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.mirror_bench --write-docs $(if $(BUCKETS),--buckets $(BUCKETS))
-
-bench-idle: setup ## what an idle region of three reads, writes and computes in MINUTES=10, as root; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.idle_bench --write-docs $(if $(MINUTES),--minutes $(MINUTES))
-
-bench-disks: setup ## what a request costs without disks, with one and with twelve; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.disks_bench --write-docs
-
-bench-keys: setup ## SSE-KMS with a real Vault beside SSE-S3; writes into docs/reference/benchmarks.md
-	bash .ci/conda.sh vault
-	$(BIN)/python -m tests.bench.keys_bench --write-docs
-
-bench-crowd: setup ## 2,000 slow clients beside MinIO; WORDS=--help lists options; writes into docs/reference/benchmarks.md
-	PROGRAMS_DIR=.programs-bench bash .ci/conda.sh garage minio-server
-	$(BIN)/python -m tests.bench.crowd_bench --write-docs $(WORDS)
+bench-backup: setup apt ## a backup beside rclone and restic, and its restore; WORDS=--help lists options; writes into docs/reference/benchmarks.md
+	$(BIN)/python -m tests.bench.backup_bench --write-docs $(WORDS)
 
 bench-heal: setup ## how fast a lost disk is filled again and a backlog arrives; writes docs/internals/failure-tests.md
 	$(BIN)/python -m tests.bench.heal_bench --write-docs
-
-gossip-sim: setup ## gossip and failure detection of up to 1000 simulated nodes; writes into docs/reference/benchmarks.md
-	$(BIN)/python -m tests.bench.gossip_sim
 
 trips: setup ## how many functions and files a request or an event passes
 	$(BIN)/python -m tests.bench.trips
@@ -230,7 +185,7 @@ release: setup programs ## wheel, chart, archives for machines without a network
 	bash docker/release.sh
 
 clean: ## remove environments, caches and build output
-	rm -rf $(VENV) .venv-3.14 .venv-lowest .test-logs .machines dist .venv-bench .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
+	rm -rf $(VENV) .venv-3.14 .venv-lowest .test-logs .machines dist .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
 
 # Lists the targets of the groups whose titles match.
 list = awk -F ':.*\#\# ' '/^\#\#@ / { shown = /$(1)/; if (shown) printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
@@ -271,12 +226,6 @@ $(CLIENTS)/.installed: tests/clients/requirements.txt | $(VENV)/.installed
 
 .venv-schema/.installed: tests/fuzz/requirements.txt
 	@bash .ci/install.sh .venv-schema $<
-	@touch $@
-
-.venv-bench/.installed: tests/bench/requirements.txt
-	@bash .ci/install.sh .venv-bench $<
-	npm install --prefix .venv-bench --no-audit --no-fund --no-package-lock --loglevel=error s3rver@3.7.1 \
-		|| echo "s3rver cannot be installed: it will be left out"
 	@touch $@
 
 all-clients: setup apt programs $(CLIENTS)/.installed .clients/.installed

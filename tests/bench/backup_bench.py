@@ -20,7 +20,7 @@ from botocore.exceptions import BotoCoreError
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from rs3gw.common.units import format_bytes
-from tests.bench import overview_bench, report
+from tests.bench import in_process_node, report
 from tests.probe.cluster import MANAGE, DevCluster, free_base_port, wait_until
 
 SMALL_BYTES, LARGE_BYTES = 256, 2**20
@@ -28,12 +28,7 @@ BATCH = 10_000
 KEY = os.urandom(32).hex()
 S3_KEY = ("BENCHMARKKEY00000000", os.urandom(20).hex())
 TEXT = """\
-`make bench-backup` backs up one node with {objects:,} objects: {large:,} of 1 MiB, and the rest of
-256 bytes. The destination is a folder on the same disk. rclone and restic copy the node's data
-directory, so they meet the small objects as one database file. Only rs3gw reads back from the disk
-what it wrote. One run with Python {python} on {cores} cores; each time ends with a `sync`.
-
-| | Time | Written |
+| {objects:,} objects, {large:,} of them large | Time | Written |
 |---|---:|---:|
 {rows}
 
@@ -170,7 +165,7 @@ def measure(home, objects, large):
         "RESTIC_COMPRESSION": "off",
     }
     data.mkdir()
-    overview_bench.prepare(data)
+    in_process_node.prepare(data)
     fill(objects, large)
     rows = [timed("`rclone copy`", target, lambda: run("rclone", "-q", "copy", data, target))]
     shutil.rmtree(target)
@@ -191,8 +186,6 @@ def measure(home, objects, large):
     return TEXT.format(
         objects=objects,
         large=large,
-        python=sys.version.split()[0],
-        cores=os.cpu_count(),
         rows="\n".join(rows),
         memory=format_bytes(max(growths)),
         restore=seconds_until_first_read(home / "restored", target),
@@ -201,13 +194,14 @@ def measure(home, objects, large):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--objects", type=int, default=1_000_000)
-    parser.add_argument("--gibibytes", type=float, default=20)
+    parser.add_argument("--objects", type=int, default=100_000)
+    parser.add_argument("--gibibytes", type=float, default=1)
     parser.add_argument("--write-docs", action="store_true")
     options = parser.parse_args()
+    facts = report.facts()
     with tempfile.TemporaryDirectory(prefix="rs3gw-bench-") as name:
         text = measure(Path(name), options.objects, int(1024 * options.gibibytes))
-    report.publish("backup", text, options.write_docs)
+    report.publish("backup", f"{facts}\n\n{text}", options.write_docs)
 
 
 if __name__ == "__main__":

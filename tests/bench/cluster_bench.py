@@ -1,6 +1,6 @@
 """Clusters of rs3gw, MinIO and Garage with clients at all nodes: `make bench`.
 
-    python -m tests.bench.cluster_bench --tables five --servers rs3gw --before HEAD~1 --rows put
+    python -m tests.bench.cluster_bench --nodes 3 --servers rs3gw --before HEAD~1 --rows put
 
 The clusters take turns in each round, and the medians of the rounds are compared.
 """
@@ -10,40 +10,17 @@ import contextlib
 import itertools
 import os
 import sys
-import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 
 from tests.bench import cluster_tables, private_network, report
 from tests.bench.cluster_loads import Loads, trickle_percent
 from tests.bench.cluster_tables import BEFORE, LOADS, MAIN_LOADS, OTHERS, OURS, median
-from tests.bench.clusters import ROOT, Garage, Minio, Rs3gw, installed_version
+from tests.bench.clusters import Garage, Minio, Rs3gw, installed_version
 from tests.bench.processes import taken_mib
-from tests.chaos.lab import shim
-from tests.chaos.report import write_table
 
-
-@dataclass(frozen=True, slots=True)
-class Table:
-    """A comparison, and the rows and servers that it needs to be written into the docs."""
-
-    heading: str
-    nodes: int
-    rows: tuple[str, ...]
-    servers: tuple[str, ...] = (OURS, *OTHERS)
-    sync_ms: int = 0
-
-
-TABLES = {
-    "five": Table("Five nodes, every write synced", 5, (*MAIN_LOADS, "trickle")),
-    "three": Table("Three nodes, every write synced", 3, ("put", "head", "put-large")),
-    # MinIO calls the kernel without the C library, so its syncs cannot be delayed.
-    "slow-syncs": Table(
-        "Five nodes, 8 ms more for each sync", 5, ("put", "put-100k"), (OURS, "garage"), sync_ms=8
-    ),
-}
-ROUNDS, SECONDS = 3, 5.0
+NODES, ROUNDS, SECONDS = 5, 3, 5.0
+ROWS = [*MAIN_LOADS, "trickle"]
 CORE_VARIABLES = ("RS3GW_WEB_PROCESSES", "GOMAXPROCS", "TOKIO_WORKER_THREADS")
 PACKAGES = {"minio": "minio-server", "garage": "garage"}
 
@@ -51,9 +28,9 @@ PACKAGES = {"minio": "minio-server", "garage": "garage"}
 def parse_options(words):
     """Return the options of a command line."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--tables", **report.some_of(list(TABLES)))
+    parser.add_argument("--nodes", type=report.positive(int), default=NODES)
     parser.add_argument("--servers", **report.some_of([OURS, *OTHERS]))
-    parser.add_argument("--rows", **report.some_of([*LOADS, "trickle"]) | {"default": None})
+    parser.add_argument("--rows", **report.some_of([*LOADS, "trickle"]) | {"default": ROWS})
     parser.add_argument("--rounds", type=report.positive(int), default=ROUNDS)
     parser.add_argument("--seconds", type=report.positive(float), default=SECONDS, help="of a load")
     parser.add_argument("--one-node", action="store_true", help="all clients use the first node")
@@ -73,33 +50,26 @@ def reason_to_leave_out(server, *, has_private_network):
     return None
 
 
-def _clusters(table, options, *, has_private_network):
+def _clusters(options, *, has_private_network):
     kinds = {OURS: Rs3gw, "minio": Minio, "garage": Garage}
-    clusters = {BEFORE: Rs3gw(table.nodes, commit=options.before)} if options.before else {}
+    clusters = {BEFORE: Rs3gw(options.nodes, commit=options.before)} if options.before else {}
     for name in options.servers:
         reason = reason_to_leave_out(name, has_private_network=has_private_network)
-        if name not in table.servers:
-            reason = "its syncs cannot be delayed"
         if reason:
             sys.stdout.write(f"{OTHERS[name]} is left out: {reason}.\n")
         else:
-            clusters[name] = kinds[name](table.nodes)
+            clusters[name] = kinds[name](options.nodes)
     return clusters
 
 
 @contextlib.contextmanager
-def _running(clusters, table):
-    env = dict.fromkeys(CORE_VARIABLES, str(max(1, os.cpu_count() // table.nodes)))
-    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as running:
-        if table.sync_ms:
-            syncs = shim.Shim(f"{folder}/control", shim.build(folder))
-            env |= syncs.env()
+def _running(clusters, nodes):
+    env = dict.fromkeys(CORE_VARIABLES, str(max(1, os.cpu_count() // nodes)))
+    with contextlib.ExitStack() as running:
         for name, cluster in clusters.items():
             cluster.env = env
             running.enter_context(cluster)
             sys.stderr.write(f"{name} has started\n")
-        if table.sync_ms:
-            syncs.rule("fsync", "delay", delay_ms=table.sync_ms)
         yield
 
 
@@ -142,44 +112,38 @@ def _medians(measurements, value_of):
     }
 
 
-def publish(table_name, facts, measurements, costs, *, is_written):
-    """Print the tables, and write them into benchmarks.md and the README when asked to."""
+def publish(nodes, facts, measurements, costs, *, is_written):
+    """Print the tables, and write the rates into benchmarks.md when asked to."""
     rates = _medians(measurements, lambda one: one.rate)
     figures = {name: found | costs[name] for name, found in rates.items()}
     times = cluster_tables.processor_times(_medians(measurements, lambda one: one.processor_ms))
-    table, marker = TABLES[table_name], f"clusters-{table_name}"
-    text = cluster_tables.rates(table.heading, figures)
-    report.publish(marker, f"{facts}\n\n{text}", is_written, details=[times])
-    if is_written and not table.sync_ms:
-        write_table(ROOT / "README.md", marker, text)
+    text = cluster_tables.rates(f"{nodes} nodes, every write synced", figures)
+    report.publish("clusters", f"{facts}\n\n{text}", is_written, details=[times])
 
 
-def is_fit_for_docs(table, servers, options):
+def is_fit_for_docs(servers, options):
     """Return whether a run leaves out no server, row or node, and is long enough."""
-    is_whole = {*table.servers, *table.rows} <= {*servers, *(options.rows or table.rows)}
+    is_whole = {OURS, *OTHERS, *ROWS} <= {*servers, *options.rows}
     is_long = options.rounds >= ROUNDS and options.seconds >= SECONDS
-    return is_whole and is_long and not options.one_node
+    return is_whole and is_long and options.nodes == NODES and not options.one_node
 
 
 def main():
     """Measure and publish."""
     options = parse_options(sys.argv[1:])
-    has_private_network = private_network.enter()
-    for name in options.tables:
-        table = TABLES[name]
-        clusters = _clusters(table, options, has_private_network=has_private_network)
-        if not clusters:
-            continue
-        more = {OTHERS[one]: installed_version(PACKAGES[one]) for one in clusters if one in OTHERS}
-        if options.before:
-            more[BEFORE] = f"commit {options.before}"
-        facts = report.facts(rounds=f"{options.rounds} of {options.seconds:g} s", **more)
-        is_written = options.write_docs and is_fit_for_docs(table, clusters, options)
-        if options.write_docs and not is_written:
-            sys.stdout.write("The docs stay unchanged: this run is less than the usual one.\n")
-        with _running(clusters, table):
-            found = compare(clusters, options.rows or table.rows, options)
-            publish(name, facts, *found, is_written=is_written)
+    clusters = _clusters(options, has_private_network=private_network.enter())
+    if not clusters:
+        return
+    more = {OTHERS[one]: installed_version(PACKAGES[one]) for one in clusters if one in OTHERS}
+    if options.before:
+        more[BEFORE] = f"commit {options.before}"
+    facts = report.facts(rounds=f"{options.rounds} of {options.seconds:g} s", **more)
+    is_written = options.write_docs and is_fit_for_docs(clusters, options)
+    if options.write_docs and not is_written:
+        sys.stdout.write("The docs stay unchanged: this run is not the usual one.\n")
+    with _running(clusters, options.nodes):
+        found = compare(clusters, options.rows, options)
+        publish(options.nodes, facts, *found, is_written=is_written)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ and finds the end of each answer.
 """
 
 import multiprocessing
-import resource
 import selectors
 import socket
 import time
@@ -26,13 +25,11 @@ class Load:
     Attributes:
         requests: For each connection, its requests in order, each whole or as a list of pieces.
         seconds: How long they repeat; None to send each once.
-        allows_missing: Whether 404 is a good answer, as it is where others delete the keys.
         repeats: Whether a connection that has time left starts its requests again.
     """
 
     requests: list[list[bytes | list[bytes]]]
     seconds: float | None = None
-    allows_missing: bool = False
     repeats: bool = True
 
 
@@ -44,13 +41,11 @@ class Result:
         answers: Complete answers on each connection.
         failures: Those of them whose status was not 2xx.
         seconds: From the first request to the last answer.
-        client_seconds: Processor time of the generator.
     """
 
     answers: list[int]
     failures: int
     seconds: float
-    client_seconds: float
 
     @property
     def per_second(self):
@@ -61,9 +56,9 @@ class Result:
 class _Connection:
     """One keep-alive connection; it is opened again when the server closes it."""
 
-    def __init__(self, port, requests, *, repeats, allows_missing):
+    def __init__(self, port, requests, *, repeats):
         self._port, self._requests = port, requests
-        self._repeats, self._allows_missing = repeats, allows_missing
+        self._repeats = repeats
         self._next = 0
         self.answers = self.failures = 0
         self.sock = None
@@ -128,7 +123,7 @@ class _Connection:
 
     def _length(self, head):
         status = head[9:12]
-        self._is_good = status[:1] == b"2" or (self._allows_missing and status == b"404")
+        self._is_good = status[:1] == b"2"
         self._closes = head.startswith(b"http/1.0") or b"\r\nconnection: close" in head
         has_body = not self._is_head and status not in (b"204", b"304")
         self._is_chunked = has_body and b"\r\ntransfer-encoding: chunked" in head
@@ -168,7 +163,7 @@ def _drive(ports, load, start, results):
 def _answers(ports, load, start):
     repeats = load.repeats and load.seconds is not None
     connections = [
-        _Connection(port, requests, repeats=repeats, allows_missing=load.allows_missing)
+        _Connection(port, requests, repeats=repeats)
         for port, requests in zip(ports, load.requests, strict=True)
     ]
     scratch = memoryview(bytearray(READ_BYTES))
@@ -200,19 +195,12 @@ def _answers(ports, load, start):
                 selector.register(connection.sock, both if connection._unsent else 1, connection)
             elif connection._unsent:
                 selector.modify(connection.sock, both, connection)
-    usage = resource.getrusage(resource.RUSAGE_SELF)
     return (
         [connection.answers for connection in connections],
         sum(connection.failures for connection in connections),
         began,
         time.monotonic(),
-        usage.ru_utime + usage.ru_stime,
     )
-
-
-def run(port, load):
-    """Send a load to one port; see `run_on`."""
-    return run_on([port] * len(load.requests), load)
 
 
 def run_on(ports, load):
@@ -241,5 +229,5 @@ def run_on(ports, load):
     answers = [0] * len(load.requests)
     for index, (counts, *_) in enumerate(found):
         answers[index::count] = counts
-    _, failures, began, ended, spent = zip(*found, strict=True)
-    return Result(answers, sum(failures), max(ended) - min(began), sum(spent))
+    _, failures, began, ended = zip(*found, strict=True)
+    return Result(answers, sum(failures), max(ended) - min(began))

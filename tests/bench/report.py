@@ -67,56 +67,6 @@ def number(value):
     return f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
-def requests(servers):
-    """Return two tables of figures by server and request: rates, and processor time.
-
-    Others have the ratio behind their figure; above 1, the node is better. "errors" stands where
-    some of the requests failed.
-    """
-    node, others = servers["node"], [name for name in servers if name != "node"]
-    rates, busy = [], []
-    for name, own in node.items():
-        unit = "MB/s" if "MiB" in name else "/s"
-        figures = [servers[other].get(name) for other in others]
-        rates.append([name, f"{number(own.rate)} {unit}", *(_rate(own, one) for one in figures)])
-        rates[-1].append(f"{own.client_share:.0%}")
-        busy.append([name, f"{number(own.busy_ms)} ms", *(_busy(own, one) for one in figures)])
-    return (
-        table(["Rate", "node", *others, "clients"], rates),
-        table(["Processor time of a request", "node", *others], busy),
-    )
-
-
-def durable(put_rate, writers):
-    """Return how a rate of durable PUTs stands to that of synced appends on this disk."""
-    rows = []
-    for name, count in (("one writer", 1), (f"{writers} writers that share each sync", writers)):
-        rate = appends_per_second(count)
-        rows.append([name, f"{number(rate)} /s", number(put_rate / rate)])
-    return table(["Synced appends of 4 KiB by", "rate", "ratio of the node's PUT 4 KiB"], rows)
-
-
-def _rate(own, other):
-    return f"{number(other.rate)} ({number(own.rate / other.rate)})" if other else "errors"
-
-
-def _busy(own, other):
-    if other is None:
-        return "errors"
-    # A short load may be over within one tick of the clock that counts it.
-    ratio = f" ({number(other.busy_ms / own.busy_ms)})" if own.busy_ms else ""
-    return number(other.busy_ms) + ratio
-
-
-def pages(found, keys):
-    """Return the seconds of pages in a small and a large bucket as a table."""
-    rows = [
-        [name, f"{few * 1000:.0f} ms", f"{many * 1000:.0f} ms", number(many / few)]
-        for name, (few, many) in ((name, one.values()) for name, one in found.items())
-    ]
-    return table(["Page", "1,000 keys", f"{keys:,} keys", "ratio"], rows)
-
-
 def facts(**more):
     """Return a sentence about this machine as it is before a run."""
     found = [
@@ -138,13 +88,12 @@ def _processor():
     return platform.machine()
 
 
-def appends_per_second(writers=1):
-    """Return how many appends of 4 KiB are durable in a second when writers share each sync."""
+def appends_per_second():
+    """Return how many appends of 4 KiB are durable in a second, each synced by itself."""
     with tempfile.TemporaryFile(buffering=0) as file:
         count, began = 0, time.perf_counter()
         while time.perf_counter() - began < SYNC_SECONDS:
-            for _ in range(writers):
-                file.write(b"x" * APPEND_BYTES)
+            file.write(b"x" * APPEND_BYTES)
             os.fdatasync(file.fileno())
-            count += writers
+            count += 1
         return count / (time.perf_counter() - began)

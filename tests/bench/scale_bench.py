@@ -4,32 +4,18 @@ python -m tests.bench.scale_bench [--objects 10000000] [--write-docs]
 """
 
 import argparse
-import contextlib
 import json
 import os
-import sqlite3
 import subprocess
 import sys
 import tempfile
-import time
-from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-import psutil
-import requests
-
-from tests.bench import listing, report
-from tests.bench.processes import processor_seconds, taken_mib
-from tests.probe.cluster import DevCluster, wait_until
+from tests.bench import report
 from tests.servers import PostgresServer
 
 SIZES = (10_000, 100_000, 1_000_000)
 # PostgreSQL is only asked how many bytes an entry takes: that needs fewer.
-POSTGRES_OBJECTS = 200_000
-IDLE_OBJECTS = 1_000_000
-SETTLE_SECONDS, WINDOW_SECONDS = 20.0, 60.0
-START_SECONDS_MAX = 120
-COUNTED_SECONDS_MAX = 900
+POSTGRES_OBJECTS = 100_000
 
 
 def index_costs(sizes, database_url=""):
@@ -53,62 +39,6 @@ def on_postgres(sizes):
         server.stop()
 
 
-def idle_node(objects):
-    """Return (seconds to start, MiB, share of a core) of an idle node, empty and with objects."""
-    found = {}
-    with DevCluster(topology="us-east-1:1", mode="async") as cluster:
-        [node] = cluster.nodes
-        cluster.s3(node).create_bucket(Bucket=listing.MANY)
-        cluster.s3(node).put_object(Bucket=listing.MANY, Key=listing.MODEL_KEY, Body=b"x" * 100)
-        for count in (0, objects):
-            cluster.kill(node["node_id"])
-            if count:
-                _fill(Path(node["data_dir"]) / "rs3gw.sqlite3", count)
-                # What is new is counted once, which is not yet idling.
-                cluster.start_alone(node["node_id"])
-                _wait_until_counted(Path(node["data_dir"]) / "rs3gw.sqlite3", count)
-                cluster.kill(node["node_id"])
-            found[count] = _start(cluster, node["node_id"])
-    return found
-
-
-def _fill(path, count):
-    with contextlib.closing(sqlite3.connect(path)) as database:
-        [[bucket_id]] = database.execute("SELECT id FROM storage_bucket").fetchall()
-    listing.fill(path, bucket_id, count)
-
-
-def _wait_until_counted(path, count):
-    question = "SELECT COUNT(*) FROM storage_bucketusage WHERE object_count >= ? AND through_id > 0"
-
-    def is_counted():
-        with contextlib.closing(sqlite3.connect(path)) as database:
-            return database.execute(question, [count]).fetchone()[0]
-
-    wait_until(is_counted, COUNTED_SECONDS_MAX, "the node has counted its objects")
-
-
-def _start(cluster, name):
-    url = f"{cluster.node(name)['s3_url']}/healthz/live"
-
-    def answered_at():
-        wait_until(lambda: requests.get(url, timeout=2).ok, START_SECONDS_MAX, "the node answers")
-        return time.time()
-
-    # The command that starts it may take longer than the node.
-    with ThreadPoolExecutor(1) as pool:
-        answered = pool.submit(answered_at)
-        cluster.start_alone(name)
-        pids = cluster.status_of(name)["pids"]
-        seconds = answered.result() - psutil.Process(pids["web"]).create_time()
-    time.sleep(SETTLE_SECONDS)
-    pids = pids.values()
-    busy, began = processor_seconds(pids), time.monotonic()
-    time.sleep(WINDOW_SECONDS)
-    share = (processor_seconds(pids) - busy) / (time.monotonic() - began)
-    return seconds, taken_mib(pids), share
-
-
 def cost_table(found):
     """Return the processor time of each kind of work by size, as Markdown."""
     names = next(iter(found.values()))["busy_ms"]
@@ -130,16 +60,6 @@ def size_table(found):
     return report.table(columns, rows)
 
 
-def idle_table(found):
-    """Return what an idle node takes, as Markdown."""
-    rows = [
-        [f"{count:,} objects", f"{seconds:.1f} s", f"{mib:.0f} MiB", f"{share * 100:.1f} %"]
-        for count, (seconds, mib, share) in found.items()
-    ]
-    columns = ["An idle node", "answers after", "memory", "of one core"]
-    return report.table(columns, rows)
-
-
 def main():
     """Measure, print, and write the section of docs/reference/benchmarks.md when asked to."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
@@ -152,8 +72,7 @@ def main():
     sizes = [*(size for size in SIZES if size < options.objects), options.objects]
     found = {"SQLite": index_costs(sizes)}
     found["PostgreSQL"] = on_postgres([min(POSTGRES_OBJECTS, options.objects)])
-    idle = idle_node(min(IDLE_OBJECTS, options.objects))
-    tables = [cost_table(found["SQLite"]), size_table(found), idle_table(idle)]
+    tables = [cost_table(found["SQLite"]), size_table(found)]
     report.publish("scale", "\n\n".join([facts, *tables]), options.write_docs)
 
 

@@ -14,7 +14,7 @@ import sys
 import time
 from pathlib import Path
 
-from tests.bench.overview_bench import multiply, prepare
+from tests.bench.in_process_node import multiply, prepare
 from tests.crash.client import ACCESS_KEY, SECRET_KEY, signed_headers, target_of
 
 BUCKET = "bucket"

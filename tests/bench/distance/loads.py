@@ -44,9 +44,9 @@ class Arrival:
 class Load:
     """Objects of one size with random bytes, under a prefix of their own."""
 
-    def __init__(self, count, size_bytes, *, in_parts=False, bucket=BUCKET):
+    def __init__(self, count, size_bytes, *, in_parts=False):
         self.count, self.size_bytes, self._in_parts = count, size_bytes, in_parts
-        self.bucket, self._prefix = bucket, secrets.token_hex(4)
+        self._prefix = secrets.token_hex(4)
         self._keys = [f"{self._prefix}/{number:06}" for number in range(count)]
         self._seen, self._gapless, self._tail = set(), 0, b""
 
@@ -59,7 +59,7 @@ class Load:
 
     def _write_parts(self, site):
         [key] = self._keys
-        begun = site.s3.create_multipart_upload(Bucket=self.bucket, Key=key)
+        begun = site.s3.create_multipart_upload(Bucket=BUCKET, Key=key)
         upload = {"Key": key, "UploadId": begun["UploadId"]}
         bodies = [os.urandom(PART_BYTES) for _ in range(self.size_bytes // PART_BYTES)]
         parts = [
@@ -70,9 +70,7 @@ class Load:
             self._link(site, "upload_part", **upload, PartNumber=p["PartNumber"]) for p in parts
         ]
         started = self._put(links, bodies)
-        site.s3.complete_multipart_upload(
-            Bucket=self.bucket, **upload, MultipartUpload={"Parts": parts}
-        )
+        site.s3.complete_multipart_upload(Bucket=BUCKET, **upload, MultipartUpload={"Parts": parts})
         return started
 
     def _put(self, links, bodies):
@@ -83,11 +81,11 @@ class Load:
         return started
 
     def _link(self, site, operation, **arguments):
-        return site.s3.generate_presigned_url(operation, {"Bucket": self.bucket, **arguments})
+        return site.s3.generate_presigned_url(operation, {"Bucket": BUCKET, **arguments})
 
     def count_at(self, site):
         """Return how many objects a site lists. MinIO would pass a GET on to the other site."""
-        if not self._seen and not site.has_bucket(self.bucket):
+        if not self._seen and not site.has_bucket(BUCKET):
             return 0
         after = self._keys[self._gapless - 1] if self._gapless else ""
         while True:
@@ -103,20 +101,18 @@ class Load:
             self._gapless += 1
         return len(self._seen)
 
-    def watch(self, site, started, seconds_max, *, poll_seconds=POLL_SECONDS, on_poll=None):
+    def watch(self, site, started, seconds_max, *, poll_seconds=POLL_SECONDS):
         """Wait until a site has all objects, or the time is over; return what has arrived."""
         seconds_max *= SINGLE_OBJECT_PATIENCE if self.count == 1 else 1
         while True:
             asked = time.monotonic()
             count, now = self.count_at(site), time.monotonic()
-            if on_poll:
-                on_poll()
             if count == self.count or now - started > seconds_max:
                 break
             # Long listings must not take the processor from what is measured.
             time.sleep(min(max(poll_seconds, 4 * (now - asked)), 3 * poll_seconds))
         if count == self.count:
-            named = {"Bucket": self.bucket, "Key": self._keys[-1], "Range": f"bytes=-{TAIL_BYTES}"}
+            named = {"Bucket": BUCKET, "Key": self._keys[-1], "Range": f"bytes=-{TAIL_BYTES}"}
             assert site.s3.get_object(**named)["Body"].read() == self._tail, "a copy differs"
         return Arrival(count, count * self.size_bytes, now - started, count == self.count)
 

@@ -6,7 +6,6 @@ import pytest
 
 from tests.bench import cluster_bench, cluster_tables, node_count_bench, report
 from tests.bench.cluster_loads import Measurement
-from tests.bench.clusters import ROOT
 from tests.chaos.report import read_table
 
 
@@ -59,36 +58,32 @@ def test_minio_is_left_out_without_a_network_namespace():
 
 
 @pytest.mark.parametrize(
-    "word", ["--rounds=2", "--seconds=4", "--one-node", "--rows=get", "--servers=rs3gw,garage"]
+    "word",
+    [
+        "--rounds=2",
+        "--seconds=4",
+        "--one-node",
+        "--nodes=3",
+        "--rows=get",
+        "--servers=rs3gw,garage",
+    ],
 )
 def test_short_or_partial_run_is_not_written_into_the_docs(word):
     def is_fit(*words):
         options = cluster_bench.parse_options(words)
-        return cluster_bench.is_fit_for_docs(cluster_bench.TABLES["five"], options.servers, options)
+        return cluster_bench.is_fit_for_docs(options.servers, options)
 
     assert is_fit()
     assert not is_fit(word)
 
 
-def test_each_table_is_written_by_itself_with_its_losing_rows(tmp_path, monkeypatch):
-    shutil.copy(ROOT / "README.md", tmp_path)
-    monkeypatch.setattr(cluster_bench, "ROOT", tmp_path)
+def test_table_is_written_with_its_losing_rows(tmp_path, monkeypatch):
     page = tmp_path / "benchmarks.md"
     shutil.copy(report.PAGE, page)
     monkeypatch.setattr(report, "PAGE", page)
-    for rate, name in enumerate(cluster_bench.TABLES, 1):
-        found = figures("put", rs3gw=[Measurement(rate, 1.0)], garage=[Measurement(10, 1.0)])
-        cluster_bench.publish(
-            name, "", found, figures("memory", rs3gw=2, garage=1), is_written=True
-        )
-
-    def ratios(path, name):
-        return [row[-1] for row in rows_of(read_table(path, f"clusters-{name}").strip())]
-
-    for path in (page, tmp_path / "README.md"):
-        assert ratios(path, "five") == ["0.10", "0.50"]
-        assert ratios(path, "three") == ["0.20", "0.50"]
-    assert ratios(page, "slow-syncs") == ["0.30", "0.50"]
+    found = figures("put", rs3gw=[Measurement(1, 1.0)], garage=[Measurement(10, 1.0)])
+    cluster_bench.publish(5, "", found, figures("memory", rs3gw=2, garage=1), is_written=True)
+    assert [row[-1] for row in rows_of(read_table(page, "clusters").strip())] == ["0.10", "0.50"]
 
 
 @pytest.mark.parametrize(

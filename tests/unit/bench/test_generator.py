@@ -32,6 +32,10 @@ def serve():
         listener.close()
 
 
+def send(port, load):
+    return generator.run_on([port] * len(load.requests), load)
+
+
 def _accept(listener, answer):
     while True:
         try:
@@ -53,30 +57,23 @@ def _answer(connection, answer):
 
 @pytest.mark.parametrize("answer", [PLAIN, CHUNKED, CLOSING])
 def test_load_generator_counts_every_response_once(serve, answer):
-    result = generator.run(serve(answer), generator.Load([[REQUEST] * 3, [REQUEST] * 2, [REQUEST]]))
+    result = send(serve(answer), generator.Load([[REQUEST] * 3, [REQUEST] * 2, [REQUEST]]))
     assert (result.answers, result.failures) == ([3, 2, 1], 0)
 
 
 def test_error_response_counts_as_failure(serve):
-    result = generator.run(serve(REFUSED), generator.Load([[REQUEST] * 4]))
+    result = send(serve(REFUSED), generator.Load([[REQUEST] * 4]))
     assert (result.answers, result.failures) == ([4], 4)
-
-
-@pytest.mark.parametrize(("allows_missing", "failures"), [(False, 2), (True, 0)])
-def test_missing_key_is_a_failure_unless_allowed(serve, allows_missing, failures):
-    port = serve(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n")
-    load = generator.Load([[REQUEST] * 2], allows_missing=allows_missing)
-    assert generator.run(port, load).failures == failures
 
 
 def test_response_to_head_ends_without_its_body(serve):
     load = generator.Load([[REQUEST.replace(b"GET", b"HEAD")] * 2])
-    assert generator.run(serve(PLAIN.removesuffix(b"ok")), load).answers == [2]
+    assert send(serve(PLAIN.removesuffix(b"ok")), load).answers == [2]
 
 
 def test_closed_connection_raises_load_error(serve):
     with pytest.raises(generator.LoadError, match="closed in the middle"):
-        generator.run(serve(b"HTTP"), generator.Load([[REQUEST]]))
+        send(serve(b"HTTP"), generator.Load([[REQUEST]]))
 
 
 def test_request_in_pieces_arrives_whole():
@@ -89,5 +86,5 @@ def test_request_in_pieces_arrives_whole():
                 connection.sendall(PLAIN if is_whole else REFUSED)
 
         threading.Thread(target=answer, daemon=True).start()
-        result = generator.run(listener.getsockname()[1], generator.Load([[pieces]]))
+        result = send(listener.getsockname()[1], generator.Load([[pieces]]))
     assert (result.answers, result.failures) == ([1], 0)
