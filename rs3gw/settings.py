@@ -352,8 +352,8 @@ RS3GW_REJOIN_REMOVED = envbool("RS3GW_REJOIN_REMOVED", default=False)
 RS3GW_STAY_UNCONFIRMED = envbool("RS3GW_STAY_UNCONFIRMED", default=False)
 
 # --- replication ----------------------------------------------------------------------------
-#: `async` answers at once, `quorum` when a majority of the region's nodes has the change, `sync`
-#: when all have.
+#: Which nodes must have stored a change before the client is answered: this one (`async`), a
+#: majority of the region (`quorum`), or all (`sync`).
 RS3GW_REPLICATION_MODE = envchoice("RS3GW_REPLICATION_MODE", "async", {"async", "quorum", "sync"})
 #: How many nodes keep an object larger than `RS3GW_INLINE_BODY_MAX`; `0` means all. Smaller objects
 #: are on every node.

@@ -59,7 +59,7 @@ CONSTANTS = {
     "new object that is sent to its holders with its event": (
         "replication.log.member_endpoints.MODEST_BYTES_MAX"
     ),
-    "streams from a process to one member": "cluster.rpc.member_streams.STREAMS_MAX",
+    "streams from a process to one node": "cluster.rpc.member_streams.STREAMS_MAX",
     "streams that a web process serves": "cluster.peer.stream_serving.STREAMS_MAX",
     "memory of a node for often-read objects of other nodes": (
         "replication.log.hot_bodies.NODE_BYTES_MAX"

@@ -6,7 +6,7 @@ from django.db import models
 class Register(models.Model):
     """The newest value of a setting, such as an access key or a bucket's policy.
 
-    The write with the greatest (hlc, actor, seq) wins. A deleted register stays as a tombstone.
+    Its `Kind` decides between concurrent writes. A deleted register stays as a tombstone.
     Secrets in `value` are encrypted.
     """
 

@@ -1,1 +1,1 @@
-"""Backups of a node as one encrypted file: its settings and, if wanted, its objects."""
+"""Makes, schedules and restores backups: of a region in packs, and of a node as one file."""

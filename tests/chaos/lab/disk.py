@@ -17,7 +17,6 @@ from tests.servers import wait_until
 
 FS_IOC_SHUTDOWN = (2 << 30) | (4 << 16) | (ord("X") << 8) | 125
 NO_LOG_FLUSH = 2
-SECTOR_BYTES = 512
 BALLOON_CHUNKS_BYTES = (1 << 26, 1 << 20, 1 << 12)
 
 
@@ -55,11 +54,6 @@ class Disk:
     def _try_unmount(self):
         sh("umount", str(self.mount_point), check=False)
         return not os.path.ismount(self.mount_point)
-
-    def transferred_bytes(self):
-        """Return how many bytes were read from it, and how many were written."""
-        fields = Path("/sys/block", Path(self._loop).name, "stat").read_text().split()
-        return int(fields[2]) * SECTOR_BYTES, int(fields[6]) * SECTOR_BYTES
 
     def cut_power(self):
         """Let nothing more reach the disk."""
