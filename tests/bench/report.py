@@ -9,10 +9,12 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
+import psutil
+
 from tests.chaos.report import write_table
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/reference/benchmarks.md"
-SYNC_SECONDS = 1.0
+LOAD_SECONDS, SYNC_SECONDS = 2.0, 1.0
 APPEND_BYTES = 4096
 
 
@@ -72,12 +74,17 @@ def facts(**more):
     found = [
         datetime.now(UTC).strftime("%Y-%m-%d"),
         f"{_processor()}, {os.cpu_count()} cores",
-        f"load {os.getloadavg()[0]:.1f}",
+        f"load {_busy_cores():.1f}",
         f"{appends_per_second():,.0f} syncs/s",
         f"Python {platform.python_version()}",
         *(f"{name}: {value}" for name, value in more.items()),
     ]
     return f"*{'; '.join(found)}.*"
+
+
+def _busy_cores():
+    """Unlike the load average, this does not count a benchmark that has just ended."""
+    return sum(psutil.cpu_percent(LOAD_SECONDS, percpu=True)) / 100
 
 
 def _processor():
