@@ -46,7 +46,7 @@ from rs3gw.common import clock, crowd, database, identity, node_confirmation
 from rs3gw.common.errors import SettingError
 from rs3gw.common.file_ranges import FileRange
 from rs3gw.common.logs import request_ids
-from rs3gw.common.releases import CURRENT, Level
+from rs3gw.common.releases import CURRENT
 from rs3gw.common.slots import Slot
 
 logger = logging.getLogger(__name__)
@@ -73,7 +73,7 @@ SCOPE_JOIN = "join:"
 PING_PATH = "/_cluster/ping"
 # An unconfirmed node needs these to serve objects that are still in another region.
 READ_PATHS = (PING_PATH, "/_cluster/read/entry", "/_cluster/read/piece")
-_OWN_LEVEL = {announced_levels.HEADER: str(CURRENT.value)}
+_OWN_LEVEL = announced_levels.own_headers()
 _STALE = (
     http.client.RemoteDisconnected,
     ConnectionResetError,
@@ -291,7 +291,7 @@ class PeerClient:
     def stream_terms(self) -> tuple[str, object] | None:
         """Return a stream's secret, and what else must not change; None if the peer takes none."""
         is_member = self._node_id and self._scope == conf.cluster_id() and not self._given_signature
-        if not is_member or self._level < Level.V0_3_0 or not node_confirmation.is_confirmed():
+        if not is_member or not node_confirmation.is_confirmed():
             return None
         return self._key, (self.address, identity.load().actor, conf.plain_to_members())
 
@@ -499,7 +499,7 @@ class PeerClient:
         return self.raise_if_refused(response)
 
     def _check_answer_without_level(self, call: _Call, response: PeerResponse) -> None:
-        """Raise if a release before 807d75d1 has sent it, and not a proxy or another server."""
+        """Raise if a release before 0.3.0 has sent it, and not a proxy or another server."""
         if call.path == PING_PATH:
             if response.status == HTTPStatus.OK and response.body.startswith(b'{"node_id"'):
                 raise PeerTooOld.at(self.name, diagnoses.too_old())

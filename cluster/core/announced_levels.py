@@ -2,13 +2,12 @@
 
 from collections.abc import Mapping
 
-from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR, Level, fallback_for
+from rs3gw.common.releases import CURRENT, OLDEST_NEIGHBOUR, Level
 
 LABEL = "rs3gw.level"
 HEADER = "X-Rs3gw-Level"
-# Releases before 0.3.0 announce no level. They can be told apart by these.
+# Releases before 0.3.0 announce no level. They can be told apart by this label.
 _LABEL_FEATURES = "rs3gw.features"
-_HEADER_PROTOCOL = "X-Rs3gw-Protocol"
 # Nodes of any release keep each other's membership up to date, so that an upgrade is noticed.
 MEMBERSHIP_PATHS = frozenset(
     f"/_cluster/{name}" for name in ("heartbeat", "gossip", "probe", "join", "leave")
@@ -16,11 +15,11 @@ MEMBERSHIP_PATHS = frozenset(
 
 
 def own_labels() -> dict[str, str]:
-    return {LABEL: str(CURRENT.value), **_labels_for_807d75d1()}
+    return {LABEL: str(CURRENT.value)}
 
 
 def own_headers() -> dict[str, str]:
-    return {HEADER: str(CURRENT.value), **_headers_for_807d75d1()}
+    return {HEADER: str(CURRENT.value)}
 
 
 def level_of_member(version: str, labels: Mapping[str, str]) -> int:
@@ -30,16 +29,17 @@ def level_of_member(version: str, labels: Mapping[str, str]) -> int:
     features = labels.get(_LABEL_FEATURES, "").split()
     if version == Level.V0_1_0.release:
         return Level.V0_1_0
-    if not features or "promises" in features:
+    if not features:
+        # Nothing is known yet. If it is too old, its requests and answers show that.
+        return OLDEST_NEIGHBOUR
+    if "promises" in features:
         return Level.V0_2_0_807D75D1
     return Level.V0_2_0_1901A5E7 if "gate" in features else Level.V0_2_0_319FD02
 
 
 def level_of_answer(headers: Mapping[str, str]) -> int:
-    """Return the level in an answer's headers, named in lower case; 0 if it is before 807d75d1."""
-    if level := parse(headers.get(HEADER.lower(), "")):
-        return level
-    return Level.V0_2_0_807D75D1 if _HEADER_PROTOCOL.lower() in headers else 0
+    """Return the level in an answer's headers, named in lower case; 0 if it is before 0.3.0."""
+    return parse(headers.get(HEADER.lower(), ""))
 
 
 def protocol_range(level: int) -> str:
@@ -69,19 +69,3 @@ def describe_too_old(level: int = 0) -> str:
 
 def upgrade_advice(where: str = "there") -> str:
     return f"Install {OLDEST_NEIGHBOUR.release} {where} first. Changes wait until then."
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _labels_for_807d75d1() -> dict[str, str]:
-    """It uses a feature only if every member names it."""
-    features = (
-        "failover gate history mail minio notifications people read-through sts timed-pauses"
-        " kept-marks endpoint-class mirror notification_formats people-shares forwarded-bodies"
-        " promises write-causes third-region-copies"
-    )
-    return {_LABEL_FEATURES: features, "rs3gw.protocol": "1-2"}
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _headers_for_807d75d1() -> dict[str, str]:
-    return {_HEADER_PROTOCOL: "1-2"}

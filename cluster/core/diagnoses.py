@@ -1,13 +1,11 @@
 """Names the cause of a failed request to another node, with the advice that fits it."""
 
 import json
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
 from cluster.core import announced_levels
-from rs3gw.common.releases import Level, fallback_for
 
 TEXT_CHARS_MAX = 300
 # How a port with RS3GW_CLUSTER_TLS=require begins its answer to a plain request.
@@ -196,7 +194,7 @@ def of_refusal(status: int, body: bytes, link: Link) -> Diagnosis:
     code, text, facts = _read_refusal(body)
     if code in _BY_CODE:
         return Diagnosis(*_BY_CODE[code], text)
-    known = _of_signature(facts or _facts_in_text(text), link) if code == "NotAPeer" else None
+    known = _of_signature(facts, link) if code == "NotAPeer" else None
     if not code:
         known = _of_bare_response(status, body, link)
     return known or Diagnosis(None, f"answered {status}: {text}".rstrip(".: "))
@@ -215,17 +213,6 @@ def _of_signature(facts: Mapping[str, object], link: Link) -> Diagnosis | None:
         advice = "A proxy on this network must pass requests on unchanged."
         return Diagnosis(Cause.NETWORK, "got a request that was changed on its way", advice)
     return None
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _facts_in_text(text: str) -> dict[str, object]:
-    """Its refusals have only a message."""
-    if skew := re.search(r"clock is ([+-]\d+) s off", text):
-        return {"fault": SignatureFault.CLOCK, "ahead_seconds": int(skew[1])}
-    if "signature does not match" in text or "has no secret" in text:
-        return {"fault": SignatureFault.KEY}
-    is_changed = "no node signature" in text or "body does not match" in text
-    return {"fault": SignatureFault.CHANGED} if is_changed else {}
 
 
 def _of_bare_response(status: int, body: bytes, link: Link) -> Diagnosis | None:

@@ -33,7 +33,6 @@ from cluster.services import shutting_out
 from rs3gw.common import clock, identity, node_confirmation, shared_state
 from rs3gw.common.errors import Rs3gwError, SignatureError
 from rs3gw.common.logs import request_ids
-from rs3gw.common.releases import Level, fallback_for
 
 logger = logging.getLogger(__name__)
 BODY_BYTES_MAX = 32 * 2**20
@@ -107,7 +106,7 @@ class ReleaseTooOld(Rs3gwError):
     code = "ReleaseTooOld"
     retryable = True
 
-    def __init__(self, node_id: str, level: int = 0) -> None:
+    def __init__(self, node_id: str, level: int) -> None:
         found = announced_levels.describe_too_old(level)
         super().__init__(f"{node_id} {found}. {announced_levels.upgrade_advice(f'on {node_id}')}")
 
@@ -201,18 +200,9 @@ def is_still_allowed(request: SignedRequest, secret: str) -> bool:
 
 def _require_level(request: SignedRequest) -> None:
     """Raise `ReleaseTooOld` for a sender that may only keep the membership up to date."""
-    level = announced_levels.parse(request.META.get(_LEVEL_KEY, "")) or _gossiped_level(
-        request.peer
-    )
-    if level and announced_levels.is_refused(level, request.path):
+    level = announced_levels.parse(request.META.get(_LEVEL_KEY, ""))
+    if announced_levels.is_refused(level, request.path):
         raise ReleaseTooOld(request.peer.node_id, level)
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _gossiped_level(peer: PeerRequest) -> int:
-    """Its requests name no level, like those of the releases before it. 0 for another region."""
-    member = selectors.member(peer.node_id) if peer.scope == conf.cluster_id() else None
-    return member.level if member else 0
 
 
 def _refusal(error: Rs3gwError) -> JsonResponse:

@@ -140,10 +140,6 @@ class ReplicationFilter:
         inner = (*self.parts, *self.any_of, *self.none_of)
         return bool(self.required_tags) or any(part.depends_on_tags() for part in inner)
 
-    def depends_on_encryption(self) -> bool:
-        inner = (*self.parts, *self.any_of, *self.none_of)
-        return self.skips_sse_kms or any(part.depends_on_encryption() for part in inner)
-
     def fixed_prefix(self) -> str:
         """Return a prefix that all selected keys have."""
         prefixes = [self.key_prefix, *(part.fixed_prefix() for part in self.parts)]

@@ -19,14 +19,13 @@ from prometheus_client import Counter
 
 from cluster import selectors as cluster_selectors
 from cluster.core.voting_sets import Electorate
-from cluster.peer.auth import IS_STREAM, ReleaseTooOld, SignedRequest, signed
+from cluster.peer.auth import IS_STREAM, SignedRequest, signed
 from cluster.peer.serving import Caller, RequestRefused, reject_parse_errors, serve
 from cluster.rpc import MEMBERS_AND_REGIONS
 from replication.log import bodies
 from replication.log.core import body_spans, encrypted_streams
 from replication.log.core.batch_encoding import (
     DECODED_BYTES_MAX,
-    FORMAT,
     Batch,
     MalformedBatch,
     decode_batch,
@@ -65,7 +64,6 @@ from replication.log.transfers.stream_encoding import link_keys
 from replication.log.visibility import change_notes, promise_table
 from replication.log.writes import multipart_uploads
 from rs3gw.common import clock, crowd, database
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.plain_response import PlainResponse
 from rs3gw.storage import blobs, body_pieces, selectors
@@ -145,8 +143,6 @@ def _apply_batch_request(request: SignedRequest) -> HttpResponse:
         batch = decode_batch(body)
     except (MalformedBatch, BrokenStream) as error:
         return _error_response(400, "MalformedBatch", str(error))
-    if not is_member:
-        _refuse_first_format(body, sender)
     if is_member and member_progress.is_evicted_or_removed(sender.node_id):
         return _error_response(
             421, "JoinAgain", f"{sender.node_id} was evicted or removed: it must join again."
@@ -191,13 +187,6 @@ def _headers_for_member(node_id: str, batch: Batch, frontiers: dict[int, int]) -
     if batch.renews_promise:
         headers[PROMISE_HEADER] = PROMISE.answer.encode(change_notes.give_promise(node_id)).decode()
     return headers
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _refuse_first_format(batch: bytes, sender: applier.Sender) -> None:
-    """Tell it from the releases before it: once it has read our headers, it sends format 2."""
-    if batch[0] < FORMAT:
-        raise ReleaseTooOld(sender.node_id)
 
 
 def _decode_batch_frames(body: bytes, region: str) -> bytes:
@@ -293,11 +282,8 @@ def blob(request: SignedRequest, sha256: str) -> HttpResponseBase:
     is_member = sender_of(request).is_member()
     if is_member and request.method == "GET":
         return _serve_blob(request, sha256)
-    if request.method != "PUT":
-        return _error_response(403, "Forbidden", "Only members of this region may read bodies.")
-    if not is_member:
-        # Regions send spans since 807d75d1.
-        raise ReleaseTooOld(request.peer.node_id)
+    if not is_member or request.method != "PUT":
+        return _error_response(403, "Forbidden", "Only members may read or store whole bodies.")
     chunks = iter(partial(request.META["wsgi.input"].read, READ_BYTES), b"")
     return _storing_response(lambda: {"size_bytes": span_streams.store_whole(sha256, chunks)})
 

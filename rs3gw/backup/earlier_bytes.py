@@ -10,7 +10,6 @@ import sqlite3
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from http import HTTPStatus
 from typing import Any, TypedDict
 from uuid import UUID
 
@@ -18,7 +17,6 @@ from django.conf import settings
 
 from cluster import selectors as cluster
 from cluster.core.node import Lifecycle, NodeInfo
-from cluster.errors import PeerRefused
 from cluster.peer.serving import Caller, reject_parse_errors, serve
 from cluster.rpc import Endpoint, call, json_of
 from replication.log import backup_bodies, bodies
@@ -32,7 +30,6 @@ from rs3gw.common import clock, hlc, node_confirmation
 from rs3gw.common.connection_errors import printable
 from rs3gw.common.errors import Rs3gwError, SealError
 from rs3gw.common.logs.audit_trail import Change
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import selectors
 from rs3gw.storage.core.conflict_ids import entry_from_json
 from rs3gw.storage.core.objects import Entry
@@ -95,13 +92,6 @@ def take_turn() -> None:
             restored_versions.forget()
     except Rs3gwError as error:
         logger.info("the search for keys without bytes waits: %s", error.message)
-        if _cannot_take_part(error):
-            restored_versions.forget()
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _cannot_take_part(error: Rs3gwError) -> bool:
-    return isinstance(error, PeerRefused) and error.status == HTTPStatus.NOT_FOUND
 
 
 def _is_over() -> bool:

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from cluster import selectors as cluster
 from replication.log.registers import Kind
 from replication.log.writes.register_writes import write_register
 from rs3gw.backup.backup_encryption import KEY_BYTES_MIN
@@ -16,8 +15,6 @@ from rs3gw.backup_status import node_backups
 from rs3gw.backup_status.backup_registers import ORDERS, REPORTS, SCHEDULES, SOURCES, key_of
 from rs3gw.backup_status.core import backup_plans, retention
 from rs3gw.backup_status.core.backup_plans import (
-    KEPT_PERIODS,
-    BadPlan,
     Plan,
     Schedule,
     Scope,
@@ -28,7 +25,6 @@ from rs3gw.common import clock, identity, node_confirmation
 from rs3gw.common.allowed_addresses import LINK_LOCAL_EXCEPT_METADATA, LOOPBACK
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.logs import audit_trail
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.text_files import BOM
 from rs3gw.people import current_login
 from rs3gw.people.core.roles import ADMIN_ONLY
@@ -74,12 +70,7 @@ def destination_of(plan: Plan, secret_key: str, **options: Any) -> Destination:
 
 
 def new_plan() -> Plan:
-    return Plan(scope=Scope.NODE if _nodes_without_region_backups() else Scope.REGION)
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _nodes_without_region_backups() -> list[str]:
-    return cluster.nodes_below(Level.V0_3_0)
+    return Plan(scope=Scope.REGION)
 
 
 def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
@@ -92,10 +83,6 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
     _require_allowed(name)
     old = SCHEDULES.read(name)
     plan = backup_plans.changed(old.plan if old else new_plan(), fields)
-    needs_upgrade = plan.is_regional or any(getattr(plan, period) for period in KEPT_PERIODS)
-    if needs_upgrade and (older := ", ".join(_nodes_without_region_backups())):
-        advice = "Until then, each node backs up alone and keeps only its newest backups."
-        raise BadPlan("scope", f"Upgrade {older} first. {advice}")
     given = Secrets(
         fields.get("key", "").removeprefix(BOM).strip(), fields.get("secret_key", "").strip()
     )

@@ -21,7 +21,6 @@ _REFUSALS = {
 
 def wrap(data_key: bytes, account: str, reference: str, context: str) -> Encryption:
     """Return the `encryption` of a new object. An account's default key is made at first use."""
-    services.require_release()
     key = stored_keys.find(account, reference)
     if key is None and account and stored_keys.bare_name(account, reference) == DEFAULT_ALIAS:
         key = services.create_default(account)
@@ -51,7 +50,6 @@ def unwrap(encryption: Encryption) -> bytes:
 
 def require_known(encryption: Encryption) -> None:
     """Refuse an object of another region or a backup until its key is here. It asks no Vault."""
-    services.require_release()
     key = _key_of(encryption)
     if encryption["version"] not in key.versions and key.state is not KeyState.DELETED:
         raise KeyUnavailable(key_secrets.NOT_ARRIVED)

@@ -9,7 +9,6 @@ from functools import partial
 from django.conf import settings
 from django.db import transaction
 
-from cluster import selectors as cluster
 from replication.core.events import ReplicationEvent
 from replication.core.job_state import JobSpec
 from replication.jobs import controls
@@ -17,9 +16,7 @@ from replication.log.writes.register_writes import change_register, write_regist
 from replication.log.writes.write_modes import wait_for_members
 from replication.models import CopyKind
 from rs3gw.common import clock
-from rs3gw.common.crypto.named_keys import KeyUnavailable
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.common.releases import Level
 from rs3gw.kms import key_secrets, stored_keys
 from rs3gw.kms.core import key_names
 from rs3gw.kms.key_registers import KEYS, SECRETS, KeyValue, SecretValue
@@ -49,14 +46,6 @@ class KeyConflict(Rs3gwError):
 class NoSuchEncryptionKey(Rs3gwError):
     code = "NoSuchEncryptionKey"
     default_message = "There is no such encryption key. List the keys to see their names."
-
-
-def require_release() -> None:
-    if older := cluster.nodes_below(Level.V0_3_0):
-        raise KeyUnavailable(
-            f"SSE-KMS needs release {Level.V0_3_0.release} on all nodes. Upgrade "
-            f"{', '.join(older)}, or use AES256."
-        )
 
 
 def owned_accounts() -> Sequence[str] | None:
@@ -109,7 +98,6 @@ def create_default(account: str) -> Key:
 
 
 def _store_new(account: str, name: str, vault_key: str, aliases: list[str], author: str) -> Key:
-    require_release()
     # Nodes that make the same key at once make one key with two versions.
     ended = (k for k in stored_keys.of_account(account) if k.value.deletion or not k.owner)
     earlier = sum(key.value.name == name for key in ended)

@@ -399,8 +399,6 @@ def put_encryption(request: S3Request) -> HttpResponse:
     """Like Amazon, accept a key that does not exist yet; writes fail until it does."""
     text = parse_setting(read_document(request))
     default = BucketDefault.parse(text)
-    if default.algorithm == KMS:
-        named_keys.service().require_release()
     if default.key and request.caller.owner != request.bucket.owner:
         raise S3Error("AccessDenied", "Only the bucket's own account can name its encryption key.")
     return put_setting(request, SETTING, text)

@@ -332,7 +332,6 @@ def _login_data(user: Any) -> dict[str, Any]:
         **{field: item for field, item in of_password.items() if item != PASSWORD_FIELDS[field]},
         "rights": rights,
         "factors": factors,
-        # Not among the rights, where 807d75d1 refuses what it does not know.
         **({"member_id": members.member_id_of(user)} if members.is_member(user) else {}),
     }
 

@@ -1,7 +1,7 @@
 """What all nodes and sites know of a person of single sign-on: a block, and their last groups.
 
 Each node has its own row for such a person, or none yet. These registers are among the revocations
-of sessions, of which the higher count wins, and which 807d75d1 stores and passes on as well.
+of sessions, of which the higher count wins.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -178,7 +178,7 @@ def validate_remote_token(digest: str, value: Any) -> registers.Value:
 
 
 def _keeps(current: TokenValue | None, other: TokenValue | None) -> bool:
-    """A revocation stays. So do the sources, which 807d75d1 leaves out of a token that it sends."""
+    """A revocation stays. So do the sources, which events stored by 807d75d1 leave out."""
     return bool(other and (not current or ("sources" in current and "sources" not in other)))
 
 

@@ -16,13 +16,11 @@ from django.conf import settings
 from django.contrib.auth.models import User
 from django.db import transaction
 
-from cluster import selectors as cluster
 from replication.log import registers
 from replication.log.writes import key_claims
 from replication.log.writes.register_writes import write_register
 from rs3gw.common import clock, shared_state
 from rs3gw.common.logs import audit_trail
-from rs3gw.common.releases import Level
 from rs3gw.people import current_login, members, sources
 from rs3gw.people import services as people
 from rs3gw.people.core.roles import Role, TeamRole
@@ -75,13 +73,6 @@ INVITATIONS = registers.Kind(
 )
 
 
-def require_upgraded_nodes() -> None:
-    if older := cluster.nodes_below(Level.V0_3_0):
-        raise TeamError(
-            f"Invitations work once all nodes are upgraded; {len(older)} are left. Ask an admin."
-        )
-
-
 def invite(
     team: str, *, role: TeamRole, note: str = "", lifetime_days: int = LIFETIME_DAYS, by: Any
 ) -> tuple[Invitation, str]:
@@ -91,7 +82,6 @@ def invite(
     services.require_may_add_people(by)
     # Also for staff: nobody could accept it here.
     standby_refusals.refuse_account_change(team)
-    require_upgraded_nodes()
     if not users.get_user(team).is_enabled:
         raise TeamError(f"The team {team} is disabled. Enable it first.")
     for stale in _stored(team):

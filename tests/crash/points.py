@@ -22,6 +22,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from cluster.conf import cluster_id_of
+from cluster.core import announced_levels
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from replication.core.events import EventKind, ReplicationEvent
 from replication.log.core.batch_encoding import Batch, decode_results, encode_batch
@@ -118,7 +119,7 @@ class Site:
         )
         connection = http.client.HTTPConnection("127.0.0.1", self.peer_port, timeout=60)
         try:
-            headers = sign(request, CLUSTER_SECRET)
+            headers = sign(request, CLUSTER_SECRET) | announced_levels.own_headers()
             connection.request("POST", request.target, data, headers)
             answer = connection.getresponse()
             content = answer.read()

@@ -18,7 +18,7 @@ from replication.core.failure_causes import Cause, reason_text
 from rs3gw.common.vector_clock import VectorClock
 from rs3gw.storage.core.siblings import ConcurrentWinner
 
-# Format 1 is the same without attached bodies. Releases before 807d75d1 refuse any other.
+# Format 1 is the same without attached bodies.
 FORMAT = 2
 EVENTS_MAX = 500
 DECODED_BYTES_MAX = 32 * 2**20

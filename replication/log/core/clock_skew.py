@@ -1,9 +1,5 @@
 """Computes the retry delay of a change that was rejected for a timestamp in the future."""
 
-import re
-
-from rs3gw.common.releases import Level, fallback_for
-
 MARGIN_SECONDS = 1.0
 UNKNOWN_WAIT_SECONDS = 60.0
 # A clock or a setting of the destination may be corrected meanwhile.
@@ -12,13 +8,6 @@ WAIT_SECONDS_MAX = 86_400.0
 
 def refusal_message(ahead_ms: int) -> str:
     return f"its clock is {ahead_ms / 1000:.0f} s ahead"
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def ahead_ms_in(message: str) -> int | None:
-    """Its results have only the `refusal_message`."""
-    found = re.search(r"(\d{1,20}) s ahead", message)
-    return int(found[1]) * 1000 if found else None
 
 
 def wait_seconds(ahead_ms: int | None, *, skew_max_seconds: float) -> float:

@@ -189,12 +189,11 @@ def _save_failures(
 
 def _parked_until(plan: batch_results.ParkPlan, now: datetime) -> datetime | None:
     """Return when `clock_skew_retries` resends a parked event; None if an operator must act."""
-    cause, message = failure_causes.parse_refusal(plan.reason)
+    cause, _ = failure_causes.parse_refusal(plan.reason)
     if cause is not failure_causes.Cause.CLOCK_SKEW:
         return None
     limit = settings.RS3GW_CLOCK_SKEW_MAX_SECONDS
-    ahead_ms = plan.ahead_ms or clock_skew.ahead_ms_in(message)
-    return now + timedelta(seconds=clock_skew.wait_seconds(ahead_ms, skew_max_seconds=limit))
+    return now + timedelta(seconds=clock_skew.wait_seconds(plan.ahead_ms, skew_max_seconds=limit))
 
 
 def log_sent(

@@ -40,7 +40,6 @@ from replication.log.writes.write_modes import ReplicationEngine
 from rs3gw.common import clock, identity, ids
 from rs3gw.common.background_tasks import next_run
 from rs3gw.common.background_tasks.next_run import AGAIN, IDLE, NextRun
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import commit, multipart_parts, selectors
 from rs3gw.storage.core.encrypted_bodies import encrypted_size
 from rs3gw.storage.core.objects import Entry, ObjectHeaders, PartInfo
@@ -111,13 +110,6 @@ def _upload_record(upload: MultipartUpload) -> Json:
         "checksum_algorithm": upload.checksum_algorithm,
         "checksum_type": upload.checksum_type,
     }
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _checksum_of(record: Json) -> dict[str, str]:
-    """It leaves the two fields empty for some algorithms, and names them in `checksum`."""
-    named = record.get("checksum") or (record["checksum_algorithm"], record["checksum_type"])
-    return dict(zip(("checksum_algorithm", "checksum_type"), named, strict=True))
 
 
 def _part_record(part: UploadPart) -> list[Any]:
@@ -218,7 +210,8 @@ def _save_row(record: Json) -> MultipartUpload:
             headers=headers,
             owner=record["owner"],
             conditions=multipart_parts.stored_conditions(record["headers"]),
-            **_checksum_of(record),
+            checksum_algorithm=record["checksum_algorithm"],
+            checksum_type=record["checksum_type"],
         ),
         upload_id=record["upload_id"],
         initiated_at=datetime.fromisoformat(record["initiated_at"]),
@@ -307,7 +300,8 @@ def _unsaved_row(bucket: Bucket, record: Json) -> MultipartUpload:
         owner=record["owner"],
         initiated_at=datetime.fromisoformat(record["initiated_at"]),
         headers=record["headers"],
-        **_checksum_of(record),
+        checksum_algorithm=record["checksum_algorithm"],
+        checksum_type=record["checksum_type"],
     )
 
 

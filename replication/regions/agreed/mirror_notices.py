@@ -39,8 +39,8 @@ class Notice:
         is_started: Whether the job that sends it what it lacks was started.
         is_sent: Whether it has been sent everything that can be sent.
         has_paused_rules: Whether the running comparison may have skipped a paused rule.
-        count: Settings that differ, or lost changes that the other region could only count. Nodes
-            up to 807d75d1 report and store those.
+        count: Settings that differ, or lost changes that the other region could only count. Those
+            were stored up to 807d75d1.
         buckets: The first few of the buckets that have such changes.
     """
 

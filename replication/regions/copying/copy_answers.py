@@ -27,7 +27,6 @@ from replication.regions.gate import destination_buckets, lock_and_history_check
 from replication.repair.anti_entropy import member_gaps
 from replication.repair.healing import unreadable_bodies
 from rs3gw.common import clock
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.common.vector_clock import EMPTY_CLOCK, VectorClock
 from rs3gw.storage import rows, selectors, version_attributes
 from rs3gw.storage.core.attribute_merging import ACL
@@ -106,7 +105,6 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
     unreadable = _unreadable_items(bucket, with_bodies, asker) if bucket and with_bodies else set()
     never_applied = _never_applied(lacking) if "bodies" in question else set()
     return {
-        **_fields_for_807d75d1(span),
         "until": page.until,
         "lacking": [index for index, item in enumerate(items) if item in lacking],
         "others": [item_to_json(item) for item in others],
@@ -117,12 +115,6 @@ def handle_comparison(region: str, question: Mapping[str, Any]) -> dict[str, obj
         "never_applied": [index for index, item in enumerate(items) if item in never_applied],
         "unreadable": [index for index, item in enumerate(with_bodies) if item in unreadable],
     }
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _fields_for_807d75d1(span: KeyRange) -> dict[str, object]:
-    """Without these, it distrusts `others`, and probes where each version is stored."""
-    return {"since": span.since_hlc, "misplaced": []}
 
 
 def _never_applied(items: Collection[Item]) -> set[Item]:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from rs3gw.common import pasted_text
 
 PREFIX = "rs3gw-pair-"
-# Begins the secret of a region that accepts only TLS. 807d75d1 refuses a token with more fields.
+# Begins the secret of a region that accepts only TLS.
 TLS_MARK = "tls."
 TOKEN_CHARS_MAX = 2000
 ENDPOINTS_MAX = 32

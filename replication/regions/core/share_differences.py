@@ -20,7 +20,7 @@ class Summary(NamedTuple):
         identity: Distinguishes people or targets of the same name.
         is_own: Whether its region keeps it to itself.
         label: How people know it, if not by its name.
-        whole_hlc: When a value that merges by field was created; 0 for others, and from 807d75d1.
+        whole_hlc: When a value that merges by field was created; 0 for others.
     """
 
     digest: str

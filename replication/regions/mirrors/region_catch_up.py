@@ -4,7 +4,7 @@ The region that is behind reports that until the other one has compared all buck
 """
 
 from dataclasses import asdict, replace
-from typing import Any, NotRequired, TypedDict
+from typing import Any, TypedDict
 
 from django.db.models import Q
 
@@ -32,8 +32,10 @@ from replication.regions.standby import unmirrored_deletes
 from rs3gw.common import clock, hlc, process_state
 from rs3gw.common.releases import Level, fallback_for
 
+# The limits of notices that were stored up to 807d75d1.
 LOST_COUNT_MAX = 10_000
 LOST_BUCKETS_MAX = 10
+
 LOST_SHOWN_SECONDS = 7 * 86_400
 RETRY_SECONDS_MIN = 30.0
 # The catch-up for which the shared settings were sent, by region.
@@ -42,22 +44,23 @@ _resent_for: dict[str, int] = process_state.resettable({})
 _refilled: dict[str, Mirror] = process_state.resettable({})
 
 
-class Behind(TypedDict):
-    """`written` has the last change of each of the caller's writers; only 807d75d1 reads it."""
+@fallback_for(Level.V0_3_0)
+class _UnusedFields(TypedDict, total=False):
+    """It requires `written` in a request and `lost_count` in an answer, though both say nothing."""
 
+    written: dict[str, int]
+    lost_count: int
+
+
+class Behind(_UnusedFields):
     since_ms: int
     is_restored: bool
     has_rejoined: bool
     identity: dict[str, Any]
-    written: dict[str, int]
 
 
-class CatchUp(TypedDict):
-    """807d75d1 only counts the caller's lost changes while it has an older member."""
-
+class CatchUp(_UnusedFields):
     is_sent: bool
-    lost_count: int
-    lost_buckets: NotRequired[list[str]]
 
 
 #: Starts to send a restored or rebuilt region what it lacks, or answers how far that is.
@@ -144,24 +147,15 @@ def _report_behind(mirror: Mirror, notice: Notice) -> None:
         is_restored=notice.is_restored,
         has_rejoined=notice.has_rejoined,
         identity=asdict(region_identity.load_own()),
-        written=_retained_changes(),
+        written={},
     )
     destination = region_routes.region_destination(
         ReplicationRegion.objects.get(name=mirror.region)
     )
     answer = call(event_transport.reachable_client(destination), CATCH_UP, request)
     if mirror_notices.read(mirror, Kind.BEHIND_HERE) == notice:
-        buckets = tuple(name[:63] for name in answer.get("lost_buckets", [])[:LOST_BUCKETS_MAX])
-        answered = replace(
-            notice, is_sent=answer["is_sent"], count=answer["lost_count"], buckets=buckets
-        )
+        answered = replace(notice, is_sent=answer["is_sent"], count=0, buckets=())
         mirror_notices.save(mirror, Kind.BEHIND_HERE, answered)
-
-
-@fallback_for(Level.V0_2_0_807D75D1)
-def _retained_changes() -> dict[str, int]:
-    retained = local_versions.retained_frontiers(region_identity.own_frontiers())
-    return {str(actor): seq for actor, seq in retained.items()}
 
 
 def _age_seconds(notice: Notice) -> float:

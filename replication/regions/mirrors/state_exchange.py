@@ -53,9 +53,7 @@ def _message(region: str, state: State) -> dict[str, Any]:
 
 def _read_message(region: str, message: dict[str, Any]) -> State:
     """Return another region's state, and store its identity before anything is sent there."""
-    # 807d75d1 sends none while it has an older member, and must still hear of a mirror's end.
-    if "identity" in message:
-        region_identity.remember(region, region_identity.IDENTITIES.decode(message["identity"]))
+    region_identity.remember(region, region_identity.IDENTITIES.decode(message["identity"]))
     return core.parse_state(region, message)
 
 

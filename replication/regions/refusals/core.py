@@ -11,12 +11,11 @@ from enum import StrEnum
 
 from replication.core import failure_causes
 from replication.core.failure_causes import Cause
-from rs3gw.common.releases import Level, fallback_for
 
 SLOTS = 100
 # This is no failure: the sender's setting has no effect here, and no action is needed.
 SETTINGS_STAY = "settings_stay"
-# The gate's message for `Detail.KEPT_BY_HISTORY`. 807d75d1 knows that detail only by this text.
+# The gate's message for `Detail.KEPT_BY_HISTORY`.
 KEPT_BY_HISTORY = "the bucket's history protects it"
 # The option of a copy job that catches up after a refusal, and the end of its reason.
 AFTER_REFUSAL = "after_refusal"
@@ -42,9 +41,8 @@ class Detail(StrEnum):
     KEPT_BY_HISTORY = "kept_by_history"
 
 
-@fallback_for(Level.V0_2_0_807D75D1)
 def detail_by_message(message: str, bucket: str) -> Detail:
-    """Return the detail of a refusal that was recorded without one. It is shown for a week."""
+    """Stored up to 807d75d1: a refusal without its detail, which only its message tells."""
     known = {name_taken_message(bucket): Detail.NAME_TAKEN, KEPT_BY_HISTORY: Detail.KEPT_BY_HISTORY}
     return known.get(message, Detail.NONE)
 
@@ -60,7 +58,7 @@ def needs_operator(cause: str, detail: str) -> bool:
 
 
 def name_taken_message(bucket: str) -> str:
-    """Return the gate's message for `Detail.NAME_TAKEN`, which 807d75d1 knows only by this text."""
+    """Return the gate's message for `Detail.NAME_TAKEN`."""
     return f"the name {bucket} is taken by another bucket"
 
 

@@ -40,7 +40,6 @@ from replication.regions.transforms.core.event_rewriting import (
     may_orphan_copies,
 )
 from rs3gw.common import clock, hlc
-from rs3gw.common.crypto import named_keys
 from rs3gw.storage.models import ClockShard
 
 
@@ -95,8 +94,6 @@ def validate_rule(
         parse_schedule(rule.schedule)
     except ValueError as error:
         raise ControlError(f"This rule cannot work: {str(error).rstrip('.')}.") from None
-    if rule.replica_key or rule.filter.depends_on_encryption():
-        named_keys.service().require_release()
     _check_destination(rule, stored)
     return rule, stored
 

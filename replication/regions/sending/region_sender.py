@@ -135,18 +135,23 @@ def _results_per_source_event(
     answers: Sequence[ItemResult],
 ) -> list[ItemResult]:
     """Return each original's result: the first failure among its events, or the last result."""
-    by_dot = {(answer.actor, answer.seq): (answer.code, answer.reason) for answer in answers}
+    by_dot = {(answer.actor, answer.seq): answer for answer in answers}
     results = []
     for original, sent in zip(originals, outgoing, strict=True):
         code, reason = sent if isinstance(sent, tuple) else _UNANSWERED
+        answer: ItemResult | None = None
         for event in sent if isinstance(sent, list) else ():
-            code, reason = by_dot.get((event.actor, event.seq), _UNANSWERED)
+            answer = by_dot.get((event.actor, event.seq))
+            code, reason = (answer.code, answer.reason) if answer else _UNANSWERED
             if code == "need_body" and not database.fetch_one(_VERSION, (event.actor, event.seq)):
                 # The version was deleted or replaced here before its bytes were sent.
                 code, reason = "superseded", ""
             if code not in DELIVERED_CODES:
                 break
-        results.append(ItemResult(actor=original.actor, seq=original.seq, code=code, reason=reason))
+        actor, seq, ahead_ms = original.actor, original.seq, answer.ahead_ms if answer else None
+        results.append(
+            ItemResult(actor=actor, seq=seq, code=code, reason=reason, ahead_ms=ahead_ms)
+        )
     return results
 
 

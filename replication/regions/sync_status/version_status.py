@@ -48,7 +48,6 @@ from rs3gw.common import clock, database, hlc, identity, process_state, shared_s
 from rs3gw.common.cache import Expiring, cached
 from rs3gw.common.live_columns import LiveColumns
 from rs3gw.common.prepared_query import prepared_for_arguments
-from rs3gw.common.releases import Level, fallback_for
 from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import Stamp
@@ -197,9 +196,8 @@ def _read_refusals() -> dict[tuple[str, str], list[tuple[float, float, ArrivalSt
     return spans
 
 
-@fallback_for(Level.V0_2_0_807D75D1)
 def _is_after_refusal_by_reason() -> Q:
-    """It starts such a job without the option."""
+    """Stored up to 807d75d1: such a job without the option."""
     return Q(reason__endswith=NO_LONGER_REFUSED)
 
 

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from cluster.selectors import nodes_below
 from replication.core.index_digest import hash_of
 from replication.core.register_merging import CHANGES, times_of
 from replication.log import register_store
@@ -12,7 +11,6 @@ from replication.repair.anti_entropy import index_sums
 from replication.repair.core.sum_arithmetic import SPAN_ENTRIES, Range
 from replication.repair.index_repair import is_valid_text
 from rs3gw.common.database import Row, fetch_all
-from rs3gw.common.releases import Level
 from rs3gw.storage.models import Bucket, BucketState
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -110,10 +108,9 @@ def control_state_checksum(through: int) -> str:
     shared = register_store.replicated_registers().filter(hlc__lte=through)
     for row in shared.values_list("scope", "name", "actor", "seq", "is_deleted").iterator():
         total ^= hash_of(*row)
-    if not nodes_below(Level.V0_3_0):
-        merged = shared.filter(scope__in=register_store.merged_scopes(), value__has_key=CHANGES)
-        for scope, name, value in merged.values_list("scope", "name", "value").iterator():
-            total ^= hash_of(scope, name, times_of(value))
+    merged = shared.filter(scope__in=register_store.merged_scopes(), value__has_key=CHANGES)
+    for scope, name, value in merged.values_list("scope", "name", "value").iterator():
+        total ^= hash_of(scope, name, times_of(value))
     buckets = Bucket.objects.filter(create_hlc__lte=through).exclude(delete_hlc__gt=through)
     for incarnation, deleted in buckets.values_list("incarnation", "delete_hlc"):
         total ^= hash_of(incarnation, deleted or 0)

@@ -21,7 +21,6 @@ from rs3gw.storage.selectors import SERVED_STATES
 
 Claims = Mapping[str, Sequence[str]]
 Limits = Iterable[tuple[Sequence[str], str]]
-# Among the claims, because 807d75d1 refuses a session with an unknown field.
 _DIGEST = "rs3gw:group-conditions"
 
 

@@ -9,7 +9,7 @@ from rs3gw.people import current_login, sources
 from rs3gw.people.members import NotForMember
 from rs3gw.s3.member_access import Actor, current_actor
 
-# Beside `member_jobs.ACTOR`, in which nodes of 807d75d1 accept no further field.
+# An option of a job, beside `member_jobs.ACTOR`.
 ASKER = "asker"
 _PERMISSION = "storage.change_objectversion"
 

@@ -6,11 +6,9 @@ They work on the same rules as the admin.
 import json
 import secrets
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 
 from django.http import HttpResponse
 
-from cluster.selectors import nodes_below
 from replication.core.rules import OnDeselect, Rule, sort_by_priority
 from replication.log.status import selectors
 from replication.models import BucketReplicationConfig, ReplicationRegion
@@ -20,7 +18,6 @@ from replication.regions.rules import rule_writes
 from replication.regions.rules.destination_checks import key_warnings
 from replication.regions.rules.rule_draft import LOCAL_NODE_VARIABLE, S3Call
 from replication.regions.tracing.key_trace import unversioned_regions
-from rs3gw.common.releases import Level
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.buckets.setting_writes import delete_setting, put_setting
 from rs3gw.s3.core.errors import S3Error
@@ -95,9 +92,6 @@ def put_replication(request: S3Request) -> HttpResponse:
     role, documents = parse_replication(
         read_document(request), new_id=lambda: secrets.token_hex(ID_BYTES)
     )
-    if nodes_below(Level.V0_3_0):
-        # They cannot read the filter that leaves such objects out, and there are none yet.
-        documents = tuple(replace(one, kms_objects=one.kms_objects or None) for one in documents)
     if bucket.versioning != "Enabled":
         raise S3Error(
             "InvalidRequest",

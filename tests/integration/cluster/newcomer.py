@@ -5,6 +5,7 @@ import secrets
 
 from django.test import Client
 
+from cluster.core import announced_levels
 from cluster.core.token_states import parse_token
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from cluster.services import join_tokens, secret_handover
@@ -41,7 +42,7 @@ class Newcomer:
             unix_seconds=int(clock.now()),
             nonce=secrets.token_hex(12),
         )
-        return data, sign(signed, self.key)
+        return data, sign(signed, self.key) | announced_levels.own_headers()
 
     def ask(self, **changes):
         """Ask this process to be let in."""

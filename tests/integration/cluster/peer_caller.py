@@ -7,14 +7,17 @@ import secrets
 from django.test import Client
 
 from cluster import conf
+from cluster.core import announced_levels
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from rs3gw.common import clock
+from rs3gw.common.releases import CURRENT
 
 
 class PeerCaller:
     """Signs as a peer does, or almost."""
 
-    def __init__(self, node_id, secret):
+    def __init__(self, node_id, secret, level=CURRENT):
+        self.announced = {announced_levels.HEADER: str(level)} if level else {}
         self.node_id = node_id
         self.secret = secret
 
@@ -29,7 +32,7 @@ class PeerCaller:
             "nonce": secrets.token_hex(12),
             **changes,
         }
-        return sign(PeerRequest(**values), self.secret)
+        return sign(PeerRequest(**values), self.secret) | self.announced
 
     def send(self, method, path, body=b"", headers=None, content_type="application/json"):
         headers = headers or self.headers(method, path, body)

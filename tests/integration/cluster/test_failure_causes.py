@@ -119,7 +119,8 @@ def test_cut_off_member_is_logged_once_and_forgotten_when_it_answers(settings, t
     settings.RS3GW_DATA_DIR = tmp_path
     peers = [SimpleNamespace(node_id="node-2", address="a:1")]
     for seconds in (400, 401):
-        body = b'{"code": "NotAPeer", "message": "The clock is +%d s off."}' % seconds
+        facts = b'{"fault": "clock", "ahead_seconds": %d}' % seconds
+        body = b'{"code": "NotAPeer", "message": "Refused.", "facts": %s}' % facts
         member_failures.record(peers, {"a:1": PeerRefused("a:1", 401, body)})
     assert member_failures.read_all()["node-2"].cause == "clock"
     assert caplog.text.count("node-2 is cut off by a wrong clock") == 1

@@ -274,7 +274,7 @@ def test_node_with_an_ended_secret_waits_for_the_new_one(seeded, ticker, copied,
     (two,) = seeded("node-2")
     copied.clear()
     # So answers a node from the past, which must not stop this one.
-    two.refusal = (401, b'{"code": "NotAPeer", "message": "The signature does not match."}')
+    two.refusal = (401, b'{"code": "NotAPeer", "message": "Refused.", "facts": {"fault": "key"}}')
     joining.start()
     ticker.run(5)
     assert own().state is NodeState.ACTIVE

@@ -66,10 +66,10 @@ def test_requests_and_refusals_travel_as_frames(member):
     assert frames_sent() == before + 2
 
 
-def test_member_of_the_previous_release_gets_requests(member):
+def test_member_of_the_previous_release_gets_frames(member):
     older = PeerClient(member.address, node_id=member.client.name, level=OLDEST_NEIGHBOUR)
 
-    assert not member.reads_by_frame(older)
+    assert member.reads_by_frame(older)
 
 
 @pytest.mark.parametrize("is_answer", [False, True])

@@ -104,7 +104,7 @@ def test_upgrade_check_fails_while_another_node_is_down(region, capsys):
 
 
 def test_upgrade_check_refuses_a_release_that_is_too_old_for_a_member(region, capsys):
-    region.update(metadata={"rs3gw.level": "7"}, version="0.5.0")
+    region.update(metadata={"rs3gw.level": "8"}, version="0.6.0")
     selectors.invalidate_cache()
 
     status, checks = upgrade_check(capsys)

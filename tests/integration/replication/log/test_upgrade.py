@@ -119,7 +119,7 @@ def test_page_of_unknown_entries_does_not_end_backfill(region):
     assert asked == ["/_cluster/entries?after=0", "/_cluster/entries?after=5"]
 
 
-def test_node_announces_its_level_also_as_807d75d1_reads_it(region, settings):
+def test_node_announces_its_level(region, settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET)
 
@@ -127,22 +127,22 @@ def test_node_announces_its_level_also_as_807d75d1_reads_it(region, settings):
 
     assert json.loads(refused.content)["code"] == "MalformedBatch"
     for answer in (caller.send("GET", "/_cluster/ping"), refused):
-        assert (answer["X-Rs3gw-Level"], answer["X-Rs3gw-Protocol"]) == ("5", "1-2")
-    labels = conf.configured_labels()
-    assert (labels["rs3gw.level"], labels["rs3gw.protocol"]) == ("5", "1-2")
+        assert answer["X-Rs3gw-Level"] == "6"
+    assert conf.configured_labels()["rs3gw.level"] == "6"
 
 
 def test_member_that_is_too_old_may_only_keep_the_membership(region, settings):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     region.add("node-2", OTHER)
-    Node.objects.filter(node_id="node-2").update(metadata={"rs3gw.features": "gate mirror"})
+    Node.objects.filter(node_id="node-2").update(metadata={"rs3gw.features": "gate promises"})
     selectors.invalidate_cache()
-    caller, path = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET), "/_cluster/frontier"
+    caller = PeerCaller("node-2", settings.RS3GW_CLUSTER_SECRET, level=None)
+    path = "/_cluster/frontier"
 
     refused = caller.send("GET", path)
 
     assert refused.status_code == 503
-    assert "Install 0.2.0, build 807d75d1 on node-2 first" in refused.json()["message"]
+    assert "Install 0.3.0 on node-2 first" in refused.json()["message"]
     assert caller.post("heartbeat", {}).status_code == 200
     assert "node-2" not in [node.node_id for node in selectors.routable()]
     # It has been upgraded, and gossip has not said so yet.
@@ -150,16 +150,12 @@ def test_member_that_is_too_old_may_only_keep_the_membership(region, settings):
     assert caller.send("GET", path, headers=upgraded).status_code == 200
 
 
-def test_region_must_send_the_format_of_807d75d1(region, settings):
+@pytest.mark.parametrize(("level", "status"), [(None, 503), (5, 200), (6, 200), (7, 200)])
+def test_region_may_send_changes_unless_it_is_too_old(region, settings, level, status):
     settings.ROOT_URLCONF = "rs3gw.peer_urls"
     region_writes.save_region(name="eu-west-1", endpoints=["127.0.0.2:9"], pairing_key="p" * 43)
-    caller, path = PeerCaller("far-1", "p" * 43), "/_cluster/events"
+    caller, path = PeerCaller("far-1", "p" * 43, level=level), "/_cluster/events"
     batch = encode_batch(Batch(sender_node="far-1", sender_region="eu-west-1", cluster_id="c"))
+    headers = caller.headers("POST", path, batch, scope="pair:eu-west-1")
 
-    def answer_to(body):
-        headers = caller.headers("POST", path, body, scope="pair:eu-west-1")
-        return caller.send("POST", path, body, headers)
-
-    refused = answer_to(b"\x01" + batch[1:])
-    assert (refused.status_code, refused["X-Rs3gw-Protocol"]) == (503, "1-2")
-    assert answer_to(batch).status_code == 200
+    assert caller.send("POST", path, batch, headers).status_code == status

@@ -9,6 +9,7 @@ from django.contrib.auth import get_user_model
 from django.test import Client
 
 from cluster import conf
+from cluster.core import announced_levels
 from cluster.request_signing import PeerRequest, body_sha256, sign
 from replication.log.sending import lanes
 from replication.log.writes import bucket_writes
@@ -146,7 +147,7 @@ class Peer:
             unix_seconds=int(clock.now()),
             nonce=secrets.token_hex(12),
         )
-        headers = sign(request, self.secret)
+        headers = sign(request, self.secret) | announced_levels.own_headers()
         return Client().generic(
             "POST", TRACE.path, body, content_type="application/json", headers=headers
         )

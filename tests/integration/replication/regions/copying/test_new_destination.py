@@ -285,8 +285,6 @@ def test_remote_region_can_query_only_its_own_objects_in_destination_bucket(
     with regions.at(WEST):
         answer = copy_answers.handle_comparison(EAST, {**place, **span, "count": 0, "items": []})
         assert "secret" not in json.dumps(answer)
-        # 807d75d1 needs these.
-        assert (answer["since"], answer["misplaced"]) == (0, [])
         assert key_trace.handle_region_query(EAST, {**place, "key": "0-secret-1"}) == {
             "served": None
         }

@@ -3,7 +3,7 @@
 import pytest
 
 from replication import tasks
-from replication.log.core.clock_skew import ahead_ms_in, refusal_message, wait_seconds
+from replication.log.core.clock_skew import wait_seconds
 from replication.log.sending import drain
 from replication.log.writes import bucket_writes
 from replication.models import Delivery
@@ -94,9 +94,9 @@ def test_setting_the_senders_clock_back_does_not_delay_a_change(regions, write_a
 
 
 @pytest.mark.parametrize(
-    ("message", "seconds"),
-    [(refusal_message(90_000), 61), (refusal_message(20_000), 11), ("", 60)],
+    ("ahead_ms", "seconds"),
+    [(90_000, 61), (20_000, 11), (None, 60)],
     ids=["same-limit", "lower-limit", "no-figure"],
 )
-def test_retry_delay_is_derived_from_clock_skew_message(message, seconds):
-    assert wait_seconds(ahead_ms_in(message), skew_max_seconds=30) == seconds
+def test_retry_delay_follows_from_the_clock_skew(ahead_ms, seconds):
+    assert wait_seconds(ahead_ms, skew_max_seconds=30) == seconds

@@ -7,7 +7,6 @@ from types import SimpleNamespace
 import pytest
 from django.db import transaction
 
-from cluster import selectors as cluster
 from replication.models.register import Register, RegisterRevision
 from replication.regions.failover import key_checks
 from rs3gw.kms import key_secrets, services, stored_keys
@@ -68,9 +67,6 @@ def test_bad_key_or_context_is_refused_before_the_body(us, monkeypatch):
         assert code(put(us, headers={CONTEXT: context})) == "InvalidArgument"
     us.api("POST", f"{PAY}disable/")
     assert code(put(us)) == "KMS.DisabledException"
-    monkeypatch.setattr(cluster, "nodes_below", lambda _: ["node-2"])
-    assert b"Upgrade node-2" in put(us, key="").body
-    assert set_default(us, "pay") == 503
     assert us.version_count("files") == 0
 
 
