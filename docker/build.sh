@@ -26,4 +26,3 @@ fi
 export PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_QUIET=1 PIP_ROOT_USER_ACTION=ignore
 "$python" -m pip install --only-binary :all: -r "$checkout/requirements.txt"
 "$python" -m pip install --no-deps --force-reinstall "$checkout"
-"$python" -I -c 'from rs3gw.server import command_start; command_start.fill_dataclass_cache()'

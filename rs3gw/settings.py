@@ -733,8 +733,7 @@ RS3GW_SECRET_KEY_FALLBACKS = envsecret("RS3GW_SECRET_KEY_FALLBACKS", bytes_min=3
 SECRET_KEY_FALLBACKS = list(filter(None, RS3GW_SECRET_KEY_FALLBACKS.splitlines()))
 SECRET_KEY_FALLBACKS += secrets_with_bom("RS3GW_SECRET_KEY", "RS3GW_CLUSTER_SECRET")
 if not SECRET_KEY:
-    is_exempt = RS3GW_AWAITS_KEY or {"pytest", "mypy"} & sys.modules.keys()
-    if _command not in _SECRETLESS and not _command.startswith("-") and not is_exempt:
+    if _command not in _SECRETLESS and not _command.startswith("-") and not RS3GW_AWAITS_KEY:
         raise SettingError(
             "RS3GW_SECRET_KEY",
             "",

@@ -16,7 +16,7 @@ from rs3gw.common import terminal
 from rs3gw.common.environment import folder_node, offline_commands, systemd_node
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.remote import catalog, help_page, routing
-from rs3gw.server import data_volume, dataclass_cache, minio_command
+from rs3gw.server import data_volume, minio_command
 from rs3gw.server.devcluster import demo_node
 
 if TYPE_CHECKING:
@@ -43,18 +43,6 @@ def run_on_machine(args: list[str]) -> None:
         _run_management_command(args)
 
 
-def fill_dataclass_cache() -> None:
-    """Load the code of a node, without any node's settings. `docker/build.sh` calls this."""
-    import django
-
-    offline_commands.drop_settings(["help"])
-    os.environ["DJANGO_SETTINGS_MODULE"] = "rs3gw.settings"
-    dataclass_cache.install()
-    django.setup()
-    _load_urls()
-    import_module("rs3gw.server.management.commands.serve")
-
-
 def _starts_node(args: list[str]) -> bool:
     return args[:1] in (["serve"], ["worker"]) and routing.HELP.isdisjoint(args)
 
@@ -73,9 +61,6 @@ def _prepare_django(args: list[str], *, is_demo_shell: bool) -> None:
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rs3gw.settings")
     # Imports make no garbage, yet collections took a third of a start. See `ServerConfig.ready`.
     gc.disable()
-    dataclass_cache.install()
-    # REST framework imports this if it can, and psycopg with it: 9 MiB for fields that we lack.
-    sys.modules["django.contrib.postgres.fields"] = None  # type: ignore[assignment]
 
 
 def _load_urls() -> None:

@@ -1,6 +1,5 @@
 """Does once, before the fork, what each child process would otherwise do in its own memory."""
 
-import sys
 from importlib import import_module
 
 from django.apps import apps
@@ -25,8 +24,6 @@ WORKER_MODULES = (
     "celery.worker.strategy",
     "rs3gw.server.management.commands.worker",
 )
-# Redis's client imports it if it can, for metrics that a node never turns on.
-UNUSED_BY_REDIS = "opentelemetry.sdk.metrics"
 # The admin and the API take a second and 25 MiB to import. More processes than this share them.
 LAZY_PROCESSES_MAX = 2
 
@@ -43,12 +40,8 @@ def preload(*, has_worker: bool) -> None:
 
 
 def preload_for_worker() -> None:
-    if settings.CELERY_BROKER_URL.startswith("redis") and UNUSED_BY_REDIS not in sys.modules:
-        sys.modules[UNUSED_BY_REDIS] = None  # type: ignore[assignment]
-        try:
-            import_module("kombu.transport.redis")
-        finally:
-            del sys.modules[UNUSED_BY_REDIS]
+    if settings.CELERY_BROKER_URL.startswith("redis"):
+        import_module("kombu.transport.redis")
     for name in WORKER_MODULES:
         import_module(name)
     app.finalize()
