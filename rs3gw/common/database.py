@@ -16,6 +16,7 @@ from django.db import DEFAULT_DB_ALIAS, OperationalError, connections, transacti
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from rs3gw.common import traffic_tables
+from rs3gw.common.sql_statements import only_reads
 
 Row = tuple[Any, ...]
 # The SQLite driver's error for invalid UTF-8.
@@ -147,7 +148,7 @@ def _refetch_with_surrogates(
 
     The caller can then find the damaged row by its checksum.
     """
-    if _INVALID_UTF8 not in str(error) or not statement.startswith("SELECT"):
+    if _INVALID_UTF8 not in str(error) or not only_reads(statement):
         raise error
     raw: sqlite3.Connection = thread_connection().connection
     raw.text_factory = lambda data: data.decode(errors="surrogateescape")
@@ -229,11 +230,11 @@ def _run(
         wrapper.ensure_connection()
     raw: sqlite3.Connection = wrapper.connection
     wrapper.has_read = True  # type: ignore[attr-defined]
+    text, is_read, changes_settings = _for_sqlite(statement)
     # A write outside a transaction must first take the writer lock.
-    if not raw.in_transaction and not statement.startswith("SELECT"):
+    if not raw.in_transaction and not is_read:
         return None
     traffic_tables.record_statement(statement)
-    text, changes_settings = _for_sqlite(statement)
     try:
         cursor = run(raw, text, parameters)
     except sqlite3.Error:
@@ -245,7 +246,7 @@ def _run(
 
 
 @lru_cache(maxsize=512)
-def _for_sqlite(statement: str) -> tuple[str, bool]:
-    """Return a statement with `?` for each parameter, and whether it changes settings."""
+def _for_sqlite(statement: str) -> tuple[str, bool, bool]:
+    """Return a statement with `?` for parameters, and whether it only reads or changes settings."""
     text = statement.replace("%s", "?").replace("%%", "%")
-    return text, traffic_tables.changes_settings(statement)
+    return text, only_reads(statement), traffic_tables.changes_settings(statement)

@@ -10,6 +10,8 @@ from contextvars import ContextVar
 from functools import lru_cache
 from typing import TypeVar
 
+from rs3gw.common.sql_statements import only_reads
+
 T = TypeVar("T")
 _MODELS = {
     "storage": """
@@ -31,7 +33,6 @@ _LAST_USE = "last_used_at"
 _SETS_LAST_USE = f'UPDATE "s3_accesskey" SET "{_LAST_USE}" = %s WHERE'  # noqa: S608
 _WORD = re.compile(r"\w+")
 _TARGET = re.compile(r'\s*(?:INSERT(?: OR \w+)? INTO|UPDATE|DELETE FROM) "?(\w+)')
-_CHANGES_NOTHING = re.compile(r"\s*(SELECT|PRAGMA|EXPLAIN|SAVEPOINT|RELEASE|ROLLBACK|BEGIN)\b")
 # Statements with many rows are long and differ, so they are not worth keeping.
 _CACHED_CHARS_MAX = 4000
 # Set within `run_and_watch`; not empty once the work has used a traffic table.
@@ -40,7 +41,7 @@ _uses: ContextVar[list[bool] | None] = ContextVar("traffic_uses", default=None)
 
 def changes_settings(statement: str) -> bool:
     """Return whether a statement may change any table but those of traffic."""
-    if _CHANGES_NOTHING.match(statement) or statement.startswith(_SETS_LAST_USE):
+    if only_reads(statement) or statement.startswith(_SETS_LAST_USE):
         return False
     target = _TARGET.match(statement)
     return target is None or target[1] not in TABLES

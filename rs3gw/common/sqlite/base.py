@@ -9,7 +9,6 @@ contended inside SQLite never times out. Reads do not take it (WAL).
 import contextlib
 import fcntl
 import os
-import re
 import shutil
 import sqlite3
 from collections import defaultdict, deque
@@ -24,6 +23,7 @@ from django.db.backends.sqlite3 import base
 from django.db.transaction import TransactionManagementError
 
 from rs3gw.common import clock, process_state, traffic_tables
+from rs3gw.common.sql_statements import only_reads
 from rs3gw.common.sqlite import lock_holds
 from rs3gw.common.sqlite.wal_sync import BEGUN, HAS_FAILED, SYNCED, WRITTEN, WalSync
 
@@ -38,11 +38,6 @@ PRAGMAS = (
     "PRAGMA temp_store=MEMORY;"
     "PRAGMA mmap_size=134217728;"
     "PRAGMA journal_size_limit=67108864;"
-)
-_READS = re.compile(
-    r"\s*(SELECT|PRAGMA|EXPLAIN|SAVEPOINT|RELEASE|ROLLBACK"
-    r"|WITH(?!.*\b(INSERT|UPDATE|DELETE|REPLACE)\b))\b",
-    re.IGNORECASE | re.DOTALL,
 )
 _wal_sync_of = cache(WalSync)
 SPARE_CONNECTIONS_MAX = 32
@@ -159,7 +154,7 @@ class LockingCursor(base.SQLiteCursorWrapper):
 
     def execute(self, query: str, params: Any = None) -> Any:
         traffic_tables.record_statement(query)
-        if _READS.match(query):
+        if only_reads(query):
             return super().execute(query, params)
         return self._write(super().execute, query, params)
 
