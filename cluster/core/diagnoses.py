@@ -254,6 +254,6 @@ def split_message(message: str) -> tuple[Cause | None, str]:
     return None, message
 
 
-def is_same_failure(first: str, second: str) -> bool:
-    """Return whether two messages report one failure; a clock is off by another time in each."""
-    return first == second or split_message(first)[0] is split_message(second)[0] is Cause.CLOCK
+def is_same_failure(cause: str, first: str, second: str) -> bool:
+    """Return whether two messages of one cause report one failure; a clock's offset varies."""
+    return first == second or cause == Cause.CLOCK

@@ -39,7 +39,11 @@ def record(peers: Sequence[NodeInfo], errors: Mapping[str, PeerError]) -> None:
         error, known = errors.get(peer.address), former.get(peer.node_id)
         if error is None or error.cause not in PROBLEMS:
             continue
-        if known is None or not is_same_failure(known.message, error.message):
+        if (
+            known is None
+            or known.cause != error.cause
+            or not is_same_failure(known.cause, known.message, error.message)
+        ):
             known = Failure(str(error.cause), error.message)
             logger.warning("%s %s: %s", peer.node_id, PROBLEMS[known.cause], known.message)
         current[peer.node_id] = known

@@ -34,6 +34,7 @@ class PeerLink(models.Model):
     probe_at = models.DateTimeField(null=True, blank=True)
     probed_at = models.DateTimeField(null=True, blank=True)
     cause = models.CharField(max_length=16, blank=True, default="")
+    has_wrong_clock = models.BooleanField(default=False, db_default=False)
     reason = models.TextField(blank=True, default="")
     force = models.CharField(max_length=9, choices=LinkState.choices, blank=True, default="")
     force_until = models.DateTimeField(null=True, blank=True)

@@ -32,6 +32,12 @@ class Outcome(StrEnum):
     PEER_FULL = "peer_full"
     UNTRUSTED = "untrusted"
     NEEDS_UPGRADE = "needs_upgrade"
+    WRONG_CLOCK = "wrong_clock"
+
+    @property
+    def reported(self) -> str:
+        """Its name in rows and in the REST API, which count a wrong clock as `config_error`."""
+        return (Outcome.CONFIG_ERROR if self is Outcome.WRONG_CLOCK else self).value
 
 
 class Permission(StrEnum):
@@ -42,7 +48,13 @@ class Permission(StrEnum):
 
 # For these, trying again soon does not help: somebody must act, or time must pass.
 FATAL = frozenset(
-    {Outcome.CONFIG_ERROR, Outcome.PEER_FULL, Outcome.UNTRUSTED, Outcome.NEEDS_UPGRADE}
+    {
+        Outcome.CONFIG_ERROR,
+        Outcome.PEER_FULL,
+        Outcome.UNTRUSTED,
+        Outcome.NEEDS_UPGRADE,
+        Outcome.WRONG_CLOCK,
+    }
 )
 STATUS_OUTCOMES = {
     401: Outcome.CONFIG_ERROR,
@@ -196,9 +208,10 @@ def begin_probe(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Break
 def after_inbound_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
     """Return the breaker after an inbound message from its destination: it is probed soon.
 
-    That holds only if the destination did not answer. After an error, it was known to be up anyway.
+    That holds if it did not answer, or if the clocks differed: the time in the message's signature
+    was accepted. After any other error, it was known to be up anyway.
     """
-    if breaker.cause is not Outcome.UNREACHABLE:
+    if breaker.cause not in (Outcome.UNREACHABLE, Outcome.WRONG_CLOCK):
         return breaker
     return with_early_probe(breaker, now=now, limits=limits)
 

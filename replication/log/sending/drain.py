@@ -572,7 +572,7 @@ def _back_off(lane: Lane, error: cluster_transport.PeerError) -> None:
         lane.destination,
         wait_seconds,
         error.message,
-        extra=fields(destination=lane.destination, cause=outcome and outcome.value),
+        extra=fields(destination=lane.destination, cause=outcome and outcome.reported),
     )
 
 

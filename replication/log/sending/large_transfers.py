@@ -386,7 +386,7 @@ class _StreamTurn:
         outcome = link_breakers.classify_error(error)
         rows.update(
             next_attempt_at=now + timedelta(seconds=wait_seconds),
-            cause="" if outcome is None else outcome.value,
+            cause="" if outcome is None else outcome.reported,
             reason=error.message,
         )
         Lane.objects.filter(pk=self._lane.pk).update(last_error=error.message, last_error_at=now)

@@ -66,13 +66,14 @@ def breaker_from_row(row: PeerLink) -> Breaker:
     longest = settings.RS3GW_BREAKER_OPEN_MAX_SECONDS + BreakerLimits().probe_seconds
     if probe_at > clock.now() + longest:
         probe_at = 0.0
+    cause = Outcome(row.cause) if row.cause else Outcome.OK
     return Breaker(
         state=BreakerState(row.state),
         since=_to_timestamp(row.since),
         openings=row.openings,
         probe_at=probe_at,
         probed_at=min(_to_timestamp(row.probed_at), clock.now()),
-        cause=Outcome(row.cause) if row.cause else Outcome.OK,
+        cause=Outcome.WRONG_CLOCK if row.has_wrong_clock else cause,
         reason=row.reason,
         force=BreakerState(row.force) if row.force else None,
         force_until=_to_timestamp(row.force_until),
@@ -86,7 +87,8 @@ def _breaker_columns(breaker: Breaker) -> dict[str, object]:
         "openings": breaker.openings,
         "probe_at": _to_datetime(breaker.probe_at),
         "probed_at": _to_datetime(breaker.probed_at),
-        "cause": "" if breaker.cause is Outcome.OK else breaker.cause.value,
+        "cause": "" if breaker.cause is Outcome.OK else breaker.cause.reported,
+        "has_wrong_clock": breaker.cause is Outcome.WRONG_CLOCK,
         "reason": breaker.reason,
         "force": breaker.force.value if breaker.force else "",
         "force_until": _to_datetime(breaker.force_until),
@@ -273,7 +275,8 @@ def classify_error(error: Exception) -> Outcome | None:
     if isinstance(error, PeerTooOld):
         return Outcome.NEEDS_UPGRADE
     if isinstance(error, cluster_transport.PeerRefused):
-        return core.outcome_of_status(error.status)
+        is_clock = error.cause is diagnoses.Cause.CLOCK
+        return Outcome.WRONG_CLOCK if is_clock else core.outcome_of_status(error.status)
     if isinstance(error, cluster_transport.PeerUnreachable):
         return Outcome.UNREACHABLE
     return Outcome.FAILED
@@ -327,7 +330,7 @@ def on_member_failed(node_id: str) -> None:
 
 def on_member_message(node_id: str) -> None:
     """Probe an unreachable member soon, because a message from it has arrived."""
-    _probe_member_early(node_id, _after_message)
+    _probe_member_early(node_id, core.after_inbound_message)
 
 
 def on_member_recovered(node_id: str) -> None:
@@ -350,14 +353,7 @@ def _is_probed_by_lane(key: LinkKey) -> bool:
 
 def on_region_message(name: str) -> None:
     """Probe an unreachable region soon, because a message from it has arrived."""
-    _probe_early(region_key(name), _after_message)
-
-
-def _after_message(breaker: Breaker, *, now: float, limits: BreakerLimits) -> Breaker:
-    # The time in its signature was accepted, so the two clocks agree again.
-    is_over = diagnoses.split_message(breaker.reason)[0] is diagnoses.Cause.CLOCK
-    reschedule = core.with_early_probe if is_over else core.after_inbound_message
-    return reschedule(breaker, now=now, limits=limits)
+    _probe_early(region_key(name), core.after_inbound_message)
 
 
 def close_all() -> None:
@@ -368,6 +364,7 @@ def close_all() -> None:
         openings=0,
         probe_at=None,
         cause="",
+        has_wrong_clock=False,
         reason="",
         revision=F("revision") + 1,
     )

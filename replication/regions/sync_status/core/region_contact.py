@@ -69,7 +69,9 @@ class Contact:
         return self.cause in diagnoses.PROBLEMS
 
     def fails_like(self, other: "Contact") -> bool:
-        is_same = not self.is_cut_off or diagnoses.is_same_failure(self.error, other.error)
+        is_same = not self.is_cut_off or diagnoses.is_same_failure(
+            self.cause, self.error, other.error
+        )
         return is_same and (self.state, self.cause) == (other.state, other.cause)
 
 

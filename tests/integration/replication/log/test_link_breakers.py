@@ -7,6 +7,7 @@ import pytest
 from django.conf import settings as node_settings
 
 from cluster import transport as cluster_transport
+from cluster.errors import PeerRefused
 from cluster.services import hooks
 from replication.log.core.circuit_breaker import BreakerState, Outcome, Permission
 from replication.log.errors import ControlError
@@ -67,11 +68,17 @@ def test_link_row_is_written_only_when_breaker_opens(django_assert_num_queries):
     assert link_breakers.send_permission(KEY) is Permission.WAIT
 
 
-def test_message_ends_the_wait_after_a_refusal_for_the_clock():
-    link_breakers.record_outcome(KEY, Outcome.CONFIG_ERROR, "Wrong clock: node-2 refuses requests.")
+@pytest.mark.parametrize(
+    ("fault", "permission"), [(b"clock", Permission.PROBE), (b"key", Permission.WAIT)]
+)
+def test_message_ends_the_wait_only_after_a_refusal_for_the_clock(fault, permission):
+    body = b'{"code": "NotAPeer", "message": "", "facts": {"fault": "%s", "ahead_seconds": 400}}'
+    outcome = link_breakers.classify_error(PeerRefused("node-2", 401, body % fault))
+    link_breakers.record_outcome(KEY, outcome, "any words")
+    assert row().cause == "config_error"
     move_probe(200)
     link_breakers.on_member_message("node-2")
-    assert link_breakers.send_permission(KEY) is Permission.PROBE
+    assert link_breakers.send_permission(KEY) is permission
 
 
 def test_only_one_process_may_probe_an_open_circuit_breaker():

@@ -23,6 +23,7 @@ from replication.log.core.circuit_breaker import (
 
 LIMITS = BreakerLimits()
 BAD = [outcome for outcome in Outcome if outcome not in (Outcome.OK, Outcome.BUSY)]
+ENDED_BY_MESSAGE = (Outcome.UNREACHABLE, Outcome.WRONG_CLOCK)
 outcomes = st.sampled_from(list(Outcome))
 gaps = st.floats(0.0, 60.0)
 histories = st.lists(st.tuples(gaps, outcomes), max_size=60)
@@ -128,7 +129,7 @@ def test_inbound_message_may_hasten_probe_but_never_closes_breaker(history, late
     heard = after_inbound_message(breaker, now=now, limits=LIMITS)
     assert heard.state is breaker.state
     assert heard.probe_at <= breaker.probe_at
-    if breaker.state is BreakerState.OPEN and breaker.cause is Outcome.UNREACHABLE:
+    if breaker.state is BreakerState.OPEN and breaker.cause in ENDED_BY_MESSAGE:
         assert heard.probe_at <= max(now, breaker.probed_at + LIMITS.hint_seconds)
     else:
         assert heard == breaker
