@@ -13,14 +13,7 @@ from replication.jobs import controls
 from replication.models import JobState
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
-from rs3gw.common.web.admin import ReadOnlyModelAdmin, key_trace_links, state_badge, truncated_cell
-
-JOB_TONES = {
-    JobState.RUNNING: "info",
-    JobState.PAUSED: "warn",
-    JobState.DONE: "ok",
-    JobState.FAILED: "bad",
-}
+from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, key_trace_links, truncated_cell
 
 
 class JobAdmin(ReadOnlyModelAdmin):
@@ -31,7 +24,7 @@ class JobAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="State", ordering="state")
     def status(self, job: Any) -> SafeString:
-        return state_badge(job, "state", JOB_TONES)
+        return badge(job.status_label, job.status_tone)
 
     @admin.display(description="Progress")
     def progress(self, job: Any) -> SafeString:
@@ -54,7 +47,7 @@ class JobAdmin(ReadOnlyModelAdmin):
 
     @admin.display(description="Last problem")
     def problem(self, job: Any) -> SafeString | str:
-        return truncated_cell(job.last_error)
+        return truncated_cell(job.explanation)
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:

@@ -5,11 +5,11 @@ from typing import Any
 from django.db.models import QuerySet
 
 from replication.log import job_owners
-from replication.models import CopyJob, CopyKind
+from replication.models import CopyJob
+from replication.models.jobs import OBJECT_KINDS
 from rs3gw.people import members
 from rs3gw.storage.models import Bucket
 
-OBJECT_KINDS = (CopyKind.EMPTY, CopyKind.RESTORE, CopyKind.MOVE, CopyKind.DELETE)
 # The option that says which member started a job, and from where.
 ACTOR = "actor"
 

@@ -22,6 +22,26 @@ class JobState(models.TextChoices):
 OPEN_STATES = (JobState.WAITING, JobState.RUNNING, JobState.PAUSED)
 
 
+class JobOutcome(models.TextChoices):
+    """What a job has achieved. The state `done` says only that it has ended."""
+
+    COMPLETE = "complete", "Done"
+    INCOMPLETE = "incomplete", "Incomplete"
+    NOTHING_DONE = "nothing_done", "Nothing done"
+    DIFFERENCES_LEFT = "differences_left", "Done, differences left"
+    DAMAGE_FOUND = "damage_found", "Done, damage found"
+
+
+STATE_TONES: dict[str, str] = {
+    JobState.WAITING: "off",
+    JobState.RUNNING: "info",
+    JobState.PAUSED: "warn",
+    JobState.CANCELLED: "off",
+    JobState.DONE: "ok",
+    JobState.FAILED: "bad",
+}
+
+
 class Job(models.Model):
     """The fields of all jobs; `replication.jobs` controls and runs them.
 
@@ -55,6 +75,31 @@ class Job(models.Model):
     @property
     def is_open(self) -> bool:
         return self.state in OPEN_STATES
+
+    @property
+    def outcome(self) -> str:
+        """Empty until the state is done.
+
+        Then complete, incomplete, nothing_done, differences_left or damage_found.
+        """
+        return self._outcome().value if self.state == JobState.DONE else ""
+
+    def _outcome(self) -> JobOutcome:
+        return JobOutcome.INCOMPLETE if self.last_error else JobOutcome.COMPLETE
+
+    @property
+    def status_label(self) -> str:
+        """What pages show instead of the state."""
+        return str(JobOutcome(self.outcome).label if self.outcome else JobState(self.state).label)
+
+    @property
+    def status_tone(self) -> str:
+        return STATE_TONES[self.state] if self.outcome in ("", JobOutcome.COMPLETE) else "warn"
+
+    @property
+    def explanation(self) -> str:
+        """Why the job does not advance, or why its outcome is not complete."""
+        return self.last_error
 
     @property
     def percent(self) -> int:
@@ -147,6 +192,10 @@ class HealingJob(Job):
     def __str__(self) -> str:
         return f"{self.get_kind_display()}, {self.started_at:%Y-%m-%d %H:%M}"
 
+    def _outcome(self) -> JobOutcome:
+        is_damaged = self.damaged_bodies and not self.last_error
+        return JobOutcome.DAMAGE_FOUND if is_damaged else super()._outcome()
+
     @property
     def rate_bytes_per_second(self) -> float:
         """How much was fetched or sent in a second so far; 0 when the job is over."""
@@ -189,6 +238,9 @@ class Comparison(DifferingKeys, Job):
     def __str__(self) -> str:
         return f"Compare {self.bucket or 'all buckets'} with {self.peer}"
 
+    def _outcome(self) -> JobOutcome:
+        return super()._outcome() if self.is_clean else JobOutcome.DIFFERENCES_LEFT
+
     @property
     def is_equal(self) -> bool:
         """Whether both nodes were found to hold the same."""
@@ -215,6 +267,10 @@ class CopyKind(models.TextChoices):
     MOVE = "move", "Move objects"
     DELETE = "delete", "Delete objects"
     REWRAP = "rewrap", "Wrap the versions of an encryption key again"
+
+
+OBJECT_KINDS = (CopyKind.EMPTY, CopyKind.RESTORE, CopyKind.MOVE, CopyKind.DELETE)
+_COMPARING_KINDS = (CopyKind.BACKFILL, CopyKind.RESYNC, CopyKind.VERIFY)
 
 
 class CopyJob(DifferingKeys, Job):
@@ -285,6 +341,37 @@ class CopyJob(DifferingKeys, Job):
         what = self.rule or "/".join(filter(None, [self.region, self.bucket, self.key]))
         is_folder = self.kind == CopyKind.EMPTY and self.key
         return f"{'Empty a folder' if is_folder else self.get_kind_display()}: {what}"
+
+    def _outcome(self) -> JobOutcome:
+        if self.left and self.kind in _COMPARING_KINDS:
+            return JobOutcome.DIFFERENCES_LEFT
+        if self.left or self.last_error or (self.kind in OBJECT_KINDS and self.differing):
+            return JobOutcome.INCOMPLETE
+        return JobOutcome.NOTHING_DONE if self._why_nothing_done() else JobOutcome.COMPLETE
+
+    def _why_nothing_done(self) -> str:
+        """Return "" if the job found objects, or if finding none is as good."""
+        if self.kind == CopyKind.RESTORE and not (self.sent_objects or self.repaired):
+            source = "backup" if "backup" in self.options else "time"
+            return f"The job found nothing to restore. Check the path, or try an earlier {source}."
+        if self.done_objects or self.sent_objects:
+            return ""
+        is_folder = self.kind == CopyKind.EMPTY and self.key
+        if is_folder or self.kind in (CopyKind.MOVE, CopyKind.DELETE):
+            return "The job found no such objects. Check the prefix and the names."
+        if self.kind == CopyKind.IMPORT and not self.total_objects:
+            return "The source has no objects. Check the name of its bucket."
+        if self.kind == CopyKind.VERIFY and self.changed_by and not self.cursor_bucket:
+            return f"The job compared nothing: no rule sends objects to {self.region}."
+        return ""
+
+    @property
+    def explanation(self) -> str:
+        if self.outcome == JobOutcome.NOTHING_DONE:
+            return self._why_nothing_done()
+        if self.outcome == JobOutcome.INCOMPLETE and not self.last_error:
+            return f"Objects that the job skipped: {self.left or self.differing:,}."
+        return self.last_error
 
     @property
     def percent(self) -> int:

@@ -6,6 +6,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from replication.models.jobs import JobOutcome
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Serializer, operation
 from rs3gw.console import running_work
@@ -20,6 +21,9 @@ class WorkSerializer(Serializer):
     )
     title = serializers.CharField()
     state = serializers.CharField(help_text=f"One of {', '.join(WorkState)}.")
+    outcome = serializers.CharField(
+        help_text=f"Empty until the state is done; then one of {', '.join(JobOutcome.values)}."
+    )
     done = serializers.IntegerField()
     total = serializers.IntegerField(help_text="0 while the total is not known.")
     unit = serializers.CharField(help_text="Unit of done and total.")

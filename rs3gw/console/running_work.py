@@ -21,6 +21,7 @@ from cluster.models import LeaveRun
 from cluster.services import leaving
 from replication.jobs import controls
 from replication.models import OPEN_STATES, Comparison, CopyJob, CopyKind, HealingJob
+from replication.models.jobs import STATE_TONES, JobOutcome
 from replication.regions.importing import import_jobs
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.prepared_query import prepared_for_arguments
@@ -52,14 +53,6 @@ class WorkState(StrEnum):
     CANCELLED = "cancelled"
 
 
-TONES = {
-    WorkState.WAITING: "off",
-    WorkState.RUNNING: "info",
-    WorkState.PAUSED: "warn",
-    WorkState.DONE: "ok",
-    WorkState.FAILED: "bad",
-    WorkState.CANCELLED: "off",
-}
 ACTIONS = {
     WorkState.WAITING: ("pause", "cancel"),
     WorkState.RUNNING: ("pause", "cancel"),
@@ -86,6 +79,9 @@ class JobSummary:
     permission: str
     title: str
     state: WorkState
+    outcome: str
+    label: str
+    tone: str
     done: int = 0
     total: int = 0
     unit: str = "bytes"
@@ -97,10 +93,6 @@ class JobSummary:
     failures: int = 0
     problem: str = ""
     actions: tuple[str, ...] = ()
-
-    @property
-    def tone(self) -> str:
-        return "warn" if self.state is WorkState.DONE and self.failures else TONES[self.state]
 
     @property
     def buttons(self) -> list[Button]:
@@ -126,7 +118,9 @@ class JobSummary:
     @property
     def amount_text(self) -> str:
         if not self.total:
-            return "nothing to do" if self.ended_at else "counting the objects"
+            if self.outcome == JobOutcome.COMPLETE:
+                return "nothing to do"
+            return "–" if self.ended_at else "counting the objects"
         # Objects may be written after the job has counted them.
         total = max(self.done, self.total)
         if self.unit == "bytes":
@@ -178,11 +172,14 @@ def _common_job_fields(job: CopyJob | HealingJob | Comparison) -> dict[str, Any]
     return {
         "title": str(job),
         "state": state,
+        "outcome": job.outcome,
+        "label": job.status_label,
+        "tone": job.status_tone,
         "seconds_left": job.seconds_left,
         "started_by": job.changed_by,
         "started_at": job.started_at,
         "ended_at": job.finished_at,
-        "problem": job.last_error,
+        "problem": job.explanation,
         "actions": ACTIONS.get(state, ()),
     }
 
@@ -232,6 +229,9 @@ def _node_leave_job_fields(run: LeaveRun) -> dict[str, Any]:
     return {
         "title": f"This node leaves the cluster: {run.step}" if run.step else "This node leaves",
         "state": WorkState(run.state),
+        "outcome": JobOutcome.COMPLETE.value if run.state == WorkState.DONE else "",
+        "label": run.state.capitalize(),
+        "tone": STATE_TONES[run.state],
         "done": run.done,
         "total": run.total,
         "unit": "",
@@ -322,10 +322,11 @@ def ended_jobs() -> list[JobSummary]:
     """Return the jobs that ended last, the newest first."""
     jobs = []
     for name, kind in JOB_TYPES.items():
-        rows = kind.model._base_manager.exclude(state__in=kind.open_states).order_by("-pk")
+        ended = kind.model._base_manager.exclude(state__in=kind.open_states)
+        # A job that is started again keeps its row.
+        rows = ended.exclude(finished_at=None).order_by("-finished_at")
         jobs += [_summarize_job(name, row) for row in rows[:ENDED_MAX]]
-    dated = [job for job in jobs if job.ended_at is not None]
-    return sorted(dated, key=lambda job: str(job.ended_at), reverse=True)[:ENDED_MAX]
+    return sorted(jobs, key=lambda job: str(job.ended_at), reverse=True)[:ENDED_MAX]
 
 
 def apply_job_action(

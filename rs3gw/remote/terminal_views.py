@@ -144,8 +144,28 @@ def _unknown_files(found: Response) -> Iterator[str]:
         yield f"Not searched yet: {cell('', found['unsearched'])}."
 
 
+def _with_outcome(job: Response) -> Response:
+    """Replace the state `done` if the job has not achieved what it was started for."""
+    if job.get("outcome", "") in ("", "complete"):
+        return job
+    return {**job, "state": job["outcome"].replace("_", " "), "last_error": job.get("explanation")}
+
+
+def _job(job: Response) -> Iterable[str]:
+    return _one(
+        "name state region bucket phase percent seconds_left sent_objects sent_bytes differing "
+        "repaired unsettled=left started_at finished_at last_error advice sample"
+    )(_with_outcome(job))
+
+
+def _jobs(response: Any) -> Iterable[str]:
+    fields = "job=name state percent seconds_left sent_bytes differing last_error"
+    rows = [_with_outcome(job) for job in rows_in(response, "results")]
+    return _list(fields, "There are no jobs.")(rows)
+
+
 def _work(response: Any) -> Iterable[str]:
-    rows = [{**job, "done": _progress(job)} for job in rows_in(response, "results")]
+    rows = [{**_with_outcome(job), "done": _progress(job)} for job in rows_in(response, "results")]
     return _list("title state done seconds_left problem", "Nothing is under way.")(rows)
 
 
@@ -162,10 +182,6 @@ def _minio(report: Response) -> Iterator[str]:
     )
 
 
-_JOB = _one(
-    "name state region bucket phase percent seconds_left sent_objects sent_bytes differing "
-    "repaired unsettled=left started_at finished_at last_error advice sample"
-)
 # fmt: off
 VIEWS: Mapping[str, View] = {
     "status": _status,
@@ -196,7 +212,7 @@ VIEWS: Mapping[str, View] = {
         "usage.size_bytes quota_bytes quota_objects copy=copy.description"
     )),
     "buckets unreturned-writes": _unreturned,
-    "buckets restore": lambda job: [*_JOB(job), "`rs3gw jobs` shows when it is done."],
+    "buckets restore": lambda job: [*_job(job), "`rs3gw jobs` shows when it is done."],
     "rules": _list(
         "name bucket region to_bucket=destination_bucket is_enabled is_paused waiting",
         "There are no rules.",
@@ -230,11 +246,9 @@ VIEWS: Mapping[str, View] = {
         "There was no drill yet. `rs3gw drill` starts one.",
         rows="drills",
     ),
-    "jobs": _list(
-        "job=name state percent seconds_left sent_bytes differing last_error", "There are no jobs."
-    ),
-    "jobs start": _JOB,
-    **_steps("imports", "show start", _JOB),
+    "jobs": _jobs,
+    "jobs start": _job,
+    **_steps("imports", "show start", _job),
     **_steps("imports", "plan-minio start-minio", _minio),
     "work": _work,
     "tasks": _list("name state every=interval_seconds took=last_duration_seconds last_error"),

@@ -5,7 +5,7 @@ from django.utils.safestring import SafeString
 
 from replication.jobs.admin import JobAdmin
 from replication.log import job_owners
-from replication.models import CopyJob, JobState
+from replication.models import CopyJob
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import badge
 
@@ -41,7 +41,7 @@ class CopyJobAdmin(JobAdmin):
         "why",
         "some_keys",
         "reason",
-        "last_error",
+        "explanation",
         "node",
         "changed_by",
         "started_at",
@@ -57,8 +57,6 @@ class CopyJobAdmin(JobAdmin):
     def status(self, job: CopyJob) -> SafeString:
         if job.is_open and job_owners.bucket_status(job).is_lost:
             return badge("Bucket deleted", "off")
-        if job.state == JobState.DONE and job.left:
-            return badge("Done, differences left", "warn")
         return super().status(job)
 
     @admin.display(description="Compared")

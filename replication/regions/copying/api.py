@@ -34,6 +34,8 @@ class CopyJobSerializer(ModelSerializer):
             "name",
             "kind",
             "state",
+            "outcome",
+            "explanation",
             "region",
             "bucket",
             "bucket_status",

@@ -151,7 +151,7 @@ def remove_copies(turn: Turn[CopyJob], sender: Sender) -> None:
     job = turn.job
     bucket = selectors.find_bucket(job.bucket)
     if bucket is None:
-        turn.finish()
+        turn.finish(f"The bucket was deleted. Its remaining copies stay in {job.region}.")
         return
     copies = _removal_context(job, bucket)
     if not job.total_objects:

@@ -7,7 +7,7 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.safestring import SafeString
 
 from replication.jobs.admin import JobAdmin
-from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind, JobState
+from replication.models import DamagedBody, HealingItem, HealingJob, ItemKind
 from replication.repair.healing import body_health
 from rs3gw.common.units import format_bytes, format_rate
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, truncated_cell
@@ -57,12 +57,6 @@ class HealingJobAdmin(JobAdmin):
             if text:
                 messages.warning(request, text)
         return super().changelist_view(request, extra_context)
-
-    @admin.display(description="State", ordering="state")
-    def status(self, job: HealingJob) -> SafeString:
-        if job.state == JobState.DONE and job.last_error:
-            return badge("Partly done", "warn")
-        return super().status(job)
 
     @admin.display(description="Checked")
     def checked(self, job: HealingJob) -> str:

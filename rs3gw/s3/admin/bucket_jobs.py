@@ -9,9 +9,8 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 
 from replication.jobs import controls, member_jobs
-from replication.jobs.admin import JOB_TONES
 from replication.log.status import selectors as replication
-from replication.models import CopyJob, JobState
+from replication.models import CopyJob
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
@@ -90,7 +89,6 @@ def show_job(request: HttpRequest) -> HttpResponse:
         "title": str(job),
         "job": job,
         "is_own": is_own,
-        "tone": JOB_TONES.get(JobState(job.state), "off"),
     }
     if selectors.find_bucket(job.bucket):
         context["back_url"] = admin_url("browse", bucket=job.bucket, prefix=parent_folder(job.key))
@@ -218,6 +216,8 @@ def _move_selection(
         return redirect_to_job(request, moving.start_move(chosen, target, to_prefix, author=author))
     moving.check_move(chosen, target, to_prefix)
     moves = [(entry, to_prefix + entry.key[len(chosen.prefix) :]) for entry in chosen.entries()]
+    if not moves:
+        raise Rs3gwError("Nothing was moved: these objects no longer exist.")
     for entry, key in moves:
         moving.headers_after_move(bucket, entry, target, key)
         if selectors.find_entry(target, key):

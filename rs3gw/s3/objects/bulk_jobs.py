@@ -6,13 +6,14 @@ from itertools import groupby, islice
 from typing import Any
 
 from replication.core.job_state import JobSpec
-from replication.jobs import controls, member_jobs
+from replication.jobs import controls
 from replication.jobs.job_registers import publish_progress
 from replication.jobs.turns import JobHandler, Turn
 from replication.log import write_holds
 from replication.log.errors import ControlError, WriteIndeterminate, WritesHeld
 from replication.log.writes import bucket_consistency, object_writes
 from replication.models import CopyJob, CopyKind
+from replication.models.jobs import OBJECT_KINDS
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people.members import NotForMember
@@ -23,7 +24,7 @@ from rs3gw.storage import selectors
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
-KINDS = member_jobs.OBJECT_KINDS
+KINDS = OBJECT_KINDS
 BATCH = 100
 _CAUSES = {"AccessDenied": "locked", "QuotaExceeded": "over the quota"}
 
@@ -93,10 +94,18 @@ def delete_all(
             errors = delete_if_unchanged(bucket, batch, permanently=permanently)
             for entry, error in zip(batch, errors, strict=True):
                 record_result(job, entry, error)
+        for newest, *_ in key_batch:
+            if newest.last_modified > job.started_at:
+                record_newer(job, newest)
         job.cursor_key = key_batch[-1][0].key
         if not turn.should_continue():
             return False
     return True
+
+
+def record_newer(job: CopyJob, entry: Entry) -> None:
+    """List an object that the job leaves alone. That is no failure, so `left` does not count it."""
+    job.note_difference("changed after the job started", job.bucket, entry.key)
 
 
 def record_result(job: CopyJob, entry: Entry, error: Rs3gwError | None = None) -> None:

@@ -61,6 +61,8 @@ def move_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
             if entry.last_modified <= job.started_at:
                 move_object(bucket, entry, target, key, started_at=job.started_at)
                 bulk_jobs.record_result(job, entry)
+            else:
+                bulk_jobs.record_newer(job, entry)
         except Rs3gwError as error:
             bulk_jobs.record_result(job, entry, error)
         job.cursor_key = entry.key

@@ -73,17 +73,20 @@ def restore_objects(turn: Turn[CopyJob], bucket: Bucket) -> None:
     for key, group in groupby(selection.versions(job.cursor_key), lambda one: one.key):
         entries = list(group)
         now, then = _current_and_target_version(selection, entries, since)
-        if entries[0].last_modified <= job.started_at:
-            if then is not None and not has_same_content(then, now):
+        differs = then is not None and not has_same_content(then, now)
+        is_newer = deletes and then is None and not now.is_delete_marker
+        if differs or is_newer:
+            if entries[0].last_modified > job.started_at:
+                bulk_jobs.record_newer(job, now)
+            elif then is not None:
                 _restore_version(job, bucket, then)
-            is_newer = deletes and then is None and not now.is_delete_marker
-            if is_newer:
+            else:
                 _delete_newer(job, bucket, now)
         job.done_objects += len(entries)
         job.cursor_key = key
         if not turn.should_continue():
             return
-    turn.finish(f"{job.left} objects could not be restored." if job.left else "")
+    turn.finish(f"{job.left:,} could not be restored." if job.left else "")
 
 
 def _current_and_target_version(
@@ -127,3 +130,5 @@ def _delete_newer(job: CopyJob, bucket: Bucket, entry: Entry) -> None:
     job_askers.require_asker(job.options)
     if error := bulk_jobs.delete_if_unchanged(bucket, [entry])[0]:
         bulk_jobs.record_result(job, entry, error)
+    else:
+        job.repaired += 1
