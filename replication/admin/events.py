@@ -15,7 +15,7 @@ from django.views.decorators.http import require_POST
 from replication.core.events import EventKind
 from replication.core.failure_causes import Page
 from replication.core.local_only_changes import local_only_reason
-from replication.log.sending import operator_actions
+from replication.log.sending import operator_actions, stopped_lanes
 from replication.log.status import failures, recent_events
 from replication.log.status.failures import Failure
 from replication.log.status.recent_events import LogFilter
@@ -23,6 +23,7 @@ from replication.models import Delivery
 from replication.regions.tracing.core.timeline import KINDS
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.results import passed_over, show_result
 from rs3gw.storage.selectors import bucket_names
 
 PAGE_ROWS = 50
@@ -182,12 +183,15 @@ def _retry_or_skip(request: HttpRequest, data: dict[str, Any]) -> None:
     delivery, reason = data.pop("delivery"), data.pop("reason")
     if "retry" in request.POST:
         if delivery:
-            count = operator_actions.retry_parked(Delivery.objects.filter(pk=delivery))
+            chosen = Delivery.objects.filter(pk=delivery)
+            count = operator_actions.retry_parked(chosen)
+            stopped = stopped_lanes.reasons_for_deliveries(chosen)
         else:
             count = operator_actions.retry_failures(**data)
+            stopped = stopped_lanes.reasons_for(data["kind"], data["destination"])
         waits = data["state"] == failures.WAITING
         message = "Retrying the link now." if waits else f"Changes to be retried now: {count:,}."
-        messages.success(request, message)
+        show_result(request, message, passed_over(count, 1, operator_actions.ONLY_PARKED) + stopped)
         return
     author = request.user.get_username()
     del data["state"]
@@ -195,4 +199,5 @@ def _retry_or_skip(request: HttpRequest, data: dict[str, Any]) -> None:
         count = operator_actions.skip_delivery(delivery, reason=reason, author=author)
     else:
         count = operator_actions.skip_failures(**data, reason=reason, author=author)
-    messages.success(request, f"Changes given up: {count:,}. The destination will not get them.")
+    done = f"Changes given up: {count:,}. The destination will not get them."
+    show_result(request, done, passed_over(count, 1, operator_actions.ONLY_PARKED))

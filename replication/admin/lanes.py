@@ -15,7 +15,7 @@ from django.utils.safestring import SafeString
 
 from replication.core.local_only_changes import local_only_reason
 from replication.log.admin.estimate_columns import AdminWithEstimates
-from replication.log.sending import operator_actions
+from replication.log.sending import operator_actions, stopped_lanes
 from replication.log.status import selectors
 from replication.models import (
     Delivery,
@@ -31,6 +31,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.hlc import physical_ms
 from rs3gw.common.units import format_bytes, format_duration, format_rate
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, table, truncated_cell
+from rs3gw.common.web.results import passed_over, show_result
 
 LANE_TONES = {
     LaneState.RUNNING: "ok",
@@ -170,18 +171,21 @@ class LaneAdmin(AdminWithEstimates):
     def resume(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
         for lane in queryset:
             operator_actions.resume_lane(lane)
-        messages.success(request, f"{len(queryset)} resumed.")
+        show_result(request, f"{len(queryset)} resumed.", stopped_lanes.reasons(queryset))
 
     @admin.action(description="Try now", permissions=["operate"])
     def retry_now(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
         for lane in queryset:
             operator_actions.retry_lane(lane)
-        messages.success(request, f"Lanes to be retried now: {len(queryset)}.")
+        done = f"Lanes to be retried now: {len(queryset)}."
+        show_result(request, done, stopped_lanes.reasons(queryset))
 
     @admin.action(description="Evict the node: it must join again", permissions=["operate"])
     def evict(self, request: HttpRequest, queryset: QuerySet[Lane]) -> None:
         author = request.user.get_username()
         names = {lane.destination for lane in queryset if lane.destination_kind == "member"}
+        if any(lane.destination_kind != "member" for lane in queryset):
+            messages.warning(request, "Passed over the lanes to regions: only nodes are evicted.")
         for name in sorted(names):
             try:
                 eviction.evict_member(name, reason="", author=author)
@@ -252,7 +256,9 @@ class DeliveryAdmin(ReadOnlyModelAdmin):
     @admin.action(description="Retry parked changes", permissions=["operate"])
     def retry(self, request: HttpRequest, queryset: QuerySet[Delivery]) -> None:
         count = operator_actions.retry_parked(queryset)
-        messages.success(request, f"Parked changes to be sent again: {count}.")
+        warnings = passed_over(count, len(queryset), operator_actions.ONLY_PARKED)
+        warnings += stopped_lanes.reasons_for_deliveries(queryset)
+        show_result(request, f"Parked changes to be sent again: {count}.", warnings)
 
     @admin.action(description="Skip parked changes", permissions=["operate"])
     def skip(self, request: HttpRequest, queryset: QuerySet[Delivery]) -> None:
@@ -260,7 +266,8 @@ class DeliveryAdmin(ReadOnlyModelAdmin):
         count = operator_actions.skip_parked(
             queryset, reason=f"{request.user.get_username()}: {reason}"
         )
-        messages.success(request, f"Changes skipped: {count}. The destination will not get them.")
+        done = f"Changes skipped: {count}. The destination will not get them."
+        show_result(request, done, passed_over(count, len(queryset), operator_actions.ONLY_PARKED))
 
 
 @admin.register(ReplicationEventRecord)

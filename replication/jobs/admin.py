@@ -1,9 +1,8 @@
 """The columns and actions that the admin pages of all jobs share."""
 
-from collections.abc import Callable
 from typing import Any
 
-from django.contrib import admin, messages
+from django.contrib import admin
 from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.html import format_html
@@ -11,9 +10,9 @@ from django.utils.safestring import SafeString
 
 from replication.jobs import controls
 from replication.models import JobState
-from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, key_trace_links, truncated_cell
+from rs3gw.common.web.results import apply_to_selected
 
 
 class JobAdmin(ReadOnlyModelAdmin):
@@ -60,18 +59,3 @@ class JobAdmin(ReadOnlyModelAdmin):
     @admin.action(description="Cancel", permissions=["operate"])
     def cancel(self, request: HttpRequest, queryset: QuerySet[Any]) -> None:
         apply_to_selected(request, queryset, controls.cancel, "cancelled")
-
-
-def apply_to_selected(
-    request: HttpRequest, rows: QuerySet[Any], change: Callable[..., object], done: str
-) -> None:
-    """Apply `change` to each selected row; report each failure and the number of changed rows."""
-    count = 0
-    for row in rows:
-        try:
-            change(row, author=request.user.get_username())
-            count += 1
-        except Rs3gwError as error:
-            messages.error(request, f"{row}: {error.message}")
-    if count:
-        messages.success(request, f"{count} {done}.")

@@ -9,11 +9,12 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
-from replication.log.sending import operator_actions
+from replication.log.sending import operator_actions, stopped_lanes
 from replication.log.status import failures
 from replication.log.writes import bandwidth_limits
 from replication.models import Delivery, Lane
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back
+from rs3gw.common.web.results import passed_over, show_result
 from rs3gw.common.web.undo import Undo, show_success
 
 # For each action: the function applied to each lane, the success message, and the undo action.
@@ -45,7 +46,8 @@ def change_link(request: HttpRequest, action: str) -> HttpResponse:
     for lane in lanes:
         change(lane)
     undo = Undo(reverse("admin:link", args=[undo_action]), "link", link) if undo_action else None
-    show_success(request, success.format(destination), undo)
+    stopped = [] if action == "pause" else stopped_lanes.reasons(lanes)
+    show_result(request, success.format(destination), stopped, undo)
     return redirect_back(request)
 
 
@@ -75,14 +77,21 @@ def retry_or_skip_parked(request: HttpRequest, action: str) -> HttpResponse:
     parked = _parked_deliveries(request.POST.get("delivery", ""))
     if action == "retry":
         count = operator_actions.retry_parked(parked)
-        messages.success(request, f"Sending again: {count} changes.")
+        warnings = _left_parked(count, parked) + stopped_lanes.reasons_for_deliveries(parked)
+        show_result(request, f"Changes to be sent again: {count:,}.", warnings)
     elif action == "skip":
         reason = f"Skipped by {request.user.get_username()} on the overview"
         count = operator_actions.skip_parked(parked, reason=reason)
-        messages.success(request, f"Skipped: {count} changes.")
+        show_result(request, f"Changes skipped: {count:,}.", _left_parked(count, parked))
     else:
         messages.error(request, "There is no such action.")
     return redirect_back(request)
+
+
+def _left_parked(count: int, parked: list[Delivery]) -> list[str]:
+    if len(parked) == PARKED_MAX:
+        return ["More may be left: press the button again."]
+    return passed_over(count, len(parked), operator_actions.ONLY_PARKED)
 
 
 def _parked_deliveries(which: str) -> list[Delivery]:

@@ -3,18 +3,20 @@
 from typing import Any
 
 from django import forms
-from django.contrib import messages
+from django.contrib import admin, messages
 from django.contrib.auth.decorators import permission_required
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import redirect
+from django.urls import reverse
 from django.views.decorators.http import require_POST, require_safe
 
-from rs3gw.alerts.admin.channels import response_after_save
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.results import show_result
 from rs3gw.notifications import status, targets
-from rs3gw.notifications.core.target_settings import DEFAULTS, FORMATS, HELP
+from rs3gw.notifications.core.target_settings import DEFAULTS, FORMATS, HELP, S3
 from rs3gw.notifications.models import NotificationTarget
 
 CHANGE_PERMISSION = "notifications.change_notificationtarget"
@@ -77,11 +79,17 @@ class TargetForm(forms.Form):
         return str(self.cleaned_data["accounts"]).replace(",", " ").split()
 
 
+def _label_and_tone(target: status.TargetStatus) -> tuple[str, str]:
+    if target.state == "ok" and not target.delivered:
+        return "No event sent yet", "off"
+    return STATES[target.state]
+
+
 @page("notifications/", "notifications")
 @require_safe
 @permission_required("notifications.view_notificationtarget", raise_exception=True)
 def targets_page(request: HttpRequest) -> HttpResponse:
-    rows = [(one, *STATES[one.state]) for one in status.all_target_statuses()]
+    rows = [(one, *_label_and_tone(one)) for one in status.all_target_statuses()]
     context = {"title": "Bucket notifications", "rows": rows}
     return respond(request, "notifications/targets.html", context, live=["targets"])
 
@@ -101,10 +109,46 @@ def edit_target(request: HttpRequest) -> HttpResponse:
         except Rs3gwError as error:
             form.add_error(getattr(error, "field", None), error.message)
         else:
-            return response_after_save(request, name, secret, "admin:notifications")
+            return _response_after_save(request, targets.get(name), secret)
     title = f"Target {target}" if target else "New notification target"
     context = {"title": title, "form": form, "target": target and status.target_status(target)}
     return respond(request, "notifications/target.html", context)
+
+
+def _response_after_save(
+    request: HttpRequest, target: NotificationTarget, secret: str
+) -> HttpResponse:
+    """Test the target, and show its secret if one was generated."""
+    problem = _try_out(target)
+    if problem:
+        show_result(request, f"Saved {target}.", [problem])
+    else:
+        messages.success(request, f"Saved {target}. It accepted a test.")
+    if not secret:
+        return redirect("admin:notifications")
+    context = {
+        "title": f"Secret of {target}",
+        "intro": "The receiver uses this secret to check the signature of messages. If it does, "
+        "give it the secret, and then send a test.",
+        "values": [("Secret", secret)],
+        "continue_url": reverse("admin:notifications"),
+    }
+    return secret_page(request, admin.site, context)
+
+
+def _try_out(target: NotificationTarget) -> str:
+    """Return why a target is not known to work; "" if it accepts a test."""
+    if not target.is_enabled:
+        return "It gets nothing until you tick “Send events”."
+    if target.message_format != S3:
+        return (
+            "It is not tested: consumers for MinIO expect no test. Send one if yours can take it."
+        )
+    try:
+        targets.send_test(target)
+    except Rs3gwError as error:
+        return f"It did not accept a test. {error.message}"
+    return ""
 
 
 @page("notifications/target/<str:name>/<str:action>/", "notification-target-action")

@@ -1,13 +1,15 @@
 """The action that sets the backpressure of several buckets at once."""
 
+from functools import partial
+
 from django import forms
-from django.contrib import admin, messages
+from django.contrib import admin
 from django.contrib.admin.helpers import ActionForm
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from replication.log.writes import bucket_writes
-from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.web.results import apply_to_selected
 from rs3gw.storage.models import Bucket
 
 CLUSTER_DEFAULT = ""
@@ -34,14 +36,8 @@ class BackpressureAdmin:
     @admin.action(description="Set backpressure", permissions=["backpressure"])
     def set_backpressure(self, request: HttpRequest, queryset: QuerySet[Bucket]) -> None:
         """Set the policy of buckets; limits that were set by REST stay."""
-        policy, author = request.POST.get("policy", CLUSTER_DEFAULT), request.user.get_username()
-        for bucket in queryset:
-            try:
-                _set_policy(bucket, policy, author)
-            except Rs3gwError as error:
-                messages.error(request, f"{bucket.name}: {error.message}")
-                return
-        messages.success(request, f"{len(queryset)} changed.")
+        policy = request.POST.get("policy", CLUSTER_DEFAULT)
+        apply_to_selected(request, queryset, partial(_set_policy, policy=policy), "changed")
 
     def has_backpressure_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("storage.change_bucket")

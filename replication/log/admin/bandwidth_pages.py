@@ -1,9 +1,10 @@
 """Bandwidth limits in the admin."""
 
+from functools import partial
 from typing import Any
 
 from django import forms
-from django.contrib import admin, messages
+from django.contrib import admin
 from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
@@ -12,11 +13,12 @@ from replication.core.bandwidth_schedule_text import format_window
 from replication.log.admin.schedule_field import ScheduleField
 from replication.log.bucket_owners import is_limit_for_former_owner
 from replication.log.writes import bandwidth_limits
-from replication.models import BandwidthLimit, LimitScope
+from replication.models import BandwidthLimit, BucketReplicationConfig, LimitScope
 from rs3gw.common import clock
 from rs3gw.common.units import format_rate
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, titled_filter
 from rs3gw.common.web.form_fields import RateField
+from rs3gw.common.web.results import apply_to_selected
 
 
 class LimitForm(forms.ModelForm):  # type: ignore[type-arg]
@@ -96,22 +98,20 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
 
     @admin.action(description="Lift for an hour", permissions=["operate"])
     def lift(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:
-        self._lift(request, queryset, seconds=bandwidth_limits.LIFT_SECONDS_DEFAULT)
-        messages.success(request, f"Limits lifted for an hour: {len(queryset)}.")
+        lift = partial(_lift, seconds=bandwidth_limits.LIFT_SECONDS_DEFAULT)
+        apply_to_selected(request, queryset, lift, "lifted for an hour")
 
     @admin.action(description="Apply the limit again now", permissions=["operate"])
     def bring_back(self, request: HttpRequest, queryset: QuerySet[BandwidthLimit]) -> None:
-        self._lift(request, queryset, seconds=0)
-        messages.success(request, f"Limits applied again: {len(queryset)}.")
+        apply_to_selected(request, queryset, partial(_lift, seconds=0), "applied again")
 
-    def _lift(
-        self, request: HttpRequest, limits: QuerySet[BandwidthLimit], *, seconds: float
-    ) -> None:
-        author = request.user.get_username()
-        for limit in limits:
-            bandwidth_limits.lift_limit(
-                scope=limit.scope, name=limit.name, seconds=seconds, author=author
-            )
+    def warnings_about(self, row: BandwidthLimit) -> list[str]:
+        rules = BucketReplicationConfig.in_effect.filter(bucket=row.name, is_enabled=True)
+        if row.scope == LimitScope.BUCKET and not rules.exists():
+            return [f"No rule copies {row.name} to another region, and clients are not limited."]
+        if clock.now() < row.to_limit().lifted_until:
+            return [f"It is lifted until {self.lifted(row)}."]
+        return []
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         saved = bandwidth_limits.save_limit(
@@ -126,3 +126,7 @@ class BandwidthLimitAdmin(ServiceModelAdmin):
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         bandwidth_limits.delete_limit(limit=obj, author=request.user.get_username())
         self.log_deleted(request, obj)
+
+
+def _lift(limit: BandwidthLimit, *, seconds: float, author: str) -> None:
+    bandwidth_limits.lift_limit(scope=limit.scope, name=limit.name, seconds=seconds, author=author)

@@ -11,10 +11,11 @@ from django.utils.safestring import SafeString
 
 from replication.log.admin.estimate_columns import AdminWithEstimates
 from replication.log.core.circuit_breaker import BreakerState, Outcome
-from replication.log.sending import link_breakers, operator_actions
+from replication.log.sending import link_breakers, operator_actions, stopped_lanes
 from replication.models import LinkState, PeerLink
 from rs3gw.common import clock
 from rs3gw.common.web.admin import badge, state_badge, truncated_cell
+from rs3gw.common.web.results import show_result
 
 MINUTES_MAX = operator_actions.FORCE_SECONDS_MAX // 60
 MINUTES_DIGITS = 5
@@ -103,7 +104,7 @@ class PeerLinkAdmin(AdminWithEstimates):
     def probe_now(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         for link in queryset:
             operator_actions.probe_link(link)
-        messages.success(request, f"Links to be probed now: {len(queryset)}.")
+        show_result(request, f"Links to be probed now: {len(queryset)}.", _why_stopped(queryset))
 
     @admin.action(description="Force off: send nothing", permissions=["operate"])
     def force_open(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
@@ -117,7 +118,7 @@ class PeerLinkAdmin(AdminWithEstimates):
     def free(self, request: HttpRequest, queryset: QuerySet[PeerLink]) -> None:
         for link in queryset:
             operator_actions.clear_forced_state(link)
-        messages.success(request, f"Links no longer forced: {len(queryset)}.")
+        show_result(request, f"Links no longer forced: {len(queryset)}.", _why_stopped(queryset))
 
     def _force(self, request: HttpRequest, queryset: QuerySet[PeerLink], *, is_open: bool) -> None:
         text = request.POST.get("minutes", "").strip() or "60"
@@ -128,5 +129,10 @@ class PeerLinkAdmin(AdminWithEstimates):
         author = request.user.get_username()
         for link in queryset:
             operator_actions.force_link(link, is_open=is_open, seconds=minutes * 60, author=author)
-        state = "open" if is_open else "closed"
-        messages.success(request, f"Links forced {state} for {minutes} minutes: {len(queryset)}.")
+        done = f"Links forced {'off' if is_open else 'on'} for {minutes} minutes: {len(queryset)}."
+        show_result(request, done, [] if is_open else _why_stopped(queryset))
+
+
+def _why_stopped(links: QuerySet[PeerLink]) -> list[str]:
+    ends = sorted({(link.kind, link.destination) for link in links})
+    return [reason for end in ends for reason in stopped_lanes.reasons_for(*end)]

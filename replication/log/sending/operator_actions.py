@@ -22,6 +22,7 @@ FORCE_SECONDS_DEFAULT = 3600
 BATCH_ROWS = 500
 # The caller waits. What is left after this time needs another call.
 SECONDS_MAX = 20.0
+ONLY_PARKED = "This applies only to changes that are still parked."
 
 
 def pause_lane(lane: Lane, author: str = "") -> None:

@@ -17,6 +17,7 @@ from replication.models import (
     ForeignUpload,
     Lane,
     RegionKind,
+    RegionTest,
     ReplicationRegion,
     StorageClass,
     UnconfirmedKey,
@@ -25,6 +26,7 @@ from replication.regions.agreed import grant_rows, rule_owners
 from replication.regions.core.definition_values import RegionValue, RuleValue
 from rs3gw.common import clock, database, hlc
 from rs3gw.common.crypto import secretbox
+from rs3gw.common.errors import SealError
 from rs3gw.common.prepared_query import prepared
 from rs3gw.storage import clock_shards, rows, short_transactions
 
@@ -39,7 +41,8 @@ def write_region(name: str, value: RegionValue, *, home: str = "") -> None:
     is_s3 = value.get("kind") == RegionKind.S3
     pause = Pause.from_json(value.get("pause"))
     is_enabled = value.get("is_enabled", True) or pause.is_over(clock.utcnow())
-    ReplicationRegion.objects.update_or_create(
+    test = RegionTest.objects.select_related("region").filter(region__name=name).first()
+    region, _ = ReplicationRegion.objects.update_or_create(
         name=name,
         defaults={
             **(_s3_fields(value) if is_s3 else _rs3gw_fields(value)),
@@ -51,7 +54,17 @@ def write_region(name: str, value: RegionValue, *, home: str = "") -> None:
             "pause": None if is_enabled else pause.to_json(),
         },
     )
+    if test and _tested_values(test.region) != _tested_values(region):
+        test.delete()
     link_breakers.probe_soon(link_breakers.region_key(name))
+
+
+def _tested_values(region: ReplicationRegion) -> tuple[object, ...]:
+    """Return the values whose change outdates a connection test."""
+    try:
+        return region.endpoints, region.signing_region, region.addressing, credentials_of(region)
+    except SealError:
+        return ()
 
 
 def _rs3gw_fields(value: RegionValue) -> dict[str, object]:

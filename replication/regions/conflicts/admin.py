@@ -29,6 +29,7 @@ from rs3gw.common.web.admin import (
 )
 from rs3gw.common.web.limited_filters import LimitedRelatedFilter
 from rs3gw.common.web.pages import respond
+from rs3gw.common.web.results import passed_over, show_result
 from rs3gw.storage.conflicts import read_entry
 from rs3gw.storage.models import ConflictRecord, ConflictState
 
@@ -299,11 +300,12 @@ class ConflictRecordAdmin(ReadOnlyModelAdmin):
 
     @admin.action(description="Keep what readers see", permissions=["decide"])
     def keep_shown(self, request: HttpRequest, queryset: QuerySet[ConflictRecord]) -> None:
-        done = 0
+        done, selected = 0, queryset.count()
         for record in queryset.filter(Q(is_standing=True) | Q(state=ConflictState.OPEN)):
             try:
                 resolving.keep_shown(record, author=request.user.get_username())
                 done += 1
             except Rs3gwError as error:
                 messages.error(request, f"{record.key}: {error.message}")
-        messages.success(request, f"{done} settled.")
+        why = "They were settled before, or an error says why not."
+        show_result(request, f"{done} settled.", passed_over(done, selected, why))

@@ -71,6 +71,16 @@ def overall_verdict(test: RegionTest) -> Verdict:
     return worst_verdict(check["verdict"] for check in test.checks)
 
 
+def failed_checks(region: ReplicationRegion) -> list[str]:
+    """Describe each check that failed in the last test of a region."""
+    test = RegionTest.objects.filter(region=region).first()
+    return [
+        f"The test “{one['title']}” failed: {one['found'].rstrip('.')}. {one['advice']}".strip()
+        for one in (test.checks if test else ())
+        if one["verdict"] == Verdict.FAILED
+    ]
+
+
 def _check_s3(region: ReplicationRegion, bucket_names: list[str]) -> list[Check]:
     # As in `replication.regions.sending.region_routes`: the client library is large.
     from replication.regions.s3_endpoints import connection_test, endpoint_connection

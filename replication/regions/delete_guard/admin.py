@@ -12,13 +12,13 @@ from django.utils.safestring import SafeString
 from django.utils.text import Truncator
 from django.views.decorators.http import require_POST
 
-from replication.jobs.admin import apply_to_selected
 from replication.models import DeleteHold, HoldState
 from replication.regions.delete_guard import held_deletes
 from replication.regions.kept_deletes import answers, undo_choice, wave_registers
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, truncated_cell
 from rs3gw.common.web.pages import errors_as_messages, page
+from rs3gw.common.web.results import apply_to_selected
 
 HOLD_TONES = {
     HoldState.HELD: "bad",

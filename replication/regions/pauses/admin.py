@@ -9,11 +9,13 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
 from replication.core.pause import REASON_CHARS_MAX
-from replication.models import ReplicationRegion
+from replication.log.sending import stopped_lanes
+from replication.models import DestinationKind, ReplicationRegion
 from replication.regions.pauses import region_pauses
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import MomentField
 from rs3gw.common.web.pages import page, redirect_back, respond
+from rs3gw.common.web.results import show_result
 
 may_pause = permission_required("replication.change_lane", raise_exception=True)
 
@@ -67,7 +69,8 @@ def resume(request: HttpRequest) -> HttpResponse:
     try:
         regions = list(ReplicationRegion.objects.filter(name__in=names))
         region_pauses.resume(regions, author=request.user.get_username())
-        messages.success(request, f"Resumed replication to {', '.join(names)}.")
+        stopped = stopped_lanes.reasons_for(DestinationKind.REGION, *names)
+        show_result(request, f"Resumed replication to {', '.join(names)}.", stopped)
     except Rs3gwError as error:
         messages.error(request, error.message)
     return redirect_back(request)

@@ -11,7 +11,7 @@ from django.shortcuts import redirect
 from django.utils.http import urlencode
 from django.views.decorators.http import require_POST
 
-from replication.log.sending import operator_actions
+from replication.log.sending import operator_actions, stopped_lanes
 from replication.log.status import failures, selectors
 from replication.models import DestinationKind
 from replication.regions.copying import single_object
@@ -22,6 +22,7 @@ from rs3gw.common import identity
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import trace_url
 from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.results import show_result
 from rs3gw.storage.selectors import bucket_names, get_bucket
 
 BUCKETS_MAX = 500
@@ -116,8 +117,11 @@ def _run_action(request: HttpRequest, data: dict[str, Any]) -> None:
         operator_actions.retry_failures(
             cause="", kind=DestinationKind.REGION, destination=region, state=failures.WAITING
         )
-        messages.success(request, f"Retrying the link to {region} now.")
-    elif operator_actions.retry_parked(failures.parked_deliveries(limit=1, pk=data["retry"] or 0)):
-        messages.success(request, "The change is being sent again.")
+        stopped = stopped_lanes.reasons_for(DestinationKind.REGION, region)
+        show_result(request, f"Retrying the link to {region} now.", stopped)
+    elif parked := failures.parked_deliveries(limit=1, pk=data["retry"] or 0):
+        operator_actions.retry_parked(parked)
+        stopped = stopped_lanes.reasons_for_deliveries(parked)
+        show_result(request, "The change is being sent again.", stopped)
     else:
         messages.warning(request, "The change was given up.")

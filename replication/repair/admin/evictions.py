@@ -5,11 +5,11 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.safestring import SafeString
 
-from replication.jobs.admin import apply_to_selected
 from replication.models import Eviction, QuarantinedVersion, QuarantineOutcome
 from replication.repair import eviction
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.admin import ReadOnlyModelAdmin, badge, state_badge, truncated_cell
+from rs3gw.common.web.results import apply_to_selected
 
 QUARANTINE_TONES = {
     QuarantineOutcome.OPEN: "warn",

@@ -21,6 +21,7 @@ from django.utils.safestring import SafeString
 
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import CountField
+from rs3gw.common.web.results import show_result
 
 COUNT_MAX = 10_000
 # The class of a fieldset that is closed until it needs attention.
@@ -175,14 +176,18 @@ class Rs3gwModelAdmin(_ModelAdmin):
             field.choices = [blank if each in BLANK_CHOICE_DASH else each for each in choices]
         return field
 
+    def warnings_about(self, row: Any) -> list[str]:
+        """Return why a row that was just saved does not work."""
+        return []
+
     def response_add(
         self, request: HttpRequest, obj: Any, post_url_continue: str | None = None
     ) -> HttpResponse:
-        messages.success(request, f"Created the {self.noun} {obj}.")
+        show_result(request, f"Created the {self.noun} {obj}.", self.warnings_about(obj))
         return self.response_post_save_add(request, obj)
 
     def response_change(self, request: HttpRequest, obj: Any) -> HttpResponse:
-        messages.success(request, f"Saved the {self.noun} {obj}.")
+        show_result(request, f"Saved the {self.noun} {obj}.", self.warnings_about(obj))
         return self.response_post_save_change(request, obj)
 
     def response_delete(self, request: HttpRequest, obj_display: str, obj_id: Any) -> HttpResponse:

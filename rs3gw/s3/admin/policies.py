@@ -3,7 +3,7 @@
 from typing import Any
 
 from django import forms
-from django.contrib import admin, messages
+from django.contrib import admin
 from django.db.models import F
 from django.http import HttpRequest
 from django.utils.html import format_html
@@ -100,8 +100,9 @@ class S3PolicyAdmin(_NamedAdmin):
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         author = request.user.get_username()
         self.adopt(obj, groups_and_policies.put_policy(obj.name, obj.document, author=author))
-        for warning in review(obj.document).warnings:
-            messages.warning(request, warning)
+
+    def warnings_about(self, row: Any) -> list[str]:
+        return list(review(row.document).warnings)
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         groups_and_policies.delete_policy(obj.name, author=request.user.get_username())

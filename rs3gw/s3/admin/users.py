@@ -1,8 +1,9 @@
 """Accounts and users in the admin. Services create, change, disable and delete them."""
 
+from functools import partial
 from typing import Any
 
-from django.contrib import admin, messages
+from django.contrib import admin
 from django.db.models import Count, OuterRef, QuerySet, Subquery
 from django.db.models.functions import Coalesce
 from django.http import HttpRequest, HttpResponseRedirect
@@ -10,7 +11,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, table
-from rs3gw.common.web.pages import errors_as_messages
+from rs3gw.common.web.results import apply_to_selected
 from rs3gw.s3.accounts import users
 from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.s3.admin.forms import NEW_NAME, NEW_TEXT, POLICY_PREFIX, NewUserForm, user_form_class
@@ -121,20 +122,9 @@ class S3UserAdmin(ServiceModelAdmin):
 
     @admin.action(description="Disable", permissions=["operate"])
     def disable(self, request: HttpRequest, queryset: QuerySet[S3User]) -> None:
-        count = self._set_enabled(request, queryset, is_enabled=False)
-        messages.success(request, f"Disabled {count}. Other nodes follow within seconds.")
+        disable = partial(users.update_user, is_enabled=False)
+        apply_to_selected(request, queryset, disable, "disabled. Other nodes follow within seconds")
 
     @admin.action(description="Enable again", permissions=["operate"])
     def enable(self, request: HttpRequest, queryset: QuerySet[S3User]) -> None:
-        count = self._set_enabled(request, queryset, is_enabled=True)
-        messages.success(request, f"Enabled {count}.")
-
-    def _set_enabled(
-        self, request: HttpRequest, queryset: QuerySet[S3User], *, is_enabled: bool
-    ) -> int:
-        count = 0
-        for user in queryset:
-            with errors_as_messages(request):
-                users.update_user(user, is_enabled=is_enabled, author=request.user.get_username())
-                count += 1
-        return count
+        apply_to_selected(request, queryset, partial(users.update_user, is_enabled=True), "enabled")

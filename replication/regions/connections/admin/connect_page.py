@@ -12,7 +12,8 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.views.decorators.http import require_POST
 
-from replication.models import Addressing, RegionKind, ReplicationRegion
+from replication.log.sending import stopped_lanes
+from replication.models import Addressing, DestinationKind, RegionKind, ReplicationRegion
 from replication.regions.connections import connecting, pairing
 from replication.regions.connections.connecting import RegionDraft, run_region_test
 from replication.regions.connections.region_writes import S3Options
@@ -22,6 +23,7 @@ from replication.regions.pauses import region_pauses
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.results import show_result
 from rs3gw.common.web.undo import Undo, show_success
 
 may_add = permission_required("replication.add_replicationregion", raise_exception=True)
@@ -145,7 +147,10 @@ def _save_region(request: HttpRequest, draft: RegionDraft) -> HttpResponse:
     if region.kind == RegionKind.RS3GW:
         # The pairing key can be tested only now that both regions have it.
         run_region_test(region, author=request.user.get_username())
-    messages.success(request, f"Connected {region.name}. Rules can now copy there.")
+    if failed := connecting.failed_checks(region):
+        show_result(request, f"Saved {region.name}.", failed)
+    else:
+        show_success(request, f"Connected {region.name}. Rules can now copy there.")
     return redirect("admin:replication_replicationregion_change", region.pk)
 
 
@@ -197,7 +202,8 @@ def region_action(request: HttpRequest, name: str, action: str) -> HttpResponse:
             show_success(request, f"Paused all links to {name}; changes wait.", undo)
         elif action == "resume":
             region_pauses.resume([region], author=author)
-            show_success(request, f"Resumed the links to {name}.")
+            stopped = stopped_lanes.reasons_for(DestinationKind.REGION, name)
+            show_result(request, f"Resumed the links to {name}.", stopped)
         else:
             pairing.rotate_pairing_key(region, author=author)
             show_success(request, f"Changed the key shared with {name}.")

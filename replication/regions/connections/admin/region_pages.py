@@ -18,7 +18,11 @@ from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
 from replication.regions.connections import region_writes
 from replication.regions.connections.admin.connect_page import VERDICTS
-from replication.regions.connections.connecting import overall_verdict, run_region_test
+from replication.regions.connections.connecting import (
+    failed_checks,
+    overall_verdict,
+    run_region_test,
+)
 from replication.regions.connections.region_writes import PAIRING_KEY_BYTES, new_pairing_key
 from replication.regions.core.node_addresses import AddressState
 from replication.regions.core.region_checks import Verdict
@@ -48,6 +52,7 @@ ADDRESS_BADGES = {
 COMMON_FIELDS = ["name", "label", "kind", "endpoints", "priority", "is_enabled"]
 PAIRING_FIELDS = ["pairing_key", "has_same_accounts"]
 S3_FIELDS = ["access_key", "secret_key", "signing_region", "addressing", "creates_buckets"]
+CONNECTION_FIELDS = {"endpoints", "pairing_key", *S3_FIELDS}
 GRANTS = ("Teams that may replicate to it through S3", {"fields": ["grants"]})
 OFFER_STATUS_BADGES = {
     OfferStatus.IN_EFFECT: ("In effect", "ok"),
@@ -315,6 +320,13 @@ class ReplicationRegionAdmin(ServiceModelAdmin):
             shares = form.cleaned_data["shares"]
             if problem := share_agreements.share_with_region(saved, shares, author=author):
                 messages.warning(request, problem)
+        # The other region does not have a key that was just generated.
+        can_work = saved.is_enabled and not hasattr(request, "new_pairing_key")
+        if can_work and CONNECTION_FIELDS.intersection(form.changed_data):
+            run_region_test(saved, author=author)
+
+    def warnings_about(self, row: ReplicationRegion) -> list[str]:
+        return failed_checks(row)
 
     def response_add(
         self, request: HttpRequest, obj: Any, post_url_continue: str | None = None

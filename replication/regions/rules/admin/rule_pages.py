@@ -16,7 +16,6 @@ from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
 from replication.core.rules import OnDeselect
 from replication.jobs import controls
-from replication.jobs.admin import apply_to_selected
 from replication.log.core.owner_periods import BucketStatus, describe
 from replication.log.errors import ControlError
 from replication.log.writes import bandwidth_limits
@@ -32,6 +31,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, truncated_cell
 from rs3gw.common.web.pages import redirect_back
+from rs3gw.common.web.results import apply_to_selected
 from rs3gw.common.web.undo import Undo, show_success
 
 _NAME = "replication_bucketreplicationconfig"

@@ -33,7 +33,7 @@ def test_page_shows_limits_and_their_schedules(console, limit):
 
 
 def test_bandwidth_limit_is_suspended_and_restored_in_admin(console, limit):
-    assert "lifted for an hour: 1" in act(console, "bandwidthlimit", limit, "lift")
+    assert "1 lifted for an hour" in act(console, "bandwidthlimit", limit, "lift")
     limit.refresh_from_db()
     assert 3500 < limit.lifted_until.timestamp() - clock.now() <= 3600
     act(console, "bandwidthlimit", limit, "bring_back")

@@ -35,7 +35,7 @@ def test_page_shows_blocked_peer_and_reason(console, refused):
 
 def test_admin_overrides_circuit_breaker_and_clears_the_override(console, refused):
     page = act(console, refused, "force_closed", minutes="5").content.decode()
-    assert "forced closed for 5 minutes: 1" in page
+    assert "forced on for 5 minutes: 1" in page
     refused.refresh_from_db()
     assert (refused.force, refused.force_by) == ("closed", "olga")
     act(console, refused, "free")

@@ -8,9 +8,11 @@ from django.urls import reverse
 
 from replication.models import BucketReplicationConfig, CopyJob, ReplicationRegion
 from replication.regions.agreed import definitions
+from replication.regions.connections import connecting, region_writes
 from replication.regions.core.region_checks import Check, Verdict
 from replication.regions.rules import rule_writes
 from replication.regions.s3_endpoints import connection_test
+from tests.integration.admin_messages import said_after
 
 SECRET = "never-to-be-shown"
 FORM = {
@@ -108,3 +110,32 @@ def test_region_that_cannot_be_removed_keeps_its_rules(console, region, bucket):
     )
     assert "photos is being imported" in answer.content.decode()
     assert BucketReplicationConfig.objects.get().name == "out"
+
+
+def test_region_whose_test_failed_is_not_called_connected(console, monkeypatch):
+    failed = Check(name="credentials", title="Keys", verdict=Verdict.FAILED, found="refused")
+    monkeypatch.setattr(connection_test, "check_region", lambda *_, **__: [failed])
+    url = reverse("admin:connect")
+    tried = console.post(url, FORM).context["tried"]
+    said = said_after(console, url, FORM | {"tried": tried, "save": "yes"})
+    assert said == "warning: Saved archive. The test “Keys” failed: refused."
+
+
+def test_changed_address_of_a_region_is_tested(console, region):
+    url = reverse("admin:replication_replicationregion_change", args=[region.pk])
+    said = said_after(console, url, {"endpoints": "127.0.0.1:9", "priority": 1, "is_enabled": "on"})
+    assert said.startswith("warning: Saved the region") and "failed" in said
+
+
+def test_result_of_a_test_is_dropped_when_the_keys_change(console, found):
+    def save(secret):
+        options = region_writes.S3Options(access_key="AK", secret_key=secret)
+        return region_writes.save_s3_region(
+            name="archive", endpoints=[FORM["endpoints"]], options=options
+        )
+
+    connecting.run_region_test(save(SECRET))
+    save(SECRET)
+    assert console.get("/api/regions/archive/").json()["last_test"]
+    save("mistyped")
+    assert console.get("/api/regions/archive/").json()["last_test"] is None

@@ -13,9 +13,10 @@ from django.contrib.auth import get_user_model
 from django.test import Client
 from django.urls import get_resolver, resolve
 
-from replication.jobs import member_jobs, turns
+from replication.jobs import turns
 from replication.log import registers
 from replication.models import BucketReplicationConfig, CopyJob, RegionKind, ReplicationRegion
+from replication.models.jobs import OBJECT_KINDS
 from replication.regions.grants import services as grants
 from replication.regions.importing import import_jobs
 from replication.regions.rules import rule_writes
@@ -101,7 +102,7 @@ def send(client, method, url, body, code=""):
 
 
 def objects():
-    jobs = CopyJob.objects.filter(kind__in=member_jobs.OBJECT_KINDS)
+    jobs = CopyJob.objects.filter(kind__in=OBJECT_KINDS)
     versions = ObjectVersion.objects.order_by("pk")
     return list(versions.values_list("pk", "state", "tags")), list(
         jobs.values_list("name", "run", "state")
@@ -178,7 +179,7 @@ def test_standby_refuses_what_the_main_region_takes(standby):
             # For 72 hours, a shared login removes no copy.
             answer = send(staff if "empty" in request[1] else member, *request)
             assert everything() != before, (request, answer.text[:300])
-            CopyJob.objects.filter(kind__in=member_jobs.OBJECT_KINDS).update(state="cancelled")
+            CopyJob.objects.filter(kind__in=OBJECT_KINDS).update(state="cancelled")
 
 
 def test_no_route_changes_a_copy_and_each_has_an_example_or_a_reason(standby):

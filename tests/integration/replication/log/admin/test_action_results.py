@@ -1,0 +1,61 @@
+"""An action is not green if it passes rows over, or if nothing is sent after it."""
+
+from django.urls import reverse
+
+from replication.log.sending import link_breakers, operator_actions
+from replication.log.writes import bandwidth_limits, bucket_writes
+from replication.models import DeliveryState, Lane, PeerLink
+from replication.regions.pauses import region_pauses
+from tests.integration.admin_messages import said_after
+
+
+def act(console, action, *rows):
+    fields = {"action": action, "_selected_action": [row.pk for row in rows]}
+    return said_after(console, f"/admin/replication/{type(rows[0]).__name__.lower()}/", fields)
+
+
+def test_retry_on_a_paused_lane_says_that_nothing_is_sent(console, lane, park, make_events):
+    assert act(console, "retry_now", lane).startswith("success")
+    operator_actions.pause_lane(lane)
+    for said in (
+        act(console, "retry_now", lane),
+        act(console, "retry", *park(make_events(1))),
+        said_after(console, "/admin/links/retry/", {"link": "member:node-2"}),
+    ):
+        assert said.startswith("warning") and "node-2 is paused" in said
+    assert act(console, "resume", lane) == "success: 1 resumed."
+
+
+def test_resume_names_what_else_stops_the_lane(console, region):
+    lane, _ = Lane.objects.get_or_create(
+        destination_kind="region", destination=region.name, shard=0
+    )
+    region_pauses.pause([region], author="olga")
+    assert "The region eu-west-1 is paused" in act(console, "resume", lane)
+    link_breakers.ensure_rows()
+    assert "forced off" in act(console, "force_open", PeerLink.objects.get(kind="region"))
+    said = said_after(console, reverse("admin:resume"), {"regions": region.name})
+    assert said.startswith("warning: Resumed") and "is forced off" in said
+    assert act(console, "evict", lane).startswith("warning: Passed over")
+
+
+def test_skip_counts_the_changes_that_it_passes_over(console, park, make_events):
+    first, second = make_events(2)
+    rows = [*park([first]), *park([second], state=DeliveryState.RETRY)]
+    said = act(console, "skip", *rows)
+    assert said.startswith("warning: Changes skipped: 1") and "Passed over: 1" in said
+    assert "Nothing has changed" in act(console, "skip", *rows)
+
+
+def test_limit_of_a_deleted_bucket_does_not_stop_lifting_the_others(console, bucket):
+    gone = bandwidth_limits.save_limit(scope="bucket", name="photos", bytes_per_second=9000)
+    other = bandwidth_limits.save_limit(scope="node", bytes_per_second=9000)
+    bucket_writes.delete_bucket(bucket=bucket)
+    said = act(console, "lift", gone, other)
+    assert "There is no bucket" in said and "success: 1 lifted" in said
+
+
+def test_limit_of_a_bucket_without_rules_gets_a_warning(console, bucket):
+    fields = {"scope": "bucket", "name": "photos", "bytes_per_second": "1 MB/s"}
+    said = said_after(console, "/admin/replication/bandwidthlimit/add/", fields)
+    assert said.startswith("warning: Created") and "No rule copies photos" in said
