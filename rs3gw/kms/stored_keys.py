@@ -149,6 +149,11 @@ def arn_of(account: str, reference: str) -> str:
     return key.value.arn if key else ""
 
 
+def is_disabled(account: str, reference: str) -> bool:
+    key = find(account, reference)
+    return key is not None and key.state is not KeyState.ENABLED
+
+
 def usable_names(account: str) -> list[str]:
     keys = by_name(account).values()
     return sorted({key.value.name for key in keys if key.state is KeyState.ENABLED})

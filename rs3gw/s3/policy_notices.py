@@ -5,8 +5,10 @@ import re
 from contextlib import suppress
 from functools import cache, lru_cache
 
+from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cached_users, iam_entities
 from rs3gw.s3.core.policies import review, unknown_names
+from rs3gw.s3.core.policies.model import is_public
 from rs3gw.s3.core.policies.policy_parser import PolicyError, parse_bucket_policy
 from rs3gw.storage.models import Bucket
 
@@ -20,8 +22,15 @@ def bucket_warnings(text: str, bucket: Bucket) -> list[str]:
     """Return the warnings about a bucket's policy, also about the users that it names."""
     found = review.warnings(text, bucket=bucket.name)
     with suppress(PolicyError):
+        policy = parse_bucket_policy(text, bucket=bucket.name)
+        block = bucket_settings.for_bucket(bucket).public_access_block
+        if block.restrict_public_buckets and is_public(policy):
+            found.append(
+                "The policy admits nobody outside the bucket's team, because Public access is set "
+                "to ignore a public policy (RestrictPublicBuckets)."
+            )
         found += unknown_names.warnings(
-            parse_bucket_policy(text, bucket=bucket.name),
+            policy,
             cached_users.principal_of(bucket.owner),
             cache(lambda: iam_entities.principals_of(bucket.owner)),
         )

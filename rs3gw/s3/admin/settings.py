@@ -17,6 +17,7 @@ from replication.regions.sync_status import bucket_arrival
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
 from rs3gw.common.web.pages import page, respond
+from rs3gw.common.web.results import show_result
 from rs3gw.s3 import member_access, quota_checks
 from rs3gw.s3.admin.addresses import admin_url, requested_bucket, require_permission
 from rs3gw.s3.admin.bucket_head import head_of
@@ -150,6 +151,7 @@ def _save_form(
         form.document = form.with_rule().decode()
     elif not is_valid:
         return False
+    before = _all_warnings(form.bucket)
     try:
         handler.save_form(form, request.user.get_username())
     except WriteIndeterminate as error:
@@ -158,10 +160,22 @@ def _save_form(
         form.add_error(None, error.message)
         return False
     else:
-        messages.success(request, f"Saved: {handler.title}.")
-        for level, text in handler.try_out(selectors.get_bucket(form.bucket.name)):
+        bucket = selectors.get_bucket(form.bucket.name)
+        # One setting can take the effect from another.
+        warnings = [
+            text if one is handler else f"{one.title}: {text}"
+            for one, text in _all_warnings(bucket)
+            if one is handler or (one, text) not in before
+        ]
+        show_result(request, f"Saved: {handler.title}.", warnings)
+        for level, text in handler.try_out(bucket):
             messages.add_message(request, level, text)
     return True
+
+
+def _all_warnings(bucket: Bucket) -> list[tuple[SettingHandler, str]]:
+    readable = (one for one in handlers.EDITABLE.values() if one.may_read(bucket))
+    return [(one, text) for one in readable for text in one.warnings(bucket)]
 
 
 @page("buckets/lifecycle/run/", "bucket-lifecycle-run", members=member_access.OWNER_PAGE)

@@ -1,5 +1,6 @@
 """CORS rules of a bucket: their XML, and which rule allows a request of another origin."""
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
@@ -16,6 +17,10 @@ MAX_AGE_SECONDS_MAX = 2**31 - 1
 METHODS = frozenset({"GET", "PUT", "POST", "DELETE", "HEAD"})
 WILDCARD = "*"
 VARY = "Origin, Access-Control-Request-Headers, Access-Control-Request-Method"
+# A path, a capital letter, a default port, or neither a scheme nor a wildcard.
+_NEVER_SENT = re.compile(
+    r"(?<![:/])/|^https?://.*[A-Z]|^https://.*:443$|^http://.*:80$|^(?!null$|.*://|.*\*)"
+)
 _ELEMENTS = {
     "AllowedOrigin": "origins",
     "AllowedMethod": "methods",
@@ -99,6 +104,16 @@ def _validate_rule(rule: CorsRule) -> None:
         raise xml.malformed()
     if len(rule.rule_id) > ID_CHARS_MAX:
         raise S3Error("InvalidRequest", f"A rule's ID has at most {ID_CHARS_MAX} characters.")
+
+
+def warnings(rules: Iterable[CorsRule]) -> list[str]:
+    """Return a warning for each origin that is not written the way browsers send it."""
+    return [
+        f"No browser sends the origin {origin[:100]}. Write it like https://app.example.com: in "
+        "lower case, without a path, a final slash or a default port."
+        for origin in sorted({origin for rule in rules for origin in rule.origins})
+        if _NEVER_SENT.search(origin)
+    ]
 
 
 def cors_xml(rules: Iterable[CorsRule]) -> bytes:

@@ -3,7 +3,7 @@
 from rs3gw.s3 import bucket_settings
 from rs3gw.s3.accounts import cached_users
 from rs3gw.s3.buckets import policies_and_acls
-from rs3gw.s3.core.policies.acl import acl_xml
+from rs3gw.s3.core.policies.acl import acl_xml, is_public_acl
 from rs3gw.s3.core.policies.acl_documents import AccountDirectory, parse_acl
 from rs3gw.s3.setting_handlers.form_base import DocumentForm
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
@@ -34,3 +34,9 @@ class Handler(S3SettingHandler):
             f"{grant.grantee.rpartition('/')[2]}: {grant.permission.lower().replace('_', ' ')}"
             for grant in bucket_settings.for_bucket(bucket).acl_of(bucket).grants
         ]
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        found, config = super().warnings(bucket), bucket_settings.for_bucket(bucket)
+        if config.public_access_block.ignore_public_acls and is_public_acl(config.acl_of(bucket)):
+            found.append("The public grants have no effect: Public access is set to ignore them.")
+        return found

@@ -13,7 +13,8 @@ from replication.log.core.consistency_and_quorum_sizes import (
     ReadMode,
     make_consistency,
 )
-from replication.log.writes import bucket_consistency, bucket_writes
+from replication.log.errors import WriteRefused
+from replication.log.writes import bucket_consistency, bucket_writes, write_modes
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.form_fields import CountField
 from rs3gw.s3.setting_handlers.form_base import (
@@ -101,6 +102,19 @@ class Handler(JsonSettingHandler):
             delay = format_duration(modes.degrade_after_seconds)
             lines.append(f"If a node is down, writes continue without it after {delay}.")
         return [*lines, f"A read {_READS[modes.read]} ({modes.read})."]
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        found = super().warnings(bucket)
+        if not (self.stored_text(bucket) and bucket_consistency.requires_acks(bucket)):
+            return found
+        mode = bucket_consistency.write_mode(bucket)
+        if write_modes.needed_acks(mode) <= 1:
+            found.append("The region has one node, so a write has one copy in any mode. Add nodes.")
+        try:
+            write_modes.preflight(mode)
+        except WriteRefused as error:
+            found.append(f"Writes fail now. {error.message}")
+        return found
 
 
 def is_degraded(bucket: Bucket) -> bool:

@@ -57,3 +57,7 @@ class Handler(S3SettingHandler):
     def summary(self, bucket: Bucket) -> list[str]:
         rules = bucket_settings.for_bucket(bucket).cors
         return [f"{', '.join(r.origins)} may send {', '.join(r.methods)}." for r in rules]
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        rules = bucket_settings.for_bucket(bucket).cors
+        return super().warnings(bucket) + cors_rules.warnings(rules)

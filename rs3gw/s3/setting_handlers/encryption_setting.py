@@ -64,6 +64,8 @@ class Handler(S3SettingHandler):
         found, (algorithm, key, _) = super().warnings(bucket), encryption.bucket_default(bucket)
         if key not in ("", DEFAULT_KEY) and not encryption.default_key_arn(bucket):
             found.append(f"The account has no key {key}, so uploads fail. Create it.")
+        elif algorithm == encryption.KMS and named_keys.service().is_disabled(bucket.owner, key):
+            found.append("The key is disabled, so uploads fail. Enable it, or choose another key.")
         for rule in selectors.bucket_rules(bucket.name) if algorithm == encryption.KMS else ():
             found += key_warnings(rule)
         return found

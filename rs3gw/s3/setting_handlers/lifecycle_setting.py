@@ -2,16 +2,17 @@
 
 import json
 import secrets
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count
 from typing import Any
 
 from django import forms
 
-from replication.regions.agreed import mirror_terms
+from replication.models import StorageClass
 from rs3gw.common.units import format_bytes
 from rs3gw.common.web.form_fields import CountField, PrefixField
-from rs3gw.s3.lifecycle.core import expiry_decisions
+from rs3gw.s3.lifecycle.core import expiry_decisions, rule_warnings
 from rs3gw.s3.lifecycle.core.expiry_decisions import LifecycleRule
 from rs3gw.s3.lifecycle.core.lifecycle_xml import lifecycle_xml, parse_lifecycle, referenced_classes
 from rs3gw.s3.lifecycle.operations import MINIMUM_HEADER, get_lifecycle, put_lifecycle
@@ -29,6 +30,7 @@ from rs3gw.s3.setting_handlers.form_base import (
     format_count,
 )
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
+from rs3gw.storage.core.version_at_time import History
 from rs3gw.storage.models import Bucket
 
 
@@ -143,22 +145,29 @@ class Handler(S3SettingHandler):
         return [describe_rule(rule) for rule in lifecycle_rules(bucket)]
 
     def warnings(self, bucket: Bucket) -> list[str]:
-        # A mirror brings rules that were written for the classes of its other region.
-        named = (
-            referenced_classes(lifecycle_rules(bucket))
-            if mirror_terms.mirrors_with_bucket(bucket)
-            else set()
-        )
-        return super().warnings(bucket) + [
-            f"No data moves to {name}: this region has no endpoint for that storage class."
-            for name in sorted(named)
-            if not is_remote_storage_class(name)
-        ]
+        return super().warnings(bucket) + _warnings(bucket, lifecycle_rules(bucket))
 
     def preview(self, bucket: Bucket, document: str) -> Values:
         classes = known_classes(bucket)
         rules = parse_lifecycle(document.encode(), new_id=secrets.token_hex, classes=classes)
-        return {"lines": [describe_rule(rule) for rule in rules], "due": preview(bucket, rules)}
+        return {
+            "lines": [describe_rule(rule) for rule in rules],
+            "due": preview(bucket, rules),
+            "warnings": _warnings(bucket, rules),
+        }
+
+
+def _warnings(bucket: Bucket, rules: Sequence[LifecycleRule]) -> list[str]:
+    enabled, history = [r for r in rules if r.is_enabled], History.from_text(bucket.history)
+    found = list(rule_warnings.warnings(enabled, bucket.versioning, history))
+    for name in sorted(referenced_classes(enabled)):
+        if not is_remote_storage_class(name):
+            found.append(
+                f"No data moves to {name}: this region has no endpoint for that storage class."
+            )
+        elif StorageClass.objects.filter(name=name, brings_back=True).exists():
+            found.append(f"No data moves to {name} while its objects are being brought back.")
+    return found
 
 
 def _describe_timing(step: Any) -> str:

@@ -3,7 +3,7 @@
 from django import forms
 
 from rs3gw.common.web.form_fields import PrefixField
-from rs3gw.s3 import traffic
+from rs3gw.s3 import quota_checks, traffic
 from rs3gw.s3.setting_handlers.form_base import SettingForm, Values
 from rs3gw.s3.setting_handlers.handler_base import S3SettingHandler, Tab
 from rs3gw.storage import selectors
@@ -49,4 +49,8 @@ class Handler(S3SettingHandler):
         target = selectors.find_bucket(name) if name else None
         if name and (target is None or target.owner != bucket.owner):
             found.append(f"Logs are dropped: {bucket.owner} has no bucket {name} in this region.")
+        elif target and target.writes_held_for and not bucket.writes_held_for:
+            found.append(f"No logs arrive: {name} is a read-only copy. Choose another bucket.")
+        elif target and any(one.used_ratio >= 1 for one in quota_checks.usage_of(target)):
+            found.append(f"Logs are dropped: {name} or its team has reached its quota.")
         return found

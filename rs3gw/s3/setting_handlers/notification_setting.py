@@ -8,7 +8,7 @@ from django import forms
 from django.conf import settings
 
 from rs3gw.common.web.form_fields import PrefixField
-from rs3gw.notifications import targets
+from rs3gw.notifications import queue, targets
 from rs3gw.notifications.core import event_filters
 from rs3gw.notifications.models import NotificationTarget
 from rs3gw.s3.notifications.core.notification_xml import notification_xml, parse_notification
@@ -76,23 +76,29 @@ class Handler(S3SettingHandler):
         return notification_xml(rules) if rules else b""
 
     def summary(self, bucket: Bucket) -> list[str]:
-        allowed = targets.allowed_targets(bucket.owner)
         return [
             f"{', '.join(rule.events)} of "
             f"{'*'.join(rule.prefix_and_suffix) if rule.filters else 'all keys'} "
             f"to {rule.target}."
-            + (
-                ""
-                if rule.target in allowed
-                else f" Not sent: {bucket.owner} may not use this target."
-            )
             for rule in event_filters.parse_rules(bucket.notification)
         ]
 
     def warnings(self, bucket: Bucket) -> list[str]:
         named = {rule.target for rule in event_filters.parse_rules(bucket.notification)}
-        missing = named - set(NotificationTarget.objects.values_list("name", flat=True))
+        allowed = targets.allowed_targets(bucket.owner) if named else {}
+        problems = {name: _why_not_sent(name, allowed.get(name), bucket) for name in sorted(named)}
         return super().warnings(bucket) + [
-            f"Nothing is sent to {name}: this region has no such target."
-            for name in sorted(missing)
+            f"Nothing is sent to {name}: {why}." for name, why in problems.items() if why
         ]
+
+
+def _why_not_sent(name: str, allowed: NotificationTarget | None, bucket: Bucket) -> str:
+    if allowed is None:
+        if NotificationTarget.objects.filter(name=name).exists():
+            return f"{bucket.owner} may not use this target"
+        return "this region has no such target"
+    if not allowed.is_enabled:
+        return "an admin has paused the target, so events wait"
+    # The error may name the target's address, which the bucket's team must not see.
+    is_failing = allowed.error and queue.pending_rows(name).exists()
+    return "the target is failing, so events wait" if is_failing else ""

@@ -48,14 +48,16 @@ class Handler(S3SettingHandler):
         return policy_lines(text, bucket) if text else []
 
     def warnings(self, bucket: Bucket) -> list[str]:
-        return policy_notices.bucket_warnings(self.stored_text(bucket), bucket)
+        found = super().warnings(bucket)
+        return found + policy_notices.bucket_warnings(self.stored_text(bucket), bucket)
 
     def preview(self, bucket: Bucket, document: str) -> Values:
         bucket_settings.check_policy(bucket, document)
         policy = parse_bucket_policy(document, bucket=bucket.name)
+        block = bucket_settings.for_bucket(bucket).public_access_block
         return {
             "lines": policy_lines(document, bucket),
-            "is_public": is_public(policy),
+            "is_public": is_public(policy) and not block.restrict_public_buckets,
             "warnings": policy_notices.bucket_warnings(document, bucket),
         }
 

@@ -22,6 +22,7 @@ BLOCKS = {
     "block_public_acls": "Refuse new public access control lists",
     "ignore_public_acls": "Ignore public access control lists",
 }
+_STAYS_PUBLIC = "The bucket stays public by its existing {}. To end that, tick “{}”."
 
 
 class PublicAccessForm(SettingForm):
@@ -76,6 +77,18 @@ class Handler(S3SettingHandler):
             if getattr(config.public_access_block, name)
         ]
         return [state, *(f"{text}." for text in blocks)]
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        found = super().warnings(bucket)
+        config = bucket_settings.for_bucket(bucket)
+        block = config.public_access_block
+        has_policy = config.policy and is_public(config.policy)
+        if block.block_public_policy and has_policy and not block.restrict_public_buckets:
+            found.append(_STAYS_PUBLIC.format("policy", BLOCKS["restrict_public_buckets"]))
+        has_acl = is_public_acl(config.acl_of(bucket))
+        if block.block_public_acls and has_acl and policies_and_acls.honors_public_acls(config):
+            found.append(_STAYS_PUBLIC.format("access control list", BLOCKS["ignore_public_acls"]))
+        return found
 
 
 def _rank_of_actor() -> Rank:

@@ -5,6 +5,7 @@ from typing import Any
 
 from replication.log.writes import bucket_writes
 from rs3gw.common.units import format_bytes
+from rs3gw.s3 import quota_checks
 from rs3gw.s3.setting_handlers.form_base import JsonForm, Values, format_count
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
 from rs3gw.storage import quota_fields
@@ -51,3 +52,15 @@ class Handler(JsonSettingHandler):
             format_count(objects, "object") if objects else "",
         ]
         return [f"At most {limit}." for limit in limits if limit]
+
+    def warnings(self, bucket: Bucket) -> list[str]:
+        found = super().warnings(bucket)
+        if not bucket.quota:
+            return found
+        own, *of_team = quota_checks.usage_of(bucket)
+        if own.used_ratio > 1:
+            found.append("The bucket already holds more. Its objects stay, and uploads fail.")
+        for team in (one.quota for one in of_team):
+            if 0 < team.size_bytes < own.quota.size_bytes or 0 < team.objects < own.quota.objects:
+                found.append(f"The team {bucket.owner} has a smaller quota, which applies too.")
+        return found

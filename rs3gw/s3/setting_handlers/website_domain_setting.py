@@ -5,6 +5,7 @@ from typing import Any
 
 from rs3gw.people import current_login
 from rs3gw.people.core.roles import ADMIN_ONLY
+from rs3gw.s3 import bucket_settings
 from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.setting_handlers.form_base import JsonForm, Values, text_field
 from rs3gw.s3.setting_handlers.handler_base import JsonSettingHandler, Tab
@@ -57,4 +58,7 @@ class Handler(JsonSettingHandler):
         domain = site_hosts.domain_of(bucket)
         if domain and domain not in site_hosts.hosts_of(bucket):
             return ["This has no effect here: this node or another bucket uses the name."]
-        return super().warnings(bucket)
+        found = super().warnings(bucket)
+        if domain and "website" not in bucket_settings.for_bucket(bucket).texts:
+            found.append("The domain shows nothing until you publish the bucket under Website.")
+        return found

@@ -148,9 +148,7 @@ class Handler(S3SettingHandler):
         return found
 
     def try_out(self, bucket: Bucket) -> list[tuple[int, str]]:
-        site = _stored_site(self.stored_text(bucket))
-        problem = site and missing_pages.start_page_problem(bucket, site)
-        return ([(messages.WARNING, problem)] if problem else []) + [
+        return [
             (messages.WARNING if trial.has_failed else messages.INFO, trial.text)
             for trial in map(address_trial.try_address, self.links(bucket))
         ]

@@ -8,8 +8,10 @@ from rs3gw.audit.models import AuditEntry
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
 from rs3gw.notifications import queue, status, targets
+from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.notifications.webhook_and_broker_clients import TargetFailed
 from rs3gw.people import services as people
+from tests.integration.admin_messages import said_after
 from tests.webhooks import rule, subscribe
 
 API = "/api/notification-targets/"
@@ -104,3 +106,34 @@ def test_long_queue_of_a_removed_target_is_deleted(hook, admin_client, monkeypat
     else:
         targets.delete_abandoned_queues()
     assert not queue.pending_rows("second").exists()
+
+
+def test_admin_tests_a_target_when_it_is_saved(hook, admin_client):
+    url = "/admin/notifications/target/"
+    form = {"endpoint": hook.url, "retention_days": 3, "queue_limit": 100, "is_enabled": "on"}
+    assert said_after(admin_client, f"{url}?name=hook", form).startswith("success")
+    minio = form | {"message_format": "minio"}
+    assert "not tested" in said_after(admin_client, f"{url}?name=hook", minio)
+    assert len(hook.messages) == 1
+    hook.status = 404
+    said = said_after(admin_client, url, form | {"name": "wrong"})
+    assert said.startswith("warning: Saved wrong") and "404" in said
+    assert "Up to date" not in admin_client.get("/admin/notifications/").text
+
+
+def test_rule_says_why_its_target_gets_nothing(hook, s3, admin_client):
+    def warnings():
+        return str(
+            admin_client.get("/api/buckets/photos/settings/notification/").json()["warnings"]
+        )
+
+    subscribe(s3, rule(prefix="/in/"), rule(prefix="out/"))
+    assert "begin with /" in warnings()
+    hook.status = 500
+    s3.put_object(Bucket="photos", Key="out/a", Body=b"")
+    deliver_to_target("hook")
+    assert "is failing" in warnings()
+    targets.save("hook", {"is_enabled": False}, author="")
+    assert "paused the target" in warnings()
+    targets.save("hook", {"accounts": []}, author="")
+    assert "may not use" in warnings()
