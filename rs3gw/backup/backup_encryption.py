@@ -1,5 +1,6 @@
 """Encrypts backups with a key file or a passphrase."""
 
+import re
 import secrets
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -37,11 +38,18 @@ class BackupKey:
     secret: str
     is_passphrase: bool
 
-    def refusal(self, message: str) -> WrongKey:
-        """Return the error for a backup that it does not open. Any character can be in a key."""
-        if not self.is_passphrase and pasted_text.token(self.secret) != self.secret:
-            message += " The key has quotes, spaces, line breaks or invisible marks. Remove them."
-        return WrongKey(message)
+    def bare(self) -> "BackupKey":
+        """Return the key for new backups: without the quotes or the label of a paste."""
+        secret = pasted_text.secret(self.secret)
+        is_kept = self.is_passphrase or len(secret) < KEY_BYTES_MIN
+        return self if is_kept else replace(self, secret=secret)
+
+    def candidates(self) -> list["BackupKey"]:
+        """Return the keys to try on a backup. The exact text is first: any text can be a key."""
+        bare = pasted_text.secret(self.secret)
+        generated = re.findall(r"\b[0-9a-f]{64}\b", self.secret)[:1]
+        texts = dict.fromkeys([self.secret, bare, pasted_text.token(bare), *generated])
+        return [replace(self, secret=text) for text in texts if text]
 
     def derive(self, salt: bytes) -> bytes:
         """Return the key of one backup."""
@@ -107,7 +115,7 @@ def unseal(head: bytes, stored: Iterable[bytes], key: BackupKey) -> Iterator[byt
     except encrypted_bodies.DecryptionFailed as error:
         if is_open:
             raise BackupDamaged(str(error)) from None
-        raise key.refusal("The key is wrong, or the beginning of the backup is damaged.") from None
+        raise WrongKey("The key is wrong, or the beginning of the backup is damaged.") from None
 
 
 def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
@@ -115,9 +123,8 @@ def _derived_key(chunks: Iterator[bytes], key: BackupKey, salt: bytes) -> bytes:
 
     Stored before 1901a5e7: the byte order mark of a key file is a part of the key.
     """
-    chunks, again = tee(chunks)
-    with_mark = replace(key, secret=BOM + key.secret)
-    for candidate, start in ((key, chunks), (with_mark, again)):
+    candidates = [*key.candidates(), replace(key, secret=BOM + key.secret)]
+    for candidate, start in zip(candidates, tee(chunks, len(candidates)), strict=True):
         derived = candidate.derive(salt)
         with suppress(encrypted_bodies.DecryptionFailed):
             next(encrypted_bodies.decrypt_stream(start, derived))

@@ -29,7 +29,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_exact_duration, format_exact_rate
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.buttons import Button
-from rs3gw.common.web.form_fields import CountField, DurationField, RateField
+from rs3gw.common.web.form_fields import CountField, DurationField, PastedKeyField, RateField
 from rs3gw.common.web.pages import errors_as_messages, page, redirect_back, respond
 
 USUAL_FOLDER = "/var/backups/rs3gw"
@@ -54,7 +54,7 @@ CHIPS = {
 
 def _secret_field(label: str, help_text: str = "") -> forms.CharField:
     widget = forms.PasswordInput({"autocomplete": "new-password"}, render_value=True)
-    return forms.CharField(label=label, required=False, widget=widget, help_text=help_text)
+    return PastedKeyField(label=label, required=False, widget=widget, help_text=help_text)
 
 
 class ScheduleForm(forms.Form):
@@ -64,7 +64,7 @@ class ScheduleForm(forms.Form):
     )
     endpoint = forms.CharField(required=False, help_text="Such as https://s3.example.com")
     signing_region = forms.CharField(required=False)
-    access_key = forms.CharField(required=False)
+    access_key = PastedKeyField(required=False)
     secret_key = _secret_field("Secret key")
     contents = forms.ChoiceField(
         choices=list(CONTENTS.items()),

@@ -8,7 +8,7 @@ from typing import Any
 
 from replication.log.registers import Kind
 from replication.log.writes.register_writes import write_register
-from rs3gw.backup.backup_encryption import KEY_BYTES_MIN
+from rs3gw.backup.backup_encryption import KEY_BYTES_MIN, BackupKey
 from rs3gw.backup.core.backup_format import BackupError
 from rs3gw.backup.destinations import Destination, FolderDestination
 from rs3gw.backup_status import node_backups
@@ -87,6 +87,9 @@ def save(name: str, fields: Mapping[str, Any], *, author: str) -> str:
         fields.get("key", "").removeprefix(BOM).strip(), fields.get("secret_key", "").strip()
     )
     former = secrets_of(old) if old else Secrets()
+    # A stored key may have quotes of its own.
+    if given.key != former.key:
+        given = replace(given, key=BackupKey(given.key, is_passphrase=False).bare().secret)
     generated = "" if given.key or former.key else secrets.token_hex(32)
     own = Secrets(
         given.key or former.key or generated,

@@ -1,4 +1,4 @@
-"""Removes what chats, mail programs and terminals add to a token or an address."""
+"""Removes what chats, mail programs and terminals add to a token, a key or an address."""
 
 import re
 import unicodedata
@@ -6,6 +6,14 @@ import unicodedata
 _WRAPPING = "\"'`‘’‚“”„«»<> \t\r\n"
 _HYPHENS = str.maketrans("‐‑", "--")
 _LINE_BREAK = re.compile(r"(?<![ \t])[ \t]*\\?[\r\n][\s>]*")
+_QUOTED = re.compile(r"[\"'`‘‚“„«»<]{1,3}(.+?)[\"'`‘’“”«»>]{1,3}[,;.]?", re.DOTALL)
+# `Backup key: `, `"SecretAccessKey": ` or `export RS3GW_TOKEN=`, but not the start of `key=1`.
+_LABEL = re.compile(
+    r"\"?[\w -]{0,30}(?:key|key[ _]?id|secret|token)(?:\":|:\s|[\t\r\n])"
+    r"|(?:export )?\w{1,30}_(?:key|key_id|secret|token) ?="
+    r"|(?:backup|pairing|secret|access|secret access) key(?: id)?[ :]",
+    re.IGNORECASE,
+)
 
 
 def unwrap(text: str) -> str:
@@ -22,3 +30,20 @@ def token(text: str, prefix: str = "") -> str:
         text = re.split(r"\s(?:--[a-z]+\b|&&)|--systemd$|[\"'`’“”»>]", rest)[0].rstrip(".,")
     # A field of one line turns a line break into a space.
     return "".join(text.split())
+
+
+def secret(text: str) -> str:
+    """Return a key without its label and a pair of quotes. Any other character may be its own.
+
+    Backups are encrypted with the result, so a text must give the same one in every release.
+    """
+    text = _unquoted("".join(char for char in text if unicodedata.category(char) != "Cf"))
+    label = _LABEL.match(text)
+    return _unquoted(text[label.end() :]) if label else text
+
+
+def _unquoted(text: str) -> str:
+    text = text.strip()
+    quoted = _QUOTED.fullmatch(text)
+    is_json_member = '":' in text
+    return quoted[1].strip() if quoted and not is_json_member else text

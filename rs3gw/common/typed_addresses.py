@@ -11,6 +11,14 @@ from rs3gw.common.typed_values import Unreadable, normalize
 PORT_MAX = 65_535
 _LABEL = r"[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?"
 _HOST_AND_PORT = re.compile(rf"(\[[0-9a-f:.]+\]|{_LABEL}(?:\.{_LABEL})*\.?)(?::([0-9]{{1,9}}))?")
+_GLUED_PORT = re.compile(r"(.+)([-._;,])([0-9]{2,5})")
+# No top-level domain is one character or begins with a digit. Names such as `minio.1` and
+# `10.0.0.5.example.com` exist.
+_NEARLY_IPV4 = re.compile(
+    r"[0-9].*\.[0-9]+"
+    r"|(?:[0-9]+|x+)(?:\.(?:[0-9]+|[a-z*]|x+)){1,3}\.(?:[^a-z.][^.]*|[a-z][0-9]*|x+)"
+    r"|[0-9lox]{1,3}(?:[.,][0-9]+){3}"
+)
 
 
 def host_and_port(typed: str) -> tuple[str, int | None]:
@@ -47,14 +55,16 @@ def address_problem(address: str) -> str:
 
 
 def _host_problem(host: str) -> str:
-    """No domain ends in a number. Resolvers read `10.0.5` as 10.0.0.5, and `010` as 8."""
-    if ":" in host or not re.search(r"\.[0-9]+\.?$", host) or _is_ipv4(host):
+    """Resolvers read `10.0.5` as 10.0.0.5, and `010` as 8."""
+    if ":" in host or _is_ipv4(host):
         return ""
-    start, _, end = host.rpartition(".")
-    if re.fullmatch(r"[0-9]{4,5}", end) and (_is_ipv4(start) or start[-1:].isalpha()):
-        return f"{host} has a dot before its port. Write {start}:{end}."
-    # Containers may have names such as `minio.1`.
-    if not host[:1].isdecimal():
+    if glued := _GLUED_PORT.fullmatch(host):
+        start, sign, port = glued.groups()
+        if sign == "." and len(port) >= 4 and (_is_ipv4(start) or start[-1].isalpha()):
+            return f"{host} has a dot before its port. Write {start}:{port}."
+        if sign != "." and (_is_ipv4(start) or start.endswith((".com", ".org"))):
+            return f"{host} is not an address. Did you mean {start}:{port}?"
+    if not _NEARLY_IPV4.fullmatch(host.removesuffix(".")):
         return ""
     return (
         f"{host} is not an IP address. That has four numbers from 0 to 255 without leading zeros, "

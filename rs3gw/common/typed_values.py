@@ -18,15 +18,20 @@ _SIGNS = str.maketrans("’ʼ٬٫–—−‑‐", "''_.-----")
 _SECONDS = {
     name: Decimal(seconds)
     for seconds, names in {
-        "0.001": "ms",
+        "0.001": "ms msec millisecond milliseconds",
         "1": "s sec secs second seconds",
         "60": "m min mins minute minutes",
         "3600": "h hr hrs hour hours",
         "86400": "d day days",
-        "604800": "w week weeks",
+        "604800": "w wk wks week weeks",
     }.items()
     for name in names.split()
 }
+_INTERVALS = {"hourly": "1 h", "daily": "1 d", "nightly": "1 d", "weekly": "1 w"}
+_LONG_PREFIX = re.compile(
+    r"(kilo|kibi|mega|mebi|giga|gibi|tera|tebi|peta|pebi)[ -]?(?=byte)|(kilo|mega|giga) ?(?=bit)",
+    re.IGNORECASE,
+)
 TRUE_WORDS = frozenset({"true", "t", "yes", "y", "on", "1"})
 FALSE_WORDS = frozenset({"false", "f", "no", "n", "off", "0"})
 _MONTHS = "january february march april may june july august september october november december"
@@ -79,9 +84,15 @@ def number(text: str) -> Decimal:
     raise Unreadable("Write a number, such as 1500 or 1.5.")
 
 
+def _with_short_prefix(text: str) -> str:
+    """Turn `gigabytes` into `gbytes`, and `megabits` into `mbits`."""
+    return _LONG_PREFIX.sub(lambda found: found[0][0], normalize(text))
+
+
 def size(text: str) -> int:
-    """Read bytes. `1 GB` and `1 GiB` both mean 1024 MiB."""
-    match = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", normalize(text).lower())
+    """Read bytes. `1 GB`, `1 gigabyte` and `1 GiB` all mean 1024 MiB."""
+    text = _with_short_prefix(text).lower()
+    match = re.fullmatch(rf"({_NUMBER}) ?(?:([kmgtp])i?)?(?:b|o|bytes?)?", text)
     if not match:
         raise Unreadable("Write a size such as 500 GiB or 1.5 TiB.")
     if not match[2]:
@@ -114,10 +125,10 @@ def wildcard_problem(part: str) -> str:
 
 def rate(text: str) -> int:
     """Read bytes per second from `10 MB/s` or `100 Mbit/s`; `no limit` is 0."""
-    text = normalize(text)
+    text = _with_short_prefix(text)
     if text.lower() in {"no limit", "unlimited", "none"}:
         return 0
-    volume = re.sub(r"(?i: ?(/ ?s(ec)?|per second))$|(?<=B)ps$", "", text)
+    volume = re.sub(r"(?i: ?(/ ?|per |a )s(ec|econd)?)$|(?<=B)ps$", "", text)
     if bits := re.fullmatch(rf"({_NUMBER}) ?([kmg])(?:bits?|bps)", volume.lower()):
         return int(number(bits[1]) * 1000 ** ("kmg".index(bits[2]) + 1) / 8)
     # "Mb/s" means bits to some people and bytes to others.
@@ -127,10 +138,15 @@ def rate(text: str) -> int:
 
 
 def duration(text: str, *, unit_seconds: int = 1) -> float:
-    """Read seconds from `5 min`, `1,5 h`, `1 h 30 min`, or a bare number of `unit_seconds`."""
+    """Read seconds from `1,5 h`, `1 h 30 min`, `daily`, or a bare number of `unit_seconds`."""
     text = normalize(text).lower()
     if re.fullmatch(_NUMBER, text):
         return float(number(text) * unit_seconds)
+    text = _INTERVALS.get(text.removeprefix("@"), text)
+    text = re.sub(r"^(?:once )?(?:every|each|per|an?|one) (?=[a-z]+$)", "1 ", text)
+    text = re.sub(r"^every |(?<=[a-z])(?:,? and|,)(?= )", "", text)
+    if re.search("month|year", text):
+        raise Unreadable("Months and years vary. Write a duration such as 5 min, 4 h or 30 days.")
     part = rf"({_NUMBER}) ?([a-z]+)"
     parts = re.findall(part, text)
     if not parts or re.sub(part, "", text) or any(unit not in _SECONDS for _, unit in parts):

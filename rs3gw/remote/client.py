@@ -69,7 +69,7 @@ class Client:
     def __init__(self, url: str, *, token: str, ca_file: str, timeout_seconds: float) -> None:
         # People copy the address from their browser.
         url = re.sub(r"(?<=[^/])/admin(/.*)?$", "", pasted_text.unwrap(url))
-        token = pasted_text.unwrap(token)
+        token = pasted_text.unwrap(pasted_text.secret(token))
         if problem := address_problem(url):
             raise RemoteError(problem)
         parts = urlsplit(url)

@@ -2,7 +2,7 @@
 
 import logging
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import IO, Any
 
@@ -49,11 +49,10 @@ class Found:
 
 def by_name(location: Location, file: str) -> Found:
     for name in HeadName.among([file]):
-        if not _opens(location.key, name):
-            raise location.key.refusal(f"The key is wrong: {file} was made with another one.")
-        backup = RegionBackup(
-            Store(location.destination, location.key.secret, name.schedule_id), name
-        )
+        key = _key_of(name, location.key)
+        if key is None:
+            raise WrongKey(f"The key is wrong: {file} was made with another one.")
+        backup = RegionBackup(Store(location.destination, key.secret, name.schedule_id), name)
         return Found(file, backup.head.manifest, backup)
     with location.open(file) as stream:
         return Found(file, services.read_manifest(stream, location.key))
@@ -63,10 +62,10 @@ def newest(location: Location, at: datetime | None = None, region: str = "") -> 
     """Return the newest backup up to a time. One with objects goes before any without."""
     files, where = location.destination.sizes(), location.plan.destination
     heads = newest_first(HeadName.among(files), clock.utcnow())[::-1]
-    opened, of_nodes = [n for n in heads if _opens(location.key, n)], list(node_files(location))
+    opened, of_nodes = [n for n in heads if _key_of(n, location.key)], list(node_files(location))
     if not opened and not of_nodes:
         if heads or any(file.endswith(SUFFIX) for file in files):
-            raise location.key.refusal(f"The key is wrong, or no backup in {where} can be read.")
+            raise WrongKey(f"The key is wrong, or no backup in {where} can be read.")
         raise BackupError(f"There are no backups in {where}.")
     last = {name.schedule_id: str(name) for name in opened if not at or name.made_at <= at}
     try:
@@ -142,5 +141,12 @@ def node_files(location: Location) -> Iterator[Found]:
                 logger.warning("%s is left out: %s", file, error.message)
 
 
-def _opens(key: BackupKey, name: HeadName) -> bool:
-    return name.key_id == key_id(key.secret, name.schedule_id)
+def with_exact_key(location: Location, found: Found) -> Location:
+    """Return the location with the key that made a region's backup, however it was pasted."""
+    key = _key_of(found.of_region.name, location.key) if found.of_region else None
+    return replace(location, key=key or location.key)
+
+
+def _key_of(name: HeadName, given: BackupKey) -> BackupKey | None:
+    keys = given.candidates()
+    return next((key for key in keys if name.key_id == key_id(key.secret, name.schedule_id)), None)

@@ -11,7 +11,7 @@ from django import forms
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from rs3gw.common import clock, typed_values
+from rs3gw.common import clock, pasted_text, typed_values
 from rs3gw.common.json_text import NotJson, read_json
 from rs3gw.common.typed_fields import TEXT_CHARS_MAX
 from rs3gw.common.units import (
@@ -154,6 +154,13 @@ class PrefixField(forms.CharField):
     def validate(self, value: str) -> None:
         if value != self.initial and (problem := typed_values.wildcard_problem(value)):
             raise forms.ValidationError(problem)
+
+
+class PastedKeyField(forms.CharField):
+    """A key, which may come with its label or in quotes."""
+
+    def to_python(self, value: Any) -> str:
+        return pasted_text.secret(super().to_python(value) or "")
 
 
 class JsonField(forms.JSONField):

@@ -10,9 +10,9 @@ from cluster.core import token_states
 from replication.core.region import node_address_problem
 from replication.regions.core.pairing_tokens import BadToken, PairingToken
 from rs3gw.alerts.channel_checks import check_webhook, split_recipients
-from rs3gw.backup.backup_encryption import BackupKey
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.json_text import NotJson, read_json
+from rs3gw.common.web.form_fields import PastedKeyField
 from rs3gw.config.yaml_text import read_yaml
 from rs3gw.remote.client import Client
 from rs3gw.setup import questions
@@ -74,6 +74,10 @@ def test_unambiguous_address_is_read():
             (text, "four numbers")
             for text in ("127.0.0.256", "127.0.0", "127.0.0.010", "127.o.0.1")
         ),
+        *((text, "four numbers") for text in ("127.0.0.x", "127.0.X.X:9000", "127.0.0.xxx")),
+        *((text, "four numbers") for text in ("127.0.0.1o", "l27.0.0.1", "x.x.x.x", "127.0.0.1.")),
+        *((f"127.0.0.5{sign}9000", "Did you mean 127.0.0.5:9000?") for sign in "-_"),
+        ("s3.example.com-443", "Did you mean s3.example.com:443?"),
         ("127.0.0.5/8", "like 127.0.0.5."),
         ("127.0.0.5:90000", "1 to 65535"),
         ("::1:9000", "[::1]:9000"),
@@ -83,6 +87,13 @@ def test_unambiguous_address_is_read():
 def test_mistake_in_an_address_is_named(text, cause):
     with pytest.raises(SetupError, match=re.escape(cause)):
         Address.parse(text)
+
+
+@pytest.mark.parametrize(
+    "host", ["127.0.0.5.example.com", "127-0-0-5", "node-9000", "minio.1", "1.2.3.test", "1.s3.dc1"]
+)
+def test_host_name_with_numbers_is_accepted(host):
+    assert Address.parse(host) == Address(host)
 
 
 def client(url):
@@ -109,9 +120,21 @@ def test_recipients_are_read_as_mail_programs_write_them():
     assert split_recipients(text) == [f"{name}@example.com" for name in "abc"]
 
 
-def test_wrong_backup_key_names_what_a_paste_has_added():
-    assert "quotes" in BackupKey(f"`{SECRET}`", is_passphrase=False).refusal("No.").message
-    assert BackupKey(SECRET, is_passphrase=False).refusal("No.").message == "No."
+@pytest.mark.parametrize(
+    "paste",
+    [
+        *('"{}"', "„{}“", "```\n{}\n```", "\u200b{} ", "Backup key: {}", "'Backup key: {}'"),
+        *("Backup key\n{}", "Access key ID {}", '"SecretAccessKey": "{}",'),
+        *("export AWS_SECRET_ACCESS_KEY='{}'", "aws_access_key_id = {}"),
+    ],
+)
+def test_key_is_read_without_its_quotes_and_label(paste):
+    assert PastedKeyField().clean(paste.format(SECRET)) == SECRET
+
+
+@pytest.mark.parametrize("key", ["secret=1", "monkey:1", "'tis a key", "a+b/Key=", "ends>"])
+def test_key_keeps_its_own_punctuation(key):
+    assert PastedKeyField().clean(key) == key
 
 
 @pytest.mark.parametrize("read", [read_json, read_yaml])

@@ -22,6 +22,7 @@ from replication.regions.core.region_checks import Check, Verdict, worst_verdict
 from replication.regions.pauses import region_pauses
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
+from rs3gw.common.web.form_fields import PastedKeyField
 from rs3gw.common.web.pages import page, respond
 from rs3gw.common.web.results import show_result
 from rs3gw.common.web.undo import Undo, show_success
@@ -69,12 +70,12 @@ class ConnectForm(forms.Form):
         widget=forms.Textarea(attrs={"rows": 2, "spellcheck": "false"}),
         help_text="URLs without a bucket, one per line, such as https://s3.example.com.",
     )
-    access_key = forms.CharField(
+    access_key = PastedKeyField(
         required=False,
         max_length=128,
         widget=forms.TextInput(attrs={"autocomplete": "off", "spellcheck": "false"}),
     )
-    secret_key = forms.CharField(
+    secret_key = PastedKeyField(
         required=False,
         max_length=512,
         widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),

@@ -40,6 +40,7 @@ from replication.regions.sending import address_file
 from replication.regions.sharing import share_agreements
 from replication.regions.sync_status.rule_states import states_by_rule_id
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page, table, truncated_cell
+from rs3gw.common.web.form_fields import PastedKeyField
 from rs3gw.storage.models import EndpointCapabilities
 
 ADDRESS_BADGES = {
@@ -87,7 +88,7 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
             "https://s3.example.com."
         )
     )
-    pairing_key = forms.CharField(
+    pairing_key = PastedKeyField(
         required=False,
         min_length=PAIRING_KEY_BYTES,
         max_length=512,
@@ -113,13 +114,13 @@ class RegionForm(forms.ModelForm):  # type: ignore[type-arg]
         ),
     )
 
-    access_key = forms.CharField(
+    access_key = PastedKeyField(
         required=False,
         max_length=128,
         widget=forms.TextInput(attrs={"autocomplete": "off", "spellcheck": "false"}),
         help_text="Leave both keys empty to keep the stored keys.",
     )
-    secret_key = forms.CharField(
+    secret_key = PastedKeyField(
         required=False,
         max_length=512,
         widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),

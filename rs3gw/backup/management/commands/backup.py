@@ -108,7 +108,7 @@ class Command(ReportCommand):
             return
         key = read_key(options["key_file"], options["passphrase_file"])
         if action == "create":
-            self._create(key, options)
+            self._create(key.bare(), options)
             return
         if action == "open":
             with suppress(KeyboardInterrupt):
@@ -281,8 +281,10 @@ def _find(key: BackupKey, options: dict[str, Any]) -> tuple[Location, Found]:
     plan, secret_key = _plan_and_secret(place, options)
     location = Location(plan, _destination(place, options), key, secret_key)
     if file:
-        return location, finding.by_name(location, file)
-    return location, finding.newest(location, options["at"], options["region"])
+        found = finding.by_name(location, file)
+    else:
+        found = finding.newest(location, options["at"], options["region"])
+    return finding.with_exact_key(location, found), found
 
 
 def _to_serve(
