@@ -108,6 +108,7 @@ def browse(request: HttpRequest) -> HttpResponse:
     with errors_as_messages(request):
         latest_changes.fetch_prefix(bucket.name, prefix + find)
     entries, groups, next_marker = _read_page(bucket, prefix + find, after, has_deleted=has_deleted)
+    gone = _deleted_folders(bucket, prefix + find, after, groups) if has_deleted else set()
     folder = {"bucket": bucket.name, "prefix": prefix}
     deleted = "1" if has_deleted else None
     crumbs = breadcrumbs(bucket, prefix)
@@ -125,6 +126,7 @@ def browse(request: HttpRequest) -> HttpResponse:
         "here_url": admin_url("browse", **folder),
         "crumbs": crumbs,
         "folders": [(folder_row(bucket, prefix, group), sizes.get(group)) for group in groups],
+        "deleted_codes": gone,
         "sizes_url": sizes_url,
         "items": [object_row(bucket, entry, prefix=prefix) for entry in entries],
         "has_deleted": has_deleted,
@@ -185,6 +187,20 @@ def _read_page(
         is_visible=is_visible,
     )
     return keys.entries, keys.common_prefixes, keys.next_start_after if keys.is_truncated else ""
+
+
+def _deleted_folders(bucket: Bucket, prefix: str, after: str, groups: Sequence[str]) -> set[str]:
+    """Return the codes of those folders on a page of versions that have no current object."""
+    # A page of keys reaches at least as far as a page of versions.
+    current = listing.list_keys(
+        bucket=bucket,
+        prefix=prefix,
+        delimiter=DELIMITER,
+        start_after=after,
+        max_keys=ITEMS_PER_PAGE,
+        is_visible=current_actor().listing_filter(bucket, prefix, DELIMITER, has_versions=True),
+    )
+    return {encode_key(group) for group in groups if group not in current.common_prefixes}
 
 
 @page("buckets/new-folder/", "new-folder", members=member_access.WRITER_PAGE)

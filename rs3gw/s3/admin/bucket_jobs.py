@@ -32,6 +32,7 @@ from rs3gw.storage.models import Bucket
 
 # More objects than this are moved by a job.
 INLINE_MOVES_MAX = 100
+ALREADY_DELETED = "What you selected is deleted already."
 _CONTROLS = {"pause": controls.pause, "resume": controls.resume, "cancel": controls.cancel}
 
 
@@ -137,6 +138,8 @@ def restore_bucket(request: HttpRequest) -> HttpResponse:
     bucket, prefix = requested_bucket(request), request.GET.get("prefix", "")
     if bucket.writes_held_for:
         return refuse_read_only(request, bucket)
+    if "selected" in request.GET:
+        return _restore_selection(request, requested_selection(request))
     form = RestoreForm(request.POST or None)
     context = {"title": "Restore objects", "form": form, **folder_context(bucket, prefix)}
     if form.is_valid():
@@ -149,6 +152,37 @@ def restore_bucket(request: HttpRequest) -> HttpResponse:
             context |= restoring.count_restorable(chosen, since)
         except Rs3gwError as error:
             form.add_error("moment", error.message)
+    return respond(request, "s3/restore.html", context)
+
+
+class UndeleteForm(forms.Form):
+    since = MomentField(
+        label="Only what was deleted since", required=False, help_text="Empty: at any time."
+    )
+
+
+def _restore_selection(request: HttpRequest, chosen: Selection) -> HttpResponse:
+    """Count the deleted objects among the selected rows, and restore them once confirmed."""
+    if not chosen.names:
+        return redirect_with_error(request, chosen)
+    form = UndeleteForm(request.POST)
+    context = {
+        "title": "Restore deleted objects",
+        "form": form,
+        "names": chosen.names,
+        "codes": [encode_key(chosen.prefix + name) for name in chosen.names],
+        **folder_context(chosen.bucket, chosen.prefix),
+    }
+    if form.is_valid():
+        since = form.cleaned_data["since"] or restoring.ANY_TIME
+        try:
+            found = restoring.count_restorable(chosen, since)
+            if "confirmed" in request.POST and (found["count"] or not found["is_complete"]):
+                job = restoring.start(chosen, since=since, author=request.user.get_username())
+                return redirect_to_job(request, job)
+            context |= found
+        except Rs3gwError as error:
+            form.add_error("since", error.message)
     return respond(request, "s3/restore.html", context)
 
 
@@ -168,6 +202,11 @@ class MoveForm(forms.Form):
     )
     to_bucket = forms.ChoiceField(label="Bucket", choices=_writable_buckets)
 
+    def clean_name(self) -> str:
+        if name := str(self.cleaned_data["name"]).strip("/"):
+            return name
+        raise forms.ValidationError("Enter a name with more than slashes.")
+
 
 @page("buckets/move/", "move-objects", members=member_access.WRITER_PAGE)
 def move_objects(request: HttpRequest) -> HttpResponse:
@@ -183,6 +222,8 @@ def move_objects(request: HttpRequest) -> HttpResponse:
     if len(chosen.names) > 1:
         del form.fields["name"]
     count, size_bytes = chosen.count()
+    if not count:
+        return redirect_with_error(request, chosen, ALREADY_DELETED)
     if form.is_valid():
         try:
             return _move_selection(request, chosen, form.cleaned_data, count)
@@ -209,7 +250,7 @@ def _move_selection(
     if "name" in to:
         is_folder = chosen.names[0].endswith("/")
         chosen = Selection(bucket, chosen.prefix + chosen.names[0], [] if is_folder else [""])
-        to_prefix += to["name"].strip("/") + "/" * is_folder
+        to_prefix += to["name"] + "/" * is_folder
     # In another bucket, the bytes may have to be encrypted.
     if count > INLINE_MOVES_MAX or target.pk != bucket.pk:
         author = request.user.get_username()

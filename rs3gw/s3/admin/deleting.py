@@ -35,8 +35,10 @@ def delete_objects(request: HttpRequest) -> HttpResponse:
     keys = (
         [key] if key else [entry.key for entry in islice(chosen.entries(), INLINE_DELETES_MAX + 1)]
     )
-    if not chosen.names or not keys:
+    if not chosen.names:
         return bucket_jobs.redirect_with_error(request, chosen)
+    if not keys:
+        return bucket_jobs.redirect_with_error(request, chosen, bucket_jobs.ALREADY_DELETED)
     context = bucket_jobs.folder_context(bucket, chosen.prefix)
     if version_id:
         context["back_url"] = admin_url("object", bucket=bucket.name, key=key)

@@ -3,13 +3,14 @@
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import datetime
+from datetime import UTC, datetime
 from itertools import groupby, islice
 from typing import Any
 
 from replication.jobs.turns import Turn
 from replication.log.errors import ControlError, WriteIndeterminate
 from replication.models import CopyJob, CopyKind
+from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.s3.objects import admin_actions, bulk_jobs, job_askers
 from rs3gw.s3.objects.selection import Selection
@@ -18,6 +19,8 @@ from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.models import Bucket
 
 COUNTED_MAX = 50_000
+# As `since`: every deleted object of which a version is left.
+ANY_TIME = datetime.fromtimestamp(0, UTC)
 
 
 def start(
@@ -41,7 +44,7 @@ def start(
     if moment is None or (since and selection.as_of):
         raise ControlError("Give either since or as_of.")
     selection.require_listing(all_versions=True)
-    past_versions.validate_point_in_time(bucket, moment)
+    past_versions.validate_point_in_time(bucket, clock.utcnow() if since == ANY_TIME else moment)
     if delete_newer and (since or bucket.versioning != "Enabled"):
         raise ControlError("To delete newer objects, give as_of and turn versioning on.")
     options: dict[str, Any] = {"since" if since else "as_of": moment.isoformat()}

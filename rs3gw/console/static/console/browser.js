@@ -14,7 +14,10 @@ document.addEventListener("DOMContentLoaded", () => {
       const chosen = rows.filter((row) => row.checked).length;
       all.checked = chosen > 0 && chosen === rows.length;
       all.indeterminate = chosen > 0 && chosen < rows.length;
-      for (const button of buttons) button.disabled = chosen === 0;
+      for (const button of buttons) {
+        const needed = button.dataset.needs ?? "current";
+        button.disabled = !rows.some((row) => row.checked && (row.dataset.has ?? "current").includes(needed));
+      }
     };
     all.parentElement.hidden = false;
     all.addEventListener("change", () => {

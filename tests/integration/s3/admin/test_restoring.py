@@ -85,3 +85,48 @@ def test_admin_starts_restore_job(console, s3, before):
     assert "The job has started" in console.post(page, given, follow=True).content.decode()
     turns.run_time_slice(CopyJob.objects.get())
     assert "a" in contents(s3)
+
+
+SELECTED = "/admin/buckets/restore/?bucket=photos&selected=1"
+
+
+@pytest.fixture
+def deleted(s3):
+    for key in ("trip/a", "trip/raw/b", "trip2/a", "work/gone", "note", "note2"):
+        s3.put_object(Bucket="photos", Key=key, Body=key)
+        s3.delete_object(Bucket="photos", Key=key)
+    s3.put_object(Bucket="photos", Key="work/kept", Body="work/kept")
+
+
+def test_selected_deleted_folder_and_file_are_restored_and_no_others(console, s3, deleted):
+    listing = console.get("/admin/buckets/browse/?bucket=photos&deleted=1").text
+    assert "Restore selected" in listing and 'name="object" value="note"' in listing
+    assert "folder work as ZIP" in listing and "folder trip as ZIP" not in listing
+    ticked = {"folder": "trip%2F", "object": "note"}
+    assert "3 objects would be restored" in console.post(SELECTED, ticked).text
+    assert not CopyJob.objects.exists()
+
+    console.post(SELECTED, ticked | {"confirmed": ""})
+    turns.run_time_slice(CopyJob.objects.get())
+
+    assert contents(s3) == {key: key for key in ("note", "trip/a", "trip/raw/b", "work/kept")}
+
+
+def test_selection_without_deleted_objects_starts_no_job(console, deleted):
+    later = {"folder": "trip%2F", "since": "in 1 h", "confirmed": ""}
+    assert "0 objects would be restored" in console.post(SELECTED, later).text
+    assert "Select at least one" in console.post(SELECTED, {"confirmed": ""}, follow=True).text
+    assert not CopyJob.objects.exists()
+
+
+@pytest.mark.parametrize("action", ["move", "delete-objects"])
+def test_deleted_folder_is_not_reported_as_moved_or_deleted(console, deleted, action):
+    form = {"folder": "trip%2F", "name": "tour", "to_bucket": "photos", "confirmed": ""}
+    page = console.post(f"/admin/buckets/{action}/?bucket=photos", form, follow=True)
+    assert "is deleted already" in page.text
+
+
+def test_folder_is_not_renamed_to_a_slash(console, s3, deleted):
+    form = {"folder": "work%2F", "name": "/", "to_folder": "old", "to_bucket": "photos"}
+    assert "more than slashes" in console.post("/admin/buckets/move/?bucket=photos", form).text
+    assert list(contents(s3)) == ["work/kept"]
