@@ -74,7 +74,7 @@ class S3Endpoint:
 
     def __init__(self, config: BodyEndpoint, node_id: str) -> None:
         self._config = config
-        self._root = f"{config.prefix}{node_id}/"
+        self._root = f"{config.prefix}{node_id}/" if node_id else config.prefix
         self._client = make_client(self._client_options())
         self._address = config.url.rstrip("/") or f"aws:{config.signing_region}"
         self._capabilities: Capabilities | None = None
@@ -351,9 +351,9 @@ class S3Endpoint:
             try:
                 answer = self._client.get_bucket_versioning(Bucket=self._config.bucket)
             except ClientError as error:
-                if status_of(error) not in REFUSALS:
+                if status_of(error) not in REFUSALS and code_of(error) != "AccessDenied":
                     raise
-                # The endpoint does not support versioning.
+                # The endpoint does not support versioning, or the key may only use objects.
                 return False
         return bool(answer.get("Status") == "Enabled")
 
