@@ -12,7 +12,7 @@ from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people import members
-from rs3gw.s3.accounts import new_key_details
+from rs3gw.s3 import new_key_details
 from rs3gw.s3.accounts.core import checks
 from rs3gw.storage import selectors
 from rs3gw.teams import applications

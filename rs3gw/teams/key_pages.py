@@ -9,8 +9,8 @@ from rs3gw.common import clock
 from rs3gw.common.web.admin import secret_page
 from rs3gw.common.web.pages import errors_as_messages, page, respond
 from rs3gw.people import members
-from rs3gw.s3 import standby_refusals
-from rs3gw.s3.accounts import access_keys, new_key_details, personal_keys
+from rs3gw.s3 import new_key_details, standby_refusals
+from rs3gw.s3.accounts import access_keys, personal_keys
 from rs3gw.teams import application_pages  # noqa: F401  (importing registers the page)
 
 

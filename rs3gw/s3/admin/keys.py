@@ -11,7 +11,8 @@ from django.utils.safestring import SafeString
 
 from rs3gw.common.web.admin import ServiceModelAdmin, badge, secret_page
 from rs3gw.common.web.limited_filters import LimitedValuesFilter
-from rs3gw.s3.accounts import access_keys, new_key_details
+from rs3gw.s3 import new_key_details
+from rs3gw.s3.accounts import access_keys
 from rs3gw.s3.admin import policy_warnings
 from rs3gw.s3.admin.addresses import admin_url
 from rs3gw.s3.admin.forms import PolicyField

@@ -12,8 +12,8 @@ from rest_framework.response import Response
 from rs3gw.common.rest.api_access import ANY_LOGIN, Access
 from rs3gw.common.rest.api_operations import Data, Serializer, operation
 from rs3gw.people import members
-from rs3gw.s3 import standby_refusals
-from rs3gw.s3.accounts import access_keys, makers, new_key_details, personal_keys
+from rs3gw.s3 import new_key_details, standby_refusals
+from rs3gw.s3.accounts import access_keys, makers, personal_keys
 from rs3gw.s3.accounts.access_keys import OVERLAP_SECONDS_MAX
 from rs3gw.s3.api.serializers import author_of
 from rs3gw.s3.api.users import PolicyWarningsField

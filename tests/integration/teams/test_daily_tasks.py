@@ -226,3 +226,12 @@ def test_teams_shows_quota_and_use(writer):
     assert "Uses 5 B of 500 B" in " ".join(writer.get("/admin/teams/").text.split())
     (team,) = writer.get("/api/teams/").json()["results"]
     assert (team["used_bytes"], team["quota_bytes"]) == (5, 500)
+
+
+def test_lines_of_an_application_list_its_bucket_and_it_sees_no_other_names(ada):
+    page = logged_in(ada).post(APPLICATIONS, SHOP)
+    assert "aws s3 ls s3://files/ " in page.text and "rclone lsf rs3gw:files/" in page.text
+    shop = client_with(*shown_key(page))
+    assert shop.list_objects_v2(Bucket="files", Delimiter="/")["Name"] == "files"
+    with pytest.raises(ClientError, match="AccessDenied"):
+        shop.list_buckets()
