@@ -94,7 +94,9 @@ def _send(channel: Channel, message: AlertMessage) -> bool:
         logger.warning("the channel %s missed recipients: %s", channel.name, error.message)
     except Rs3gwError as error:
         message.last_error = error.message
-        message.next_attempt_at = clock.now() + alert_message.retry_seconds(message.attempts)
+        asked_seconds = error.retry_after_seconds if isinstance(error, ChannelError) else 0.0
+        wait_seconds = max(asked_seconds, alert_message.retry_seconds(message.attempts))
+        message.next_attempt_at = clock.now() + wait_seconds
         logger.warning("the channel %s did not accept an alert: %s", channel.name, error.message)
     else:
         message.state, message.last_error = MessageState.SENT, ""
@@ -116,7 +118,7 @@ def deliver(channel: Channel, document: Mapping[str, Any], message_id: str) -> s
         return ""
     service = SERVICES.get(channel.format, SERVICES[JSON])
     post = service.write(stored["url"], {"id": message_id, **document})
-    answer = webhook.post(post.url, stored["secret"], post.body, post.headers)
+    answer = webhook.post(post.url, stored["secret"], post.body, post.headers, channel.format)
     if answer.text == webhook.WEB_PAGE and channel.format != JSON:
         raise ChannelError(f"{answer} Enter the address of a webhook of {service.title}.")
     return str(answer)

@@ -24,6 +24,10 @@ class ChannelError(Rs3gwError):
 
     code = "ChannelFailed"
 
+    def __init__(self, message: str, *, retry_after_seconds: float = 0.0) -> None:
+        super().__init__(message)
+        self.retry_after_seconds = retry_after_seconds
+
 
 class PartlyDelivered(ChannelError):
     """A mail reached only some of its recipients."""

@@ -13,8 +13,8 @@ from rs3gw.alerts.core.alert_rules import Rule
 from rs3gw.alerts.core.channel_choice import Channel
 from rs3gw.alerts.core.decisions import AlertState, EvaluationInput, Transition, evaluate_rules
 from rs3gw.alerts.core.firing_periods import Span
-from rs3gw.alerts.errors import PartlyDelivered
-from rs3gw.common import identity, process_state
+from rs3gw.alerts.errors import ChannelError, PartlyDelivered
+from rs3gw.common import clock, identity, process_state
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.conditions.core.declared import WRITES_FAIL
 
@@ -35,10 +35,11 @@ class _Memory:
     waiting: dict[tuple[str, str], tuple[Channel, Mapping[str, object], str]] = field(
         default_factory=dict
     )
+    retry_at: dict[str, float] = field(default_factory=dict)
 
     def clear(self) -> None:
         self.channels, self.stored, self.failing_since = {}, (), None
-        self.unstored, self.waiting = {}, {}
+        self.unstored, self.waiting, self.retry_at = {}, {}, {}
 
 
 _memory = process_state.resettable(_Memory())
@@ -85,11 +86,15 @@ def _enqueue(rule: Rule, step: Transition, now: float) -> None:
 
 def _send_waiting() -> None:
     for key, message in list(_memory.waiting.items()):
+        if _memory.retry_at.get(key[0], 0.0) > clock.now():
+            continue
         try:
             with suppress(PartlyDelivered):
                 alert_delivery.deliver(*message)
         except (Rs3gwError, DatabaseError) as error:
             logger.warning("the channel %s did not accept an alert: %s", key[0], error)
+            if isinstance(error, ChannelError) and error.retry_after_seconds:
+                _memory.retry_at[key[0]] = clock.now() + error.retry_after_seconds
         else:
             _memory.waiting.pop(key, None)
 

@@ -12,7 +12,9 @@ from urllib.parse import unquote, urlsplit
 from django.conf import settings
 
 from rs3gw.alerts import server_route
+from rs3gw.alerts.core import service_answers
 from rs3gw.alerts.core.alert_message import signature
+from rs3gw.alerts.core.service_formats import JSON
 from rs3gw.alerts.errors import ChannelError
 from rs3gw.common import clock, node_confirmation, trusted_authorities
 from rs3gw.common.connection_errors import failure_reason, printable
@@ -45,8 +47,14 @@ def signed_headers(secret: str, body: bytes) -> dict[str, str]:
     }
 
 
-def post(url: str, secret: str, body: bytes, headers: Mapping[str, str] | None = None) -> Answer:
-    """Send a document; a status from 200 to 299 is a success. Errors name only the host."""
+def post(
+    url: str,
+    secret: str,
+    body: bytes,
+    headers: Mapping[str, str] | None = None,
+    format_name: str = JSON,
+) -> Answer:
+    """Send a document, and raise `ChannelError` unless it is taken. Errors name only the host."""
     parts = urlsplit(url)
     host, is_secure = parts.hostname or "", parts.scheme == "https"
     port = parts.port or (443 if is_secure else 80)
@@ -57,16 +65,20 @@ def post(url: str, secret: str, body: bytes, headers: Mapping[str, str] | None =
             connect(host, port, is_secure=is_secure) as connection,
             connection.exchange("POST", target, body, headers) as response,
         ):
-            text = _without_secrets(_read_text(response), target, headers)
+            text = _read_text(response)
     except Rs3gwError as error:
         raise ChannelError(error.message) from None
     except (OSError, http.client.HTTPException, UnicodeError) as error:
         raise ChannelError(f"{host} did not accept the message: {failure_reason(error)}.") from None
-    answer = Answer(host, response.status, printable(text))
+    answer = Answer(host, response.status, printable(_without_secrets(text, target, headers)))
     if 300 <= answer.status < 400:
         raise ChannelError(f"{host} redirects to another address. Enter that one instead.")
-    if answer.status >= 300:
-        raise ChannelError(str(answer))
+    if answer.status >= 300 or service_answers.reports_failure(
+        text, url=url, format_name=format_name
+    ):
+        header = response.getheader("Retry-After", "")
+        wait_seconds = service_answers.retry_after_seconds(header, text, clock.now())
+        raise ChannelError(str(answer), retry_after_seconds=wait_seconds)
     return answer
 
 

@@ -87,6 +87,9 @@ def _google_chat(url: str, document: Document) -> Post:
 
 
 def _discord(url: str, document: Document) -> Post:
+    # Without `wait`, Discord reports success before it has saved the message.
+    if "wait" not in _query(url):
+        url += "&wait=true" if "?" in url else "?wait=true"
     return _json(url, {"content": _text(document), "allowed_mentions": {"parse": []}})
 
 

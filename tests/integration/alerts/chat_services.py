@@ -78,7 +78,9 @@ class Answering(Receiver):
 
     def do_POST(self):  # noqa: N802
         self.server.taken.append((self, self.rfile.read(int(self.headers["Content-Length"]))))
-        status, text = self.server.answer
+        status, text, *headers = self.server.answer
         self.send_response(status)
+        for header in headers:
+            self.send_header(*header)
         self.end_headers()
         self.wfile.write(text.encode())

@@ -23,7 +23,8 @@ from rs3gw.common.environment.mail_server import mail_server
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.people import services as people
 from tests.command_lines import call_rs3gw
-from tests.integration.alerts.receivers import Receiver
+from tests.integration.alerts.chat_services import Answering
+from tests.integration.alerts.receivers import Receiver, serving
 
 SECRET = "a secret that both know"
 
@@ -304,3 +305,17 @@ def test_growing_scrub_age_is_stored_only_when_it_passes_a_threshold(node):
         (3700, 7000),
         (7100, 8900),
     ]
+
+
+@pytest.mark.parametrize("status", [200, 429])
+def test_throttled_alert_is_sent_again_when_the_service_allows_it(later, settings, status):
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    answer = status, "Microsoft Teams endpoint returned HTTP error 429", ("Retry-After", "1200")
+    with serving(Answering, taken=[], answer=answer) as teams:
+        url = f"http://127.0.0.1:{teams.port}/"
+        services.save_webhook("ops", url=url, format_name="teams", author="olga")
+        later(1500, disk=95.0, every=150)
+        assert (len(teams.taken), AlertMessage.objects.get().state) == (1, "waiting")
+        teams.answer = 200, "1"
+        later(450, every=150)
+        assert (len(teams.taken), AlertMessage.objects.get().state) == (2, "sent")
