@@ -403,6 +403,7 @@ def _define_registers() -> None:
         alert_registers.RULES,
         alert_registers.CHANNELS,
         alert_registers.STATES,
+        alert_registers.DELIVERIES,
         alert_registers.PARTNERS,
         backup_registers.SCHEDULES,
         backup_registers.ORDERS,

@@ -7,7 +7,7 @@ from typing import Any
 
 from django.conf import settings
 
-from rs3gw.alerts import alert_causes, channel_list, mail, webhook
+from rs3gw.alerts import alert_causes, channel_list, last_deliveries, mail, webhook
 from rs3gw.alerts.core import alert_message
 from rs3gw.alerts.core.alert_message import RETRY_PERIOD_SECONDS
 from rs3gw.alerts.core.alert_rules import Rule
@@ -102,6 +102,7 @@ def _send(channel: Channel, message: AlertMessage) -> bool:
         message.state, message.last_error = MessageState.SENT, ""
         message.settled_at = clock.now()
     message.save()
+    last_deliveries.record(channel, message.last_error)
     return message.state == MessageState.SENT
 
 
@@ -149,6 +150,20 @@ def send_test(channel: Channel) -> str:
     if refusal:
         raise refusal
     return f"{answer} {_advice_after_test(channel)}".strip()
+
+
+def try_before_saving(draft: Channel) -> str:
+    try:
+        return send_test(draft)
+    except ChannelError as error:
+        raise ChannelError(f"{error.message} Nothing was saved.") from None
+
+
+def record_passed_test(channel: Channel) -> None:
+    """Note that a stored channel works, and make the messages that wait for it due."""
+    last_deliveries.record(channel)
+    waiting = AlertMessage.objects.filter(state=MessageState.WAITING, channel=channel.name)
+    waiting.update(next_attempt_at=0.0, last_error="")
 
 
 def _advice_after_test(channel: Channel) -> str:

@@ -55,6 +55,13 @@ class ChannelValue(ChannelFields):
     changed_by: str
 
 
+class DeliveryValue(TypedDict):
+    """How a channel's last message ended; `sealed` is a hash of where it went."""
+
+    sealed: str
+    error: str
+
+
 class StateValue(TypedDict):
     value: float
     since: float
@@ -143,4 +150,5 @@ MAIL_SERVERS = registers.Kind("mail_server", MailValue)
 RULES = registers.Kind("alert_rule", AlertRuleValue, apply=apply_rule)
 CHANNELS = registers.Kind("alert_channel", ChannelValue, apply=apply_channel)
 STATES = registers.Kind("alert", StateValue, apply=apply_alert_state)
+DELIVERIES = registers.Kind("alert_delivery", DeliveryValue)
 PARTNERS = registers.Kind("alert_partner", Partner)

@@ -29,6 +29,7 @@ from rs3gw.common.connection_errors import failure_reason, printable
 from rs3gw.common.crypto import secretbox
 from rs3gw.common.environment.mail_server import MailServer
 from rs3gw.common.errors import Rs3gwError
+from rs3gw.common.typed_addresses import address_problem
 from rs3gw.people import current_login
 
 # No node can have this name.
@@ -62,6 +63,10 @@ def admin_url() -> str:
 def save(fields: Mapping[str, Any], *, author: str) -> None:
     """Save the mail server for all nodes; with `test_to`, only if it accepts a mail."""
     require_right_to_change()
+    is_ipv6 = fields["host"].count(":") > 1
+    for field in ("admin_url",) if is_ipv6 else ("host", "admin_url"):
+        if problem := address_problem(fields[field]):
+            raise AlertError(problem, field)
     server = MailServer(
         **{name: fields[name] for name in ("sender", "host", "user", "password")},
         port=fields["port"] or PORTS[fields["security"]],

@@ -18,7 +18,14 @@ from replication.log.writes.register_writes import write_register
 from replication.regions.agreed import mirror_terms, own_people
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.read_through import region_requests
-from rs3gw.alerts import alert_registers, channel_checks, channel_list, mail, selectors
+from rs3gw.alerts import (
+    alert_registers,
+    channel_checks,
+    channel_list,
+    last_deliveries,
+    mail,
+    selectors,
+)
 from rs3gw.alerts.alert_registers import CHANNELS, MAIL_SERVERS, PARTNERS, ChannelFields, Partner
 from rs3gw.alerts.channel_list import LentChannel
 from rs3gw.alerts.core import channel_choice
@@ -67,7 +74,8 @@ def regions_without_recipient() -> list[str]:
 
 
 def _has_recipient() -> bool:
-    return any(state.channel.is_called and not state.error for state in selectors.channel_states())
+    heard, _ = selectors.rules_by_reach()
+    return bool(heard)
 
 
 def exchange_all() -> None:
@@ -226,3 +234,5 @@ def _adopt(region: str, partner: Partner) -> None:
             name = channel_choice.free_name(lent["name"], [one.name for one in own])
             fields = ChannelFields(kind=channel.kind, place=channel.place, is_enabled=True)
             alert_registers.put_channel(name, fields, channel.secrets, f"region {region}")
+            if (error := last_deliveries.error_of(channel)) is not None:
+                last_deliveries.record(replace(channel, name=name), error)

@@ -1,6 +1,5 @@
 """Tests a webhook or mail addresses, and saves them as a channel if the test is accepted."""
 
-import secrets
 from dataclasses import asdict, dataclass, field, replace
 from typing import cast
 
@@ -8,11 +7,12 @@ from django.conf import settings
 
 from rs3gw.alerts import alert_delivery, channel_checks, channel_list, mail, services
 from rs3gw.alerts.core.channel_choice import Channel, ServerFields, free_name
-from rs3gw.alerts.errors import AlertError, ChannelError
+from rs3gw.alerts.errors import AlertError
 from rs3gw.alerts.models import ChannelKind
 from rs3gw.common import pasted_text
 from rs3gw.common.environment.mail_server import MailServer, mail_server
 from rs3gw.common.errors import SettingError
+from rs3gw.common.typed_addresses import address_problem
 
 SMTP_FORMS = (
     "smtp+tls://user@host:587 or smtps://user@host:465 with the password apart, or smtp://host:25 "
@@ -39,21 +39,18 @@ def add(new: NewChannel, *, author: str) -> tuple[str, str, str]:
         return _add_mail(new, author), "", ""
     if new.smtp or new.password or new.sender:
         raise AlertError("A webhook needs no mail server. Leave its options out.", "smtp")
-    url, generated = pasted_text.unwrap(new.target), secrets.token_urlsafe(32)
-    place = channel_checks.check_webhook(url, new.secret or generated)
-    draft = _named(Channel(name=new.name, kind="webhook", place=place, secrets={"url": url}))
-    secret = new.secret or draft.secrets.get("secret", generated)
-    stored = draft.secrets if "secret" in draft.secrets else {}
-    chosen = channel_checks.choose_format(url, new.format, stored)
-    answer = _test(replace(draft, secrets={"url": url, "secret": secret, "format": chosen}))
-    services.save_webhook(draft.name, url=url, secret=secret, format_name=chosen, author=author)
-    return draft.name, generated if secret == generated else "", answer
+    url = pasted_text.unwrap(new.target)
+    name = _name_for(Channel(name=new.name, kind="webhook", place="", secrets={"url": url}))
+    fields = {"url": url, "secret": new.secret, "format": new.format}
+    draft, generated = services.draft_channel(name, ChannelKind.WEBHOOK, fields)
+    return name, generated, services.store_after_test(draft, author=author)
 
 
 def _add_mail(new: NewChannel, author: str) -> str:
     recipients = channel_checks.split_recipients(new.target)
     place = channel_checks.check_recipients(recipients)
-    draft = _named(Channel(name=new.name, kind="mail", place=place, secrets={}))
+    draft = Channel(name=new.name, kind="mail", place=place, secrets={})
+    draft = replace(draft, name=_name_for(draft))
     if new.secret:
         raise AlertError("Only a webhook has a secret. Give mail a password.", "secret")
     if new.format:
@@ -61,13 +58,15 @@ def _add_mail(new: NewChannel, author: str) -> str:
     if new.smtp:
         server = _parse_server(new)
         mail.require_right_to_change()
-        _test(replace(draft, secrets={"server": cast("ServerFields", asdict(server))}))
+        alert_delivery.try_before_saving(
+            replace(draft, secrets={"server": cast("ServerFields", asdict(server))})
+        )
         mail.store(server, mail.saved_settings().get("admin_url", ""), author=author)
     elif new.password or new.sender or not mail.is_configured():
         raise AlertError(f"Name the mail server with --smtp: {SMTP_FORMS}.", "smtp")
     else:
-        _test(replace(draft, secrets={}))
-    services.save_mail(draft.name, recipients=recipients, author=author)
+        alert_delivery.try_before_saving(draft)
+    services.store_channel(draft, has_passed_test=True, author=author)
     return draft.name
 
 
@@ -76,6 +75,8 @@ def _parse_server(new: NewChannel) -> MailServer:
         server = mail_server(new.smtp, password=new.password, sender=settings.RS3GW_MAIL.sender)
     except SettingError:
         raise AlertError(f"Write the mail server as {SMTP_FORMS}.", "smtp") from None
+    if problem := address_problem(new.smtp):
+        raise AlertError(problem, "smtp")
     if bool(server.user) != bool(server.password):
         raise AlertError("Give both the user of the mail server and its password.", "password")
     # Most providers accept only the user's own address as the sender.
@@ -84,19 +85,12 @@ def _parse_server(new: NewChannel) -> MailServer:
     )
 
 
-def _named(draft: Channel) -> Channel:
-    """Return the stored channel with the same recipients, or the draft with a free name."""
+def _name_for(draft: Channel) -> str:
+    """Return the name of the stored channel with the same recipients, or a free one."""
     own = {channel.name: channel for channel in channel_list.own_channels()}
     same = [one for one in own.values() if one.recipients == draft.recipients]
     name = draft.name or (same[0].name if same else free_name(draft.kind, own))
     if name in own and own[name] not in same:
         raise AlertError(f"{name} has other recipients. Choose another name, or remove it.", "name")
     services.channel_to_change(name, ChannelKind(draft.kind))
-    return replace(own.get(name, draft), name=name, problem="")
-
-
-def _test(channel: Channel) -> str:
-    try:
-        return alert_delivery.send_test(channel)
-    except ChannelError as error:
-        raise ChannelError(f"{error.message} Nothing was saved.") from None
+    return name

@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 from django.db.models import Max
 
 from replication.log.status import link_samples
-from rs3gw.alerts import alert_causes, channel_list, measuring
+from rs3gw.alerts import alert_causes, channel_list, last_deliveries, measuring
 from rs3gw.alerts.core.alert_message import alert_text
 from rs3gw.alerts.core.alert_rules import DEFAULTS, Rule, make_rule
-from rs3gw.alerts.core.channel_choice import Channel
+from rs3gw.alerts.core.channel_choice import Channel, channels_for_rule
 from rs3gw.alerts.core.decisions import AlertState
 from rs3gw.alerts.core.firing_periods import firing_episodes
 from rs3gw.alerts.core.measures import MEASURES
@@ -120,6 +120,7 @@ class ChannelState:
     waiting: int
     given_up: int
     error: str
+    has_delivered: bool
 
     @property
     def state(self) -> tuple[str, str]:
@@ -130,7 +131,7 @@ class ChannelState:
             return f"Same as {self.channel.same_as}", "off"
         if self.error:
             return "Fails", "bad"
-        return ("Works", "ok") if self.sent_at else ("Not used yet", "off")
+        return ("Works", "ok") if self.has_delivered else ("Not tested yet", "warn")
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,16 +261,27 @@ def _channel_state(channel: Channel, messages: Sequence[AlertMessage]) -> Channe
     delivered = [row for row in messages if row.state == MessageState.SENT]
     sent = [row.settled_at for row in delivered]
     # A sent mail has an error if some of its recipients were refused.
-    refusals = delivered[-1].last_error if delivered else ""
+    own_result = delivered[-1].last_error if delivered else None
+    result = last_deliveries.error_of(channel) if last_deliveries.are_recorded() else own_result
     return ChannelState(
         channel=channel,
         sent_at=_to_datetime(max(sent)) if sent else None,
         waiting=len(waiting),
         given_up=sum(row.state == MessageState.GIVEN_UP for row in messages),
         error=next(
-            (row.last_error for row in waiting if row.last_error), channel.problem or refusals
+            (row.last_error for row in waiting if row.last_error), channel.problem or result or ""
         ),
+        has_delivered=result == "",
     )
+
+
+def rules_by_reach() -> tuple[list[Rule], list[Rule]]:
+    """Return the enabled rules that notify a channel which is known to work, and the others."""
+    working = [one.channel for one in channel_states() if one.has_delivered and not one.error]
+    lenders = {channel.region for channel in working}
+    enabled = [rule for rule in rules() if rule.is_enabled]
+    heard = [rule for rule in enabled if channels_for_rule(rule, working, lenders)]
+    return heard, [rule for rule in enabled if rule not in heard]
 
 
 def has_recent_measurements() -> bool:

@@ -10,6 +10,7 @@ from rs3gw.alerts import (
     alert_delivery,
     alert_registers,
     channel_list,
+    last_deliveries,
     mail,
     mirror_channels,
     selectors,
@@ -17,7 +18,8 @@ from rs3gw.alerts import (
 from rs3gw.alerts.alert_registers import ChannelFields
 from rs3gw.alerts.channel_checks import CHANNELS_MAX, check_recipients, check_webhook, choose_format
 from rs3gw.alerts.core.alert_rules import NAME_ERROR, NAME_PATTERN, Rule, validate_rule
-from rs3gw.alerts.errors import AlertError
+from rs3gw.alerts.core.channel_choice import Channel, Secrets
+from rs3gw.alerts.errors import AlertError, ChannelError
 from rs3gw.alerts.models import AlertChannel, AlertRule, ChannelKind
 from rs3gw.common import clock, pasted_text
 from rs3gw.people import current_login
@@ -61,18 +63,9 @@ def mute(name: str, *, seconds: float, author: str) -> Rule:
 
 def save_channel(name: str, kind: str, fields: Mapping[str, Any], *, author: str) -> str:
     """Create or change a channel; return the secret that was generated for a webhook, else ""."""
-    options = {"is_enabled": fields.get("is_enabled", True), "author": author}
-    if kind == ChannelKind.MAIL:
-        save_mail(name, recipients=fields.get("recipients", ()), **options)
-        return ""
-    if kind != ChannelKind.WEBHOOK:
-        raise AlertError(
-            f"The channel type must be one of {', '.join(ChannelKind.values)}.", "kind"
-        )
-    url, secret = fields.get("url", ""), fields.get("secret", "")
-    return save_webhook(
-        name, url=url, secret=secret, format_name=fields.get("format", ""), **options
-    )
+    draft, generated = draft_channel(name, kind, fields)
+    store_channel(draft, author=author)
+    return generated
 
 
 def save_webhook(
@@ -84,34 +77,67 @@ def save_webhook(
     is_enabled: bool = True,
     author: str,
 ) -> str:
-    """Create or change a webhook. An empty `url` or `secret` keeps the stored one.
-
-    Returns the secret that was generated for it, else "".
-    """
-    channel = channel_to_change(name, ChannelKind.WEBHOOK)
-    stored = alert_registers.webhook_secrets(channel) if channel is not None else {}
-    generated = "" if secret or stored else secrets.token_urlsafe(32)
-    url = pasted_text.unwrap(url) or stored.get("url", "")
-    secret = secret or generated or stored["secret"]
-    fields = ChannelFields(kind="webhook", place=check_webhook(url, secret), is_enabled=is_enabled)
-    hidden = {"url": url, "secret": secret, "format": choose_format(url, format_name, stored)}
-    alert_registers.put_channel(name, fields, hidden, author)
-    mirror_channels.exchange_all()
-    return generated
+    fields = {"url": url, "secret": secret, "format": format_name, "is_enabled": is_enabled}
+    return save_channel(name, ChannelKind.WEBHOOK, fields, author=author)
 
 
 def save_mail(
     name: str, *, recipients: Sequence[str] = (), is_enabled: bool = True, author: str
 ) -> None:
-    """Create or change a list of mail addresses. Without `recipients` the stored ones stay."""
-    channel = channel_to_change(name, ChannelKind.MAIL)
-    place = check_recipients(recipients or (channel.place.split(", ") if channel else []))
-    fields = ChannelFields(kind="mail", place=place, is_enabled=is_enabled)
-    # An adopted channel keeps the server that it came with while this region has none.
-    keeps_server = channel is not None and not mail.is_configured()
-    stored = channel_list.find(name).secrets if keeps_server else {}
-    alert_registers.put_channel(name, fields, stored, author)
+    fields = {"recipients": recipients, "is_enabled": is_enabled}
+    save_channel(name, ChannelKind.MAIL, fields, author=author)
+
+
+def draft_channel(name: str, kind: str, fields: Mapping[str, Any]) -> tuple[Channel, str]:
+    """Return a channel as it would be saved, and the secret that was generated for it, if any.
+
+    An empty `url`, `secret` or `recipients` keeps what is stored.
+    """
+    if kind not in ChannelKind.values:
+        raise AlertError(
+            f"The channel type must be one of {', '.join(ChannelKind.values)}.", "kind"
+        )
+    row, generated = channel_to_change(name, ChannelKind(kind)), ""
+    hidden: Secrets = {}
+    if kind == ChannelKind.MAIL:
+        place = check_recipients(fields.get("recipients") or (row.place.split(", ") if row else []))
+        # An adopted channel keeps the server that it came with while this region has none.
+        if row and not mail.is_configured():
+            hidden = channel_list.find(name).secrets
+    else:
+        stored = alert_registers.webhook_secrets(row) if row else {}
+        generated = "" if fields.get("secret") or stored else secrets.token_urlsafe(32)
+        url = pasted_text.unwrap(fields.get("url", "")) or stored.get("url", "")
+        secret = fields.get("secret") or generated or stored["secret"]
+        place = check_webhook(url, secret)
+        chosen = choose_format(url, fields.get("format", ""), stored)
+        hidden = {"url": url, "secret": secret, "format": chosen}
+    is_enabled = fields.get("is_enabled", True)
+    draft = Channel(name=name, kind=str(kind), place=place, secrets=hidden, is_enabled=is_enabled)
+    return draft, generated
+
+
+def store_channel(draft: Channel, *, has_passed_test: bool = False, author: str) -> None:
+    fields = ChannelFields(kind=draft.kind, place=draft.place, is_enabled=draft.is_enabled)
+    alert_registers.put_channel(draft.name, fields, draft.secrets, author)
+    if has_passed_test:
+        alert_delivery.record_passed_test(draft)
     mirror_channels.exchange_all()
+
+
+def store_after_test(draft: Channel, *, author: str) -> str:
+    """Save a channel only if it accepts a test; return a webhook's answer."""
+    answer = alert_delivery.try_before_saving(draft)
+    store_channel(draft, has_passed_test=True, author=author)
+    return answer
+
+
+def save_mail_server(fields: Mapping[str, Any], *, author: str) -> None:
+    """Save the region's mail server. Its test counts for a channel with just that recipient."""
+    mail.save(fields, author=author)
+    for channel in channel_list.own_channels():
+        if not channel.secrets and channel.recipients == [fields["test_to"]]:
+            alert_delivery.record_passed_test(channel)
 
 
 def channel_to_change(name: str, kind: ChannelKind) -> AlertChannel | None:
@@ -158,6 +184,7 @@ def delete_channel(name: str, *, author: str) -> None:
         others = tuple(other for other in rule.channels if other != name)
         save_rule(replace(rule, channels=others), author=author)
     write_register(alert_registers.CHANNELS, channel.name, None, author=author)
+    last_deliveries.forget(channel.name)
     mirror_channels.exchange_all()
 
 
@@ -165,4 +192,11 @@ def test_channel(name: str) -> str:
     if not AlertChannel.objects.filter(name=name).exists():
         # The other site may have added or changed it a moment ago.
         mirror_channels.fetch_channel(name)
-    return alert_delivery.send_test(channel_list.find(name))
+    channel = channel_list.find(name)
+    try:
+        answer = alert_delivery.send_test(channel)
+    except ChannelError as error:
+        last_deliveries.record(channel, error.message)
+        raise
+    alert_delivery.record_passed_test(channel)
+    return answer

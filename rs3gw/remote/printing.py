@@ -210,7 +210,8 @@ def new_channel(channel: Mapping[str, Any]) -> Iterator[str]:
     if channel["secret"] and channel.get("format", "json") == "json":
         yield f"Its messages are signed with this secret, shown once: {channel['secret']}"
     for region in channel["regions_without_recipient"]:
-        yield f"Alerts of {region} may reach nobody yet. Run `rs3gw alerts channels` there."
+        test = f"rs3gw alerts test {channel['name']}"
+        yield f"Alerts of {region} may reach nobody yet. Run `{test}` there."
     if channel.get("answer"):
         yield format_cell(f"Its format is {channel['format']}. {channel['answer']}")
 

@@ -18,8 +18,9 @@ from rs3gw.alerts.admin.forms import (
     WebhookForm,
     add_error,
 )
+from rs3gw.alerts.core.channel_choice import Channel
 from rs3gw.alerts.core.service_formats import JSON, SERVICES
-from rs3gw.alerts.errors import AlertError, NoSuchAlert
+from rs3gw.alerts.errors import AlertError, ChannelError, NoSuchAlert
 from rs3gw.alerts.models import AlertChannel, ChannelKind
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.admin import secret_page
@@ -42,19 +43,31 @@ def edit_channel(request: HttpRequest) -> HttpResponse:
         try:
             if channel is None and AlertChannel.objects.filter(name=name).exists():
                 raise AlertError("This name is taken. Open that channel to change it.", "name")
-            author = request.user.get_username()
-            secret = services.save_channel(name, kind, form.cleaned_data, author=author)
+            return _save(request, *services.draft_channel(name, kind, form.cleaned_data))
         except AlertError as error:
             add_error(form, error)
-        else:
-            if kind == ChannelKind.MAIL and not mail.is_configured():
-                messages.info(request, f"Saved {name}. Now enter the server that sends the mail.")
-                return redirect("admin:mail-server")
-            shown = secret if channel_list.find(name).format == JSON else ""
-            return response_after_save(request, name, shown, "admin:alerts")
+        except ChannelError as error:
+            form.add_error("recipients" if kind == ChannelKind.MAIL else "url", error.message)
     title = channel.name if channel else TITLES[ChannelKind(kind)]
     context = {"title": title, "form": form, "channel": channel}
     return respond(request, "alerts/channel.html", context)
+
+
+def _save(request: HttpRequest, draft: Channel, generated_secret: str) -> HttpResponse:
+    name, author = draft.name, request.user.get_username()
+    if not draft.secrets and not mail.is_configured():
+        services.store_channel(draft, author=author)
+        messages.info(request, f"Saved {name}. Now enter the server that sends the mail.")
+        return redirect("admin:mail-server")
+    if draft.is_enabled:
+        answer = services.store_after_test(draft, author=author)
+        messages.success(request, f"Saved {name}. It accepted a test. {answer}".strip())
+    else:
+        services.store_channel(draft, author=author)
+        messages.info(request, f"Saved {name}. It gets no alerts until you enable it.")
+    if generated_secret and draft.format == JSON:
+        return response_after_save(request, name, generated_secret, "admin:alerts")
+    return redirect("admin:alerts")
 
 
 def _channel_in_query(request: HttpRequest) -> AlertChannel | None:
@@ -130,16 +143,22 @@ def channel_action(request: HttpRequest, action: str) -> HttpResponse:
 def edit_mail_server(request: HttpRequest) -> HttpResponse:
     author, saved = request.user.get_username(), mail.saved_settings()
     here = request.build_absolute_uri(reverse("admin:index"))
-    form = MailServerForm(request.POST or None, initial=saved or {"admin_url": here})
+    lists = (one for one in channel_list.own_channels() if one.kind == ChannelKind.MAIL)
+    test_to = next((one.recipients[0] for one in lists if one.is_enabled), "")
+    initial = {"admin_url": here, "test_to": test_to, **saved}
+    form = MailServerForm(request.POST or None, initial=initial)
     try:
         if "remove" in request.POST:
             mail.remove(author=author)
             messages.success(request, "Removed the mail server.")
             return redirect("admin:alerts")
         if form.is_valid():
-            mail.save(form.cleaned_data, author=author)
-            tested = " It accepted the test." if form.cleaned_data["test_to"] else ""
-            messages.success(request, f"Saved the mail server for all nodes.{tested}")
+            services.save_mail_server(form.cleaned_data, author=author)
+            done = "Saved the mail server for all nodes."
+            if form.cleaned_data["test_to"]:
+                messages.success(request, f"{done} It accepted the test.")
+            else:
+                messages.warning(request, f"{done} Send a test to see whether it works.")
             return redirect("admin:alerts")
     except Rs3gwError as error:
         form.add_error(getattr(error, "field", None), error.message)

@@ -15,6 +15,7 @@ from rs3gw.common.units import format_exact_duration
 from rs3gw.common.web.form_fields import CountField, DurationField, NumberField
 from rs3gw.conditions.core.condition import Severity, Unit
 
+TEST_HELP = "An enabled channel is saved only if it accepts a test."
 FORMAT_CHOICES = [(name, service.title) for name, service in SERVICES.items()]
 MUTE_DURATIONS = (
     (3600, "1 hour"),
@@ -110,10 +111,12 @@ class WebhookForm(forms.Form):
         required=False,
         strip=False,
         max_length=200,
-        widget=forms.PasswordInput(attrs={"autocomplete": "new-password"}),
+        widget=forms.PasswordInput({"autocomplete": "new-password"}, render_value=True),
         help_text="Only a program needs it, to check signatures. Leave it empty to generate one.",
     )
-    is_enabled = forms.BooleanField(label="Enabled", required=False, initial=True)
+    is_enabled = forms.BooleanField(
+        label="Enabled", required=False, initial=True, help_text=TEST_HELP
+    )
 
 
 class MailForm(forms.Form):
@@ -121,7 +124,9 @@ class MailForm(forms.Form):
     recipients = forms.CharField(
         label="Addresses", max_length=4000, help_text="Separated by commas."
     )
-    is_enabled = forms.BooleanField(label="Enabled", required=False, initial=True)
+    is_enabled = forms.BooleanField(
+        label="Enabled", required=False, initial=True, help_text=TEST_HELP
+    )
 
     def clean_recipients(self) -> list[str]:
         return channel_checks.split_recipients(self.cleaned_data["recipients"])

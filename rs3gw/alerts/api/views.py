@@ -161,7 +161,7 @@ class MailServerView(APIView):
         """Save the mail server for all nodes; with `test_to`, only if it accepts a mail."""
         form = MailServerSerializer(data=request.data)
         form.is_valid(raise_exception=True)
-        mail.save(form.validated_data, author=request.user.get_username())
+        services.save_mail_server(form.validated_data, author=request.user.get_username())
         return Response(mail.saved_settings())
 
     def delete(self, request: Request) -> Response:

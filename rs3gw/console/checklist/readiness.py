@@ -21,7 +21,8 @@ from replication.regions.agreed import mirror_terms, tls_links
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import drills, report_exchange
 from replication.regions.sync_status.remote_copies import RemoteCopies
-from rs3gw.alerts import mirror_channels
+from rs3gw.alerts import channel_list, mirror_channels
+from rs3gw.alerts import selectors as alert_selectors
 from rs3gw.backup_status import node_backups
 from rs3gw.common import identity
 from rs3gw.common.crypto import named_keys
@@ -110,8 +111,20 @@ def backup() -> Remedy | None:
 
 def alerts() -> Remedy | None:
     silent = mirror_channels.regions_without_recipient()
+    heard, unheard = alert_selectors.rules_by_reach()
+    if not heard and not unheard:
+        return Remedy("All alert rules are off. Enable them.", "rs3gw alerts rules")
+    if heard and unheard:
+        names = _listed([rule.name for rule in unheard])
+        advice = (
+            f"No working channel gets the alerts {names}. Test their channels, or choose others."
+        )
+        return Remedy(advice, "rs3gw alerts channels")
     if not silent:
         return None
+    if called := [one.name for one in channel_list.all_channels() if one.is_called]:
+        advice = f"No channel is known to get the alerts of {_listed(silent)}. Send a test there."
+        return Remedy(advice, f"rs3gw alerts test {called[0]}")
     advice = f"The alerts of {_listed(silent)} reach nobody. Add a webhook or a mail address."
     return Remedy(advice, "rs3gw alerts add https://example.com/hook")
 

@@ -62,6 +62,7 @@ SCOPES_WITHOUT_BUCKETS = {
     "dismissed-conflict:",
     "alert:",
     "alert_channel:",
+    "alert_delivery:",
     "alert_partner:",
     "alert_rule:",
     "api_token:",

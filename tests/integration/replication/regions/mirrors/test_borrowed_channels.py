@@ -109,8 +109,10 @@ def test_standby_tests_a_channel_that_has_not_reached_it_yet(sites, network, hoo
 
 def test_standby_reports_loss_of_main_region_by_webhook_and_mail(sites, network, hook, smtp):
     us, eu = sites
-    assert add(us, "ops@example.com", smtp=smtp.url)["regions_without_recipient"] == []
-    assert without_recipient(eu) == []
+    assert add(us, "ops@example.com", smtp=smtp.url)["regions_without_recipient"] == [EU]
+    eu.api("POST", f"alert-channels/{BORROWED}/test/")
+    exchange(eu)
+    assert without_recipient(us) == without_recipient(eu) == []
     with eu.entered():
         stored = str(list(Register.objects.values_list("value")))
     assert "T0KEN" not in stored + str(channels(eu))

@@ -1,0 +1,90 @@
+"""Only a message that a channel has accepted ticks "Alerts reach somebody"."""
+
+from dataclasses import replace
+
+import pytest
+
+from cluster import selectors as cluster
+from rs3gw.alerts import alert_registers, channel_list, selectors, services
+from rs3gw.alerts.models import AlertMessage
+from rs3gw.console.checklist import readiness
+from tests.integration.alerts.receivers import MailServer, Receiver, serving
+from tests.integration.rest_requests import send
+
+FORM = "/admin/alerts/channel/"
+
+
+@pytest.fixture
+def hook(node, settings):
+    settings.RS3GW_LOCAL_TARGETS = ["loopback"]
+    with serving(Receiver, taken=[], status=200) as server:
+        server.url = f"http://127.0.0.1:{server.port}/hook"
+        yield server
+
+
+def save(console, url, query=""):
+    return console.post(
+        FORM + query, {"name": "ops", "url": url, "is_enabled": "on"}, follow=True
+    ).text
+
+
+def is_ticked():
+    return readiness.alerts() is None
+
+
+def test_form_saves_only_a_webhook_that_accepts_the_test(console, hook):
+    hook.status = 404
+    page = save(console, hook.url)
+    assert "status 404. Nothing was saved." in page and hook.url in page
+    assert channel_list.all_channels() == [] and not is_ticked()
+    hook.status = 200
+    assert "It accepted a test" in save(console, hook.url) and is_ticked()
+    hook.status = 404
+    assert "Nothing was saved" in save(console, f"{hook.url}/typo", "?channel=ops")
+    assert channel_list.find("ops").recipients == [hook.url] and is_ticked()
+
+
+def test_last_message_to_the_present_address_decides(console, hook):
+    save(console, hook.url)
+    send(console, "put", "/api/alert-channels/ops/", {"kind": "webhook", "url": f"{hook.url}/new"})
+    assert readiness.alerts().command == "rs3gw alerts test ops"
+    assert "Not tested yet" in console.get("/admin/alerts/").text
+    for hook.status in (200, 404, 200):
+        console.post("/api/alert-channels/ops/test/")
+        # Other nodes never have these rows, and this one deletes them after a week.
+        AlertMessage.objects.all().delete()
+        assert is_ticked() == (hook.status == 200)
+
+
+def test_rule_that_notifies_only_a_disabled_channel_is_named(console, hook):
+    save(console, hook.url)
+    services.save_webhook("old", url=hook.url, is_enabled=False, author="")
+    services.save_rule(replace(selectors.get_rule("Rs3gwDiskFull"), channels=("old",)), author="")
+    assert "Rs3gwDiskFull" in readiness.alerts().advice
+    for rule in selectors.rules():
+        services.save_rule(replace(rule, is_enabled=False), author="")
+    assert "All alert rules are off" in readiness.alerts().advice
+
+
+def test_mail_counts_only_with_the_server_that_took_it(console, hook, settings):
+    settings.EMAIL_BACKEND = "rs3gw.alerts.mail_backend.EmailBackend"
+    channel = {"name": "ops", "recipients": "ops@example.com", "is_enabled": "on"}
+    server = {"host": "127.0.0.1", "security": "none", "sender": "s3@example.com"}
+    assert "ops@example.com" in console.post(f"{FORM}?kind=mail", channel, follow=True).text
+    with serving(MailServer, mails=[], refused=["typo@"]) as smtp:
+        console.post(
+            "/admin/alerts/mail/", server | {"port": smtp.port, "test_to": "ops@example.com"}
+        )
+        refused = console.post(f"{FORM}?channel=ops", channel | {"recipients": "typo@example.com"})
+    assert "Nothing was saved" in refused.text and is_ticked()
+    assert (
+        "four numbers" in console.post("/admin/alerts/mail/", server | {"host": "127.0.0.x"}).text
+    )
+    console.post("/admin/alerts/mail/", server | {"port": 9})
+    assert not is_ticked()
+
+
+def test_node_beside_an_older_one_replicates_no_result(console, hook, monkeypatch):
+    monkeypatch.setattr(cluster, "nodes_below", lambda _: ["node-2"])
+    save(console, hook.url)
+    assert is_ticked() and not alert_registers.DELIVERIES.read_all()
