@@ -20,13 +20,18 @@ serializer_of(
 ChecklistSerializer = serializer_of(Checklist, is_ready="Whether each item is done or dismissed.")
 
 
+def _current() -> Checklist:
+    state = assess()
+    return checklist_items.current(state.copies, state.present_findings)
+
+
 class ChecklistView(APIView):
     access = Access(read=ANY_LOGIN)
 
     @operation("checklist", answer=ChecklistSerializer)
     def get(self, request: Request) -> Checklist:
         """Show what this region still needs for production."""
-        return checklist_items.current(assess().copies)
+        return _current()
 
 
 class DismissView(APIView):
@@ -36,7 +41,7 @@ class DismissView(APIView):
     def post(self, request: Request, item: str) -> Checklist:
         """Dismiss an item for the whole region."""
         checklist_items.set_dismissed(item, is_dismissed=True, author=request.user.get_username())
-        return checklist_items.current(assess().copies)
+        return _current()
 
 
 class RestoreView(APIView):
@@ -46,4 +51,4 @@ class RestoreView(APIView):
     def post(self, request: Request, item: str) -> Checklist:
         """Bring a dismissed item back."""
         checklist_items.set_dismissed(item, is_dismissed=False, author=request.user.get_username())
-        return checklist_items.current(assess().copies)
+        return _current()

@@ -91,9 +91,20 @@ def _makers(schedule: Schedule, report: Report | None) -> list[str]:
     return [backup_states.node_in_charge(schedule, report, up)]
 
 
+def with_objects() -> list[tuple[Schedule, NodeBackup]]:
+    """Return the backups that have the contents of objects, with their schedules."""
+    full = {n: one for n, one in _registers()[0].items() if one.contents is Contents.EVERYTHING}
+    return [(full[one.schedule], one) for one in statuses() if one.schedule in full]
+
+
 def is_region_backed_up() -> bool:
-    """Return whether every node has a scheduled backup that was checked and is not overdue."""
-    recent = [one for one in statuses() if one.last_backup_at and not one.is_overdue]
+    """Return whether every node's objects have a whole, recent backup where its schedule says."""
+    recent = [
+        one
+        for schedule, one in with_objects()
+        if one.last_file.rpartition("/")[0] == schedule.destination
+        if not one.is_overdue and not one.problem
+    ]
     has_all = any(one.scope == Scope.REGION for one in recent)
     return has_all or {one.node_id for one in recent} == set(node_ids())
 

@@ -72,7 +72,7 @@ def overview_page(request: HttpRequest) -> HttpResponse:
     storage = storage_figures()
     is_alone = len(nodes) <= 1 and not regions and not links
     # Read on demand: among the live parts, only a lone node's next step needs it.
-    checklist = cache(lambda: checklist_items.current(state.copies))
+    checklist = cache(lambda: checklist_items.current(state.copies, state.present_findings))
     context = {
         "title": "Overview",
         "is_sending": any(region.is_enabled for region in regions),

@@ -9,6 +9,8 @@ from replication.log.errors import ControlError
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.common.crypto import named_keys
 from rs3gw.common.web.buttons import Button
+from rs3gw.conditions.core import declared
+from rs3gw.conditions.core.condition import Condition, Finding
 from rs3gw.console.checklist import dismissed_items, readiness
 from rs3gw.people.core.roles import ADMIN_ONLY
 
@@ -22,6 +24,8 @@ class _Goal:
     check: Callable[[RemoteCopies], readiness.Remedy | None]
     button: Button | None = None
     applies: Callable[[], bool] = lambda: True
+    # While one of these holds, the goal is set up but not met.
+    undone_by: Sequence[Condition] = ()
 
 
 _GOALS = {
@@ -38,24 +42,40 @@ _GOALS = {
         "Keep each write on two nodes",
         lambda _: readiness.durability(),
         Button("Show durability", "admin:nodes"),
+        undone_by=[declared.PLACEMENT_BROKEN, declared.REBUILD_WITHHELD],
     ),
     "second_site": _Goal(
         "A second region has every bucket",
         "Keep a copy in a second region",
         readiness.second_site,
         Button("Set up a mirror", "admin:mirrors"),
+        undone_by=[
+            declared.NODE_UNCONFIRMED,
+            declared.REGION_LOST,
+            declared.REGION_PAUSED,
+            declared.RULES_PAUSED,
+            declared.LINK_PAUSED,
+            declared.LINK_HELD,
+            declared.LEFT_ALONE,
+            declared.PARKED,
+            declared.TARGET_MISSED,
+            declared.DATA_DIFFERS,
+            declared.MIRROR_FORGOTTEN,
+        ],
     ),
     "backup": _Goal(
         "Backups run on a schedule",
         "Schedule backups",
         lambda _: readiness.backup(),
         Button("Open backups", "admin:backups"),
+        undone_by=[declared.NODE_UNCONFIRMED],
     ),
     "alerts": _Goal(
         "Alerts reach somebody from each region",
         "Send alerts to somebody",
         lambda _: readiness.alerts(),
         Button("Open alerts", "admin:alerts"),
+        undone_by=[declared.NODE_UNCONFIRMED],
     ),
     "second_factor": _Goal(
         "Admins use a second factor",
@@ -75,6 +95,7 @@ _GOALS = {
         lambda _: readiness.encryption_keys(),
         Button("Show keys", "admin:encryption-keys"),
         applies=named_keys.exist,
+        undone_by=[declared.ENCRYPTION_KEYS_UNUSABLE],
     ),
     "drill": _Goal(
         "A fail-over drill has passed",
@@ -119,12 +140,13 @@ class Checklist:
     items: Sequence[ChecklistItem]
 
 
-def current(copies: RemoteCopies) -> Checklist:
+def current(copies: RemoteCopies, findings: Sequence[Finding] = ()) -> Checklist:
     dismissed, items = dismissed_items.DISMISSED.read_all(), []
     for item_id, goal in _GOALS.items():
         if not goal.applies():
             continue
-        remedy, dismissal = goal.check(copies), dismissed.get(item_id)
+        remedy = goal.check(copies) or readiness.first_finding(findings, goal.undone_by)
+        dismissal = dismissed.get(item_id)
         items.append(
             ChecklistItem(
                 id=item_id,

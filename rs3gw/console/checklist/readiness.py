@@ -17,6 +17,7 @@ from cluster import selectors as cluster
 from cluster.core import region_wide_settings
 from cluster.core.node import LABEL_SETTINGS
 from replication.log.writes import durability_report
+from replication.models import RegionKind, ReplicationRegion
 from replication.regions.agreed import mirror_terms, tls_links
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.failover import drills, report_exchange
@@ -24,8 +25,10 @@ from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.alerts import channel_list, mirror_channels
 from rs3gw.alerts import selectors as alert_selectors
 from rs3gw.backup_status import node_backups
-from rs3gw.common import identity
+from rs3gw.common import clock, identity
 from rs3gw.common.crypto import named_keys
+from rs3gw.conditions.core.condition import Condition, Finding
+from rs3gw.console.machine_findings import https_certificate_expiry
 
 NAMES_SHOWN = 5
 
@@ -38,7 +41,19 @@ class Remedy:
     command: str
 
 
+def first_finding(findings: Sequence[Finding], conditions: Sequence[Condition]) -> Remedy | None:
+    """Return a finding of the overview, unless it is about a link between this region's nodes."""
+    for finding in (one for one in findings if one.condition in conditions):
+        nodes = {node.node_id for node in cluster.registered_members()}
+        if not (finding.subjects and nodes.issuperset(finding.subjects)):
+            return Remedy(f"{finding.headline}. {finding.detail}".strip(), "rs3gw status")
+    return None
+
+
 def client_tls() -> Remedy | None:
+    if 0 < https_certificate_expiry() < clock.now():
+        advice = "This node's certificate has expired, so clients refuse it. Replace the file."
+        return Remedy(advice, f"RS3GW_TLS_CERT={settings.RS3GW_TLS_CERT}")
     urls = {node.node_id: node.s3_url for node in cluster.registered_peers()}
     urls[identity.load().node_id] = conf.s3_url()
     plain = [name for name, url in urls.items() if not url.startswith("https://")]
@@ -52,8 +67,12 @@ def client_tls() -> Remedy | None:
 
 
 def cluster_tls() -> Remedy | None:
-    gaps = tls_links.unencrypted()
-    return Remedy(" ".join(gaps[:NAMES_SHOWN]), "RS3GW_CLUSTER_TLS=auto") if gaps else None
+    if gaps := tls_links.unencrypted():
+        return Remedy(" ".join(gaps[:NAMES_SHOWN]), "RS3GW_CLUSTER_TLS=auto")
+    endpoints = ReplicationRegion.objects.filter(kind=RegionKind.S3, is_enabled=True)
+    plain = [one.name for one in endpoints if any(u.startswith("http:") for u in one.endpoints)]
+    advice = f"Objects travel to {_listed(plain)} by plain HTTP. Enter an https address."
+    return Remedy(advice, "rs3gw regions") if plain else None
 
 
 def durability() -> Remedy | None:
@@ -103,8 +122,16 @@ def backup() -> Remedy | None:
         return Remedy(advice, f"rs3gw backup schedule --name {name} --scope region")
     if node_backups.is_region_backed_up():
         return None
+    if failed := next((one for one in node_backups.statuses() if one.problem), None):
+        advice = f"The last backup of {failed.node_id} has failed or is incomplete."
+        return Remedy(advice, "rs3gw backup status")
+    if node_backups.statuses() and not node_backups.with_objects():
+        advice = "No schedule backs up the contents of all objects. Add one that does."
+        return Remedy(advice, "rs3gw backup schedule /var/backups/rs3gw --name objects")
     if node_backups.statuses():
-        return Remedy("Not every node has a recent, checked backup.", "rs3gw backup status")
+        return Remedy(
+            "Not every node has a recent, checked backup at its destination.", "rs3gw backup status"
+        )
     advice = "There is no schedule. A backup also undoes mistakes that replication has spread."
     return Remedy(advice, "rs3gw backup schedule /var/backups/rs3gw")
 
@@ -167,14 +194,20 @@ def drill() -> Remedy | None:
     partners = report_exchange.partners()
     if not partners:
         return Remedy("A drill needs a mirror. It uses only its own test bucket.", "rs3gw drill")
-    ended = (
-        one for one in reversed(drills.history()) if one.state in (drills.PASSED, drills.FAILED)
-    )
-    last = {one.other_region: one.state for one in ended}
+    # A drill says nothing about a mirror that was set up after it.
+    began_ms = {
+        mirror.region: min(terms.since_ms for terms in (mirror, *mirror.revisions))
+        for mirror in mirror_terms.active_mirrors()
+    }
+    last = {
+        name: one.state
+        for name, one in drills.latest().items()
+        if one.started_at >= clock.from_ms(began_ms.get(name, 0))
+    }
     region = next((name for name in partners if last.get(name) != drills.PASSED), None)
     if region is None:
         return None
-    advice = f"This region has run no drill with {region}. It uses only its own test bucket."
+    advice = f"Run a drill with {region}. It uses only its own test bucket."
     if region in last:
         advice = f"The last drill with {region} did not pass. Read its report, and repeat it."
     return Remedy(advice, f"rs3gw drill --other-region {region}")

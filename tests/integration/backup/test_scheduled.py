@@ -33,6 +33,7 @@ from rs3gw.common import clock, identity
 from rs3gw.common.environment import generated_key, join_grant
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.config import services as config
+from rs3gw.console.checklist import readiness
 from rs3gw.people import current_login
 from rs3gw.s3.accounts import access_keys
 from rs3gw.server import secret_key_change
@@ -92,7 +93,7 @@ def test_backup_that_reads_back_wrong_fails_and_replaces_nothing(folder, monkeyp
         failed = back_up()
     assert (failed.state, failed.last_file) == ("failed", good) and "read back" in failed.problem
     assert list(folder.iterdir()) == [Path(good)]
-    assert conditions() == {"backup_failed"}
+    assert conditions() == {"backup_failed"} and not node_backups.is_region_backed_up()
     assert back_up().problem == "" and not conditions()
 
 
@@ -459,3 +460,17 @@ def test_backup_works_with_the_locks_of_nfs(folder, monkeypatch):
     # NFS turns `flock` into a lock on all bytes, which needs the matching access to the file.
     monkeypatch.setattr(fcntl, "flock", fcntl.lockf)
     assert "Created" in command(folder, "create", folder, "--with-bodies")
+
+
+def test_checklist_wants_the_objects_at_the_present_destination(folder):
+    schedule(folder, contents="settings")
+    work()
+    assert not run(
+        readiness.backup().command.removeprefix("rs3gw ").replace("/var/backups/rs3gw", str(folder))
+        + " --no-wait"
+    )[0]
+    scheduling.remove("default", author="")
+    work()
+    assert readiness.backup() is None
+    scheduling.save("objects", {"destination": str(folder / "new")}, author="")
+    assert "at its destination" in readiness.backup().advice

@@ -11,11 +11,13 @@ from django.test.utils import CaptureQueriesContext
 from cluster import conf
 from cluster import selectors as cluster
 from cluster.models import Node
+from replication.regions.connections.region_writes import S3Options, save_s3_region
 from replication.regions.failover import drills, report_exchange
 from replication.regions.sync_status import remote_copies
 from replication.regions.sync_status.remote_copies import RemoteCopies
 from rs3gw.audit.models import AuditEntry
 from rs3gw.common import clock
+from rs3gw.conditions.core import declared
 from rs3gw.console.checklist import checklist_items, readiness
 from rs3gw.remote import printing
 
@@ -143,3 +145,27 @@ def test_checklist_takes_few_queries(bucket, region):
     with CaptureQueriesContext(connection) as captured:
         checklist_items.current(copies)
     assert len(captured) <= 18
+
+
+def test_expired_certificate_is_not_tls(console, settings, monkeypatch):
+    settings.RS3GW_PUBLIC_URL = "https://s3.example.com"
+    for seconds, is_done in ((3600, True), (-1, False)):
+        monkeypatch.setattr(
+            readiness, "https_certificate_expiry", lambda s=seconds: clock.now() + s
+        )
+        assert item(console, "tls")["is_done"] == is_done
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_s3_endpoint_needs_tls_too(node, settings, scheme):
+    settings.RS3GW_CLUSTER_ENABLED, settings.RS3GW_LOCAL_TARGETS = False, ["loopback"]
+    keys = S3Options(access_key="a", secret_key="s")
+    save_s3_region(name="far", endpoints=[f"{scheme}://127.0.0.1:9"], options=keys)
+    assert (readiness.cluster_tls() is None) == (scheme == "https")
+
+
+@pytest.mark.parametrize(("about", "is_done"), [("eu-west-1", False), ("node-2", True)])
+def test_second_site_is_open_while_a_region_refuses_changes(members, about, is_done):
+    findings = [declared.PARKED.finding(about=about, value=3)]
+    items = checklist_items.current(RemoteCopies(total=1), findings).items
+    assert next(one.is_done for one in items if one.id == "second_site") == is_done
