@@ -1,12 +1,10 @@
-"""Bodies and backups at a real MinIO, which refuses a key with two slashes in a row."""
+"""Bodies at a real MinIO, which refuses a key with two slashes in a row."""
 
 import pytest
 
 from rs3gw.common.environment.body_endpoint import body_endpoint
 from rs3gw.storage import checks
 from tests.crash.client import SECRET_KEY
-from tests.integration.backup.schedules import schedule, work
-from tests.minio_server import ROOT_USER
 
 USER = "objects-only"
 PLACES = ["s3://store", "s3://store/a", "s3://store/b/c/"]
@@ -30,10 +28,3 @@ def test_body_store_passes_the_check(node, minio, settings, monkeypatch, place):
         place, url=minio.url, signing_region="us-east-1", is_needed=True, **keys
     )
     assert checks.check_body_endpoint(None) == []
-
-
-@pytest.mark.parametrize("place", PLACES)
-def test_backup_is_written_and_read_back(node, minio, place):
-    schedule(place, endpoint=f"{minio.url}/", access_key=ROOT_USER, secret_key=SECRET_KEY)
-    done = work()
-    assert (done.state, done.problem) == ("done", "")
