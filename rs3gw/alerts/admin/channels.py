@@ -66,7 +66,7 @@ def _save(request: HttpRequest, draft: Channel, generated_secret: str) -> HttpRe
         services.store_channel(draft, author=author)
         messages.info(request, f"Saved {name}. It gets no alerts until you enable it.")
     if generated_secret and draft.format == JSON:
-        return response_after_save(request, name, generated_secret, "admin:alerts")
+        return _show_secret(request, name, generated_secret)
     return redirect("admin:alerts")
 
 
@@ -98,18 +98,12 @@ def _channel_form(data: Any, kind: str, channel: AlertChannel | None) -> forms.F
     return form
 
 
-def response_after_save(
-    request: HttpRequest, name: str, secret: str, next_page: str
-) -> HttpResponse:
-    """Go to the next page; show a secret first if one was generated."""
-    if not secret:
-        messages.success(request, f"Saved {name}. Send a test to see whether it works.")
-        return redirect(next_page)
+def _show_secret(request: HttpRequest, name: str, secret: str) -> HttpResponse:
     context = {
         "title": f"Secret of {name}",
         "intro": "The receiver uses this secret to check the signature of messages.",
         "values": [("Secret", secret)],
-        "continue_url": reverse(next_page),
+        "continue_url": reverse("admin:alerts"),
     }
     return secret_page(request, admin.site, context)
 

@@ -137,23 +137,24 @@ def backup() -> Remedy | None:
 
 
 def alerts() -> Remedy | None:
-    silent = mirror_channels.regions_without_recipient()
+    called = [one.name for one in channel_list.all_channels() if one.is_called]
+    if not called:
+        advice = "The alerts of this region reach nobody. Add a webhook or a mail address."
+        return Remedy(advice, "rs3gw alerts add https://example.com/hook")
     heard, unheard = alert_selectors.rules_by_reach()
     if not heard and not unheard:
-        return Remedy("All alert rules are off. Enable them.", "rs3gw alerts rules")
+        return Remedy("All alert rules are off. Enable them under Alerts.", "rs3gw alerts")
     if heard and unheard:
         names = _listed([rule.name for rule in unheard])
         advice = (
             f"No working channel gets the alerts {names}. Test their channels, or choose others."
         )
         return Remedy(advice, "rs3gw alerts channels")
+    silent = mirror_channels.regions_without_recipient()
     if not silent:
         return None
-    if called := [one.name for one in channel_list.all_channels() if one.is_called]:
-        advice = f"No channel is known to get the alerts of {_listed(silent)}. Send a test there."
-        return Remedy(advice, f"rs3gw alerts test {called[0]}")
-    advice = f"The alerts of {_listed(silent)} reach nobody. Add a webhook or a mail address."
-    return Remedy(advice, "rs3gw alerts add https://example.com/hook")
+    advice = f"No channel is known to get the alerts of {_listed(silent)}. Send a test there."
+    return Remedy(advice, f"rs3gw alerts test {called[0].partition('@')[0]}")
 
 
 def second_factor() -> Remedy | None:

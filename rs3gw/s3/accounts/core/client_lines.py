@@ -44,7 +44,7 @@ def lines_to_paste(
         rclone += " no_check_bucket=true"
     if (place := abilities.lists) is not None:
         path = f" {quote(f's3://{place}')}" if place else ""
-        # Older releases of aws ignore AWS_ENDPOINT_URL, and would ask Amazon.
+        # Before 2.13, aws ignores AWS_ENDPOINT_URL, and would ask Amazon.
         aws += f"\naws s3 ls{path} --endpoint-url {url}"
         rclone += f"\nrclone {'lsf' if place else 'lsd'} {quote(f'rs3gw:{place}')}"
     boto3 = f'import boto3\n\ns3 = boto3.client(\n    "s3",\n{listed})'
