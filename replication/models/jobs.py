@@ -362,7 +362,7 @@ class CopyJob(DifferingKeys, Job):
         if self.kind == CopyKind.IMPORT and not self.total_objects:
             return "The source has no objects. Check the name of its bucket."
         if self.kind == CopyKind.VERIFY and self.changed_by and not self.cursor_bucket:
-            return f"The job compared nothing: no rule sends objects to {self.region}."
+            return f"The job found no objects that a rule sends to {self.region}."
         return ""
 
     @property

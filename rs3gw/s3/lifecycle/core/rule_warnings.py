@@ -11,7 +11,7 @@ def warnings(rules: Sequence[LifecycleRule], versioning: str, history: History) 
     cleaned = tuple(rule.key_prefix() for rule in rules if rule.noncurrent_expiration)
     keeps_versions = versioning == "Enabled" and not history.delete_older
     for rule in rules:
-        name, older = f"The rule {rule.rule_id}", rule.noncurrent_expiration
+        name, older = f"The rule “{rule.rule_id}”", rule.noncurrent_expiration
         if (older or rule.noncurrent_transitions) and not versioning:
             yield f"{name} finds no older versions, because versioning is off."
         if older and (older.days or 0) < history.days:
