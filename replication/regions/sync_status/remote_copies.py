@@ -18,6 +18,7 @@ from replication.core.rules import Rule
 from replication.log import registers
 from replication.log.status import rule_index
 from replication.models import (
+    OPEN_STATES,
     BucketReplicationConfig,
     CopyJob,
     CopyKind,
@@ -45,10 +46,10 @@ _SERVED = Bucket.objects.filter(state__in=_SERVED_STATES).exclude(name__startswi
 _refused_buckets = prepared(
     RefusedBucket.objects.values_list("region", "bucket", "destination_bucket")
 )
-_rules_of_cancelled_jobs = prepared(
-    CopyJob.objects.filter(kind=CopyKind.BACKFILL, state=JobState.CANCELLED).values_list(
-        "rule", flat=True
-    )
+_unfinished_first_copies = prepared(
+    CopyJob.objects.filter(
+        kind=CopyKind.BACKFILL, state__in=[*OPEN_STATES, JobState.CANCELLED]
+    ).values_list("rule", "state")
 )
 
 
@@ -157,21 +158,24 @@ def _copies_by_rules(region: str) -> dict[str, _Copy]:
     """Return the best copy of each bucket, by the rules that send or keep its changes."""
     refused = set(_refused_buckets())
     incomplete = {rule.name: covered for rule, covered in incomplete_rules()}
-    cancelled = set(_rules_of_cancelled_jobs())
+    jobs = _unfinished_first_copies()
+    unfinished = {name for name, _ in jobs}
+    cancelled = {name for name, state in jobs if state == JobState.CANCELLED}
     copies: dict[str, _Copy] = defaultdict(lambda: _Copy.NONE)
     for name, bucket, destination, target, selection, since_hlc, is_mirror in _rules_to(region):
         if (destination, bucket, target or bucket) in refused:
             continue
+        is_filtered = selection and ReplicationFilter.from_json(selection) != _EVERYTHING
         copy = _Copy.COMPLETE
         if incomplete.get(name) in (Coverage.LOST, Coverage.WITH_GAPS):
             copy = _Copy.LACKING
         # A mirror's rule skips only what was done in a copy before the mirror.
-        elif (since_hlc > 0 and not is_mirror) or (
-            selection and ReplicationFilter.from_json(selection) != _EVERYTHING
-        ):
+        elif since_hlc > 0 and not is_mirror:
             copy = _Copy.PARTIAL
-        elif name in incomplete:
+        elif name in incomplete and (name in unfinished or not is_filtered):
             copy = _Copy.LACKING if name in cancelled else _Copy.UNDER_WAY
+        elif is_filtered:
+            copy = _Copy.PARTIAL
         copies[bucket] = max(copies[bucket], copy)
     return copies
 

@@ -65,8 +65,11 @@ def test_bucket_with_filtered_rule_counts_as_partially_replicated(region):
 @pytest.mark.parametrize(
     ("state", "field"), [(JobState.RUNNING, "under_way"), (JobState.CANCELLED, "lacking")]
 )
-def test_bucket_with_unfinished_backfill_does_not_count_as_fully_replicated(region, state, field):
-    add_rule(region)
+@pytest.mark.parametrize("prefix", ["", "raw/"])
+def test_bucket_with_unfinished_backfill_does_not_count_as_fully_replicated(
+    region, state, field, prefix
+):
+    add_rule(region, filter=ReplicationFilter.prefix(prefix))
     fields = {"kind": "backfill", "region": "eu-west-1", "bucket": "photos", "rule": "out"}
     CopyJob.objects.update_or_create(
         **fields, defaults={"state": state, "started_at": clock.utcnow()}
