@@ -76,12 +76,12 @@ from replication.regions.gate.batches import Gate
 from replication.regions.importing import fetched_objects, import_jobs
 from replication.regions.kept_deletes import undo_choice, wave_registers
 from replication.regions.lost_bodies import body_reads, body_sources
-from replication.regions.mirrors import mirror_states
+from replication.regions.mirrors import mirror_states, mirror_steps
 from replication.regions.openings import services as openings
 from replication.regions.refusals import refused_buckets
 from replication.regions.refusals import services as refusals
 from replication.regions.region_endpoints import INVITE_SCOPE
-from replication.regions.rules import rule_draft, rules_of_teams
+from replication.regions.rules import mirror_exit, rule_draft, rules_of_teams
 from replication.regions.sending import region_routes
 from replication.regions.sharing import share_agreements
 from replication.regions.standby import held_changes, outgoing_settings
@@ -323,6 +323,7 @@ def _own_findings() -> Iterable[Finding]:
 def _connect_s3() -> None:
     s3_rules.current_rules.connect(arriving_changes.BucketRules)
     fetched_objects.apply_s3_defaults.connect(_apply_s3_defaults)
+    mirror_exit.release_bucket.connect(mirror_steps.release_bucket)
     rule_draft.s3_call.connect(_aws_command_for_rule)
     grant_rows.account_of.connect(users.account_of)
     bucket_writes.create_for_person.connect(team_buckets.create)

@@ -11,12 +11,11 @@ from typing import Any
 from django.conf import settings
 from django.core.exceptions import ObjectDoesNotExist
 
-from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
 from replication.log.errors import ControlError
 from replication.regions.rules.destination_checks import key_warnings
 from rs3gw.common.errors import Rs3gwError
-from rs3gw.config import policy_review
+from rs3gw.config import policy_review, rule_review
 from rs3gw.config.core.document import (
     BadConfiguration,
     Document,
@@ -91,15 +90,15 @@ def plan(given: object, *, is_pruning: bool = False) -> Plan:
     of_policies = policy_review.check_changes(result.changes)
     without_effect = _no_effect_warnings(current, wanted, result)
     of_values = (f"{one}: {text}" for one in result.changes for text in _value_warnings(one))
-    return replace(result, warnings=(*without_effect, *of_policies, *of_values, *of_mirrors))
+    of_rules = rule_review.effect_warnings(current, wanted, result)
+    warnings = (*without_effect, *of_rules, *of_policies, *of_values, *of_mirrors)
+    return replace(result, warnings=warnings)
 
 
 def _value_warnings(change: Change) -> Iterator[str]:
     for name, value in change.new_values().items():
         if change.kind.section == "buckets" and name in starred_prefixes.SETTINGS:
             yield from starred_prefixes.warnings(value)
-        elif (change.kind.section, name) == ("rules", "filter"):
-            yield from ReplicationFilter.from_json(value).warnings()
     if change.kind.section == "rules" and change.after:
         named = {name: change.after[name] for name in ("bucket", "region", "filter", "transforms")}
         yield from key_warnings(Rule.from_json(change.name, named))

@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 import click
 
+from rs3gw.common.json_text import read_json
 from rs3gw.common.text_files import BOM
 from rs3gw.remote import (
     invocation,
@@ -56,6 +57,10 @@ def run(operation: Operation, /, **params: Any) -> None:
     # Files are read first: on a node, root then becomes the node's user.
     response = _send(operation, _request_fields(operation, given))
     invocation.show(response, _piped_view(operation), terminal_views.of(operation))
+    if operation.command == "rules" and invocation.reader() is not invocation.Reader.PERSON:
+        # Programs read the columns of this table, so its warnings go elsewhere.
+        for line in () if invocation.is_json() else terminal_views.rule_warnings(response):
+            click.echo(line, err=True)
     # Their former names always check.
     is_checked |= operation.command in CHECKS and invocation.command_name() != operation.command
     if is_checked and not CHECKS[operation.command](response):
@@ -104,6 +109,8 @@ def _piped_view(operation: Operation) -> invocation.Lines:
 def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a request. The node reads text such as `7d` or `yes` in them."""
     names = operation.options()
+    if "filter" in names:
+        given = {**given, "prefix": None, "filter": read_filter(given["filter"], given["prefix"])}
     fields = {names.get(name, name): value for name, value in given.items() if value is not None}
     for name in fields.keys() & operation.switches.split():
         fields[name] = True if fields[name] == NO_VALUE else fields[name]
@@ -118,6 +125,17 @@ def _request_fields(operation: Operation, given: Mapping[str, Any]) -> dict[str,
     if "policy" in fields:
         fields["policy"] = _read_policy(fields["policy"])
     return {**fields, **operation.fixed}
+
+
+def read_filter(text: str | None, prefix: str | None) -> Any:
+    """Return a rule's filter from `--filter` and `--prefix`; None if neither is given."""
+    try:
+        given = None if text is None else read_json(text)
+    except ValueError as error:
+        raise invocation.wrong_line(f"--filter is not JSON: {error}") from None
+    if not prefix:
+        return given
+    return {"prefix": prefix, "and": [given]} if given else {"prefix": prefix}
 
 
 def _read_policy(given: str) -> str:

@@ -175,8 +175,8 @@ OPERATIONS: Sequence[Operation] = (
     Operation(
         "rules create", "POST", "/api/rules/", "Copy a bucket to another region.",
         needs="name bucket region",
-        takes="destination_bucket priority",
-        switches="read_through",
+        takes="destination_bucket priority prefix=filter filter limit=bandwidth_bytes_per_second",
+        switches="read_through leave_mirror",
     ),
     Operation("rules delete", "DELETE", "/api/rules/{name}/", "Delete a rule; copies stay."),
     *_post_operations("rules", "/api/rules/{name}/", _PAUSE),

@@ -39,6 +39,11 @@ _TEXTS = {
     "rpo_seconds": "A drill fails if it misses more writes than this, such as 5m.",
     "rto_seconds": "A drill fails if the switch takes longer than this, such as 5m.",
     "rule": "For a backfill: the name of the rule.",
+    "rules filter": 'Which objects, as JSON: {"tags": {"keep": "yes"}}.',
+    "rules leave_mirror": "Take the bucket out of a mirror with that region, so that the rule "
+    "applies. After a fail-over, the region lacks what the rules leave out.",
+    "rules limit": "What each node may send, such as 10MB/s.",
+    "rules prefix": "Only keys that start with this.",
     "secret_key_file": "A file with the secret key; - for standard input.",
     "signing_region": "The region of that server, if it has one.",
     "state": "Only those in this state.",

@@ -150,17 +150,24 @@ def _load(load: Report) -> str:
     return f"{load['bodies']} bodies, {format_bytes(load['size_bytes'])}"
 
 
-def rule_preview(result: Report) -> Iterator[str]:
+def rule_preview(result: Report, *, is_for_people: bool = False) -> Iterator[str]:
+    # Programs look for the plural.
+    is_one = is_for_people and result["objects"] == 1
+    objects, match = ("object", "matches") if is_one else ("objects", "match")
+    do = "does" if is_for_people and result["left_out"] == 1 else "do"
     part = "" if result["is_complete"] else " among those checked before the time limit"
     yield (
-        f"{result['objects']} objects ({format_bytes(result['size_bytes'])}) match{part}, "
-        f"{result['left_out']} do not; {format_bytes(result['wire_bytes'])} would cross the link."
+        f"{result['objects']} {objects} ({format_bytes(result['size_bytes'])}) {match}{part}, "
+        f"{result['left_out']} {do} not; "
+        f"{format_bytes(result['wire_bytes'])} would cross the link."
     )
     if result["seconds_left"] is not None:
         yield f"That takes about {format_duration(result['seconds_left'])}."
     for sample in [*result["matched"], *result["unmatched"]]:
         yield f"  {sample['key']}: {sample['reason']}"
     yield from result["warnings"]
+    if is_for_people and result.get("effect") == "partial":
+        yield from result["effect_warnings"]
 
 
 def scrub(job: Report) -> Iterator[str]:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from rs3gw.common.build_info import format_release
+from rs3gw.common.units import format_exact_rate
 from rs3gw.remote import printing, shared_reports
 from rs3gw.remote.for_people import cell, details, table
 from rs3gw.remote.operations import Operation
@@ -75,6 +76,50 @@ def _nodes(response: Response) -> Iterator[str]:
             yield f"{name} was last seen at {cell('at', node['last_seen'])}."
         if reason := node["waits_because"]:
             yield f"{name} is not a member yet. {format_cell(reason)}"
+
+
+def _rules(response: Response) -> Iterator[str]:
+    rows = [
+        {**rule, "state": _rule_state(rule), "to": _destination(rule), "limit": _limit(rule)}
+        for rule in rows_in(response, "results")
+    ]
+    fields = ("name", "bucket", "to", "state", "limit", "waiting")
+    yield from table(rows, fields) if rows else ["There are no rules."]
+    yield from rule_warnings(response)
+
+
+def _rule_state(rule: Response) -> str:
+    if not rule["is_enabled"]:
+        return "off"
+    if rule.get("effect") == "none":
+        return "no effect"
+    return "paused" if rule["is_paused"] else "on"
+
+
+def _destination(rule: Response) -> str:
+    return f"{rule['region']}/{rule['destination_bucket']}".rstrip("/")
+
+
+def _limit(rule: Response) -> str:
+    rate = rule["bandwidth_bytes_per_second"]
+    return format_exact_rate(rate) if rate else ""
+
+
+def rule_warnings(response: Response) -> Iterator[str]:
+    """Yield why rules of a list that are on do less than they say."""
+    for rule in rows_in(response, "results"):
+        if rule.get("effect", "full") != "full" and rule["is_enabled"]:
+            yield from (format_cell(f"Warning: {rule['name']}: {one}") for one in rule["warnings"])
+
+
+def _rule(rule: Response) -> Iterator[str]:
+    fields = (
+        "name bucket region destination_bucket is_enabled is_paused effect waiting refusal "
+        "priority delete_markers version_deletes read_through storage_class limit "
+        "filter schedule transforms"
+    )
+    yield from details({**rule, "limit": _limit(rule)}, fields.split())
+    yield from (f"Warning: {format_cell(text)}" for text in rule.get("warnings", ()))
 
 
 def _alerts(response: Response) -> Iterator[str]:
@@ -213,15 +258,8 @@ VIEWS: Mapping[str, View] = {
     )),
     "buckets unreturned-writes": _unreturned,
     "buckets restore": lambda job: [*_job(job), "`rs3gw jobs` shows when it is done."],
-    "rules": _list(
-        "name bucket region to_bucket=destination_bucket is_enabled is_paused waiting",
-        "There are no rules.",
-    ),
-    **_steps("rules", "show create pause resume", _one(
-        "name bucket region destination_bucket is_enabled is_paused waiting refusal priority "
-        "delete_markers version_deletes read_through storage_class bandwidth_bytes_per_second "
-        "filter schedule transforms"
-    )),
+    "rules": _rules,
+    **_steps("rules", "show create pause resume", _rule),
     "held-changes": _list("id region state description", "No change waits for approval."),
     "held-deletes": _list(
         "name state held kept_bytes kept_until undone problem", "No deletes are held."

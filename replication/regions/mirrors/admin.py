@@ -13,7 +13,7 @@ from django.shortcuts import redirect
 from django.urls import reverse
 
 from cluster.errors import PeerError
-from replication.models import PairingInvite
+from replication.models import BucketReplicationConfig, PairingInvite
 from replication.regions.agreed.mirror_terms import WRITES_BOTH, WRITES_MAIN
 from replication.regions.core.pairing_tokens import TOKEN_CHARS_MAX
 from replication.regions.kept_deletes import undo_choice, wave_registers
@@ -27,6 +27,8 @@ from replication.regions.mirrors import (
 )
 from replication.regions.mirrors.api import PERMISSION
 from replication.regions.mirrors.progress import MirrorStatus, NoSuchMirror
+from replication.regions.rules import effect_lookup
+from replication.regions.rules.core.rule_effects import Cause
 from replication.regions.standby import held_changes
 from rs3gw.common import clock
 from rs3gw.common.errors import Rs3gwError
@@ -75,7 +77,11 @@ class TermsForm(forms.Form):
         label="Only these buckets", help_text="Names or patterns, such as prod-*. Empty: all."
     )
     exclude = PatternsField(
-        label="Leave out these buckets", help_text="Names or patterns, such as tmp-*, scratch."
+        label="Leave out these buckets",
+        help_text=(
+            "Names or patterns, such as tmp-*, scratch. The others are copied whole, whatever "
+            "their rules select."
+        ),
     )
 
 
@@ -121,10 +127,25 @@ def _unused_invite() -> PairingInvite | None:
     return newest if mirror_states.has_token_offer(newest.invite_id) else None
 
 
+def _overridden_rules(status: MirrorStatus) -> list[str]:
+    """Return the rules that a mirror makes void, or will once its offer is accepted."""
+    rows = BucketReplicationConfig.in_effect.filter(region__name=status.region, is_mirror=False)
+    rules = [row.to_rule() for row in rows.select_related("region")]
+    if not rules or status.state == "declined":
+        return []
+    newest = status.offer if status.offer and not status.offer.is_declined else status
+    terms = {status.region: core.make_terms(newest.include, newest.exclude)}
+    # An offer to this region covers none of its own buckets.
+    is_origin = status.origin != status.region
+    effects = effect_lookup.effects(rules, terms=terms if is_origin else None)
+    return [name for name, effect in effects.items() if effect.has(Cause.MIRROR)]
+
+
 def _status_context(status: MirrorStatus) -> dict[str, Any]:
     reasons = list(status.buckets.reasons.items())
     return {
         "status": status,
+        "overridden": _overridden_rules(status),
         "reasons": reasons[:NAMES_SHOWN],
         "more_reasons": max(0, len(reasons) - NAMES_SHOWN),
     }

@@ -314,6 +314,12 @@ def _save_rule(rule: Rule) -> None:
     )
 
 
+def release_rules(region: str, bucket: str) -> None:
+    """Release the rules of a bucket that the mirror no longer covers."""
+    for row in _ROWS.filter(region__name=region, bucket=bucket, is_mirror=True):
+        _delete_or_detach_rule(row.to_rule())
+
+
 def _delete_or_detach_rule(rule: Rule) -> None:
     """Delete a rule that a mirror made; make one that it took in an ordinary rule again."""
     if is_made_by_mirror(rule):

@@ -123,6 +123,13 @@ def exclude_bucket(region: str, bucket: str, *, author: str) -> str:
     return change(region, exclude=(*_current_terms(region).exclude, bucket), author=author)
 
 
+def release_bucket(region: str, bucket: str, author: str) -> str:
+    """Leave one bucket out, and release its rule now, however much other work the mirror has."""
+    warning = exclude_bucket(region, bucket, author=author)
+    mirror_rules.release_rules(region, bucket)
+    return warning
+
+
 def _current_terms(region: str) -> Terms:
     state = mirror_states.read(region)
     if state.mirror:

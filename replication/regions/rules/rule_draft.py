@@ -7,7 +7,9 @@ from django.conf import settings
 
 from replication.core.rules import Rule
 from replication.models import BucketReplicationConfig, RegionKind, ReplicationRegion
+from replication.regions.rules import effect_lookup
 from replication.regions.rules.core.rule_commands import NotReversible, curl_command, reverse_rule
+from replication.regions.rules.core.rule_effects import Effect
 from replication.regions.rules.core.rule_wording import describe_filter, rule_notes
 from replication.regions.rules.destination_checks import destination_warnings, key_warnings
 from replication.regions.rules.rule_preview import Preview, Trial, evaluate_key, preview
@@ -49,7 +51,7 @@ class Calls:
 s3_call: Slot[[Rule], S3Call] = Slot()
 
 
-def api_calls_for(rule: Rule) -> Calls:
+def api_calls_for(rule: Rule, *, leave_mirror: bool = False) -> Calls:
     """Return a rule as commands; it need not be saved."""
     stored = BucketReplicationConfig.objects.select_related("region").filter(name=rule.name)
     former = next((row.to_rule() for row in stored), None)
@@ -59,7 +61,7 @@ def api_calls_for(rule: Rule) -> Calls:
     except NotReversible as error:
         no_mirror = str(error)
     return Calls(
-        rest=curl_command(rule, node=LOCAL_NODE_VARIABLE, former=former),
+        rest=curl_command(rule, node=LOCAL_NODE_VARIABLE, former=former, leave_mirror=leave_mirror),
         s3=s3_call(rule),
         mirror=mirror,
         no_mirror=no_mirror,
@@ -90,24 +92,31 @@ class Draft:
     rule: Rule
     words: str
     notes: tuple[str, ...]
+    effect: Effect
     preview: Preview
     tried: Trial | None
     calls: Calls
 
 
 def preview_draft(
-    rule: Rule, *, key: str = "", tags: Mapping[str, str], seconds_max: float | None = None
+    rule: Rule,
+    *,
+    key: str = "",
+    tags: Mapping[str, str],
+    seconds_max: float | None = None,
+    leave_mirror: bool = False,
 ) -> Draft:
     """Preview an unsaved rule, and test it with `key`; raise `ControlError` without its bucket."""
-    found = preview(rule, seconds_max=seconds_max)
+    found = preview(rule, seconds_max=seconds_max, leave_mirror=leave_mirror)
     warnings = [*destination_warnings(rule), *key_warnings(rule), *found.warnings]
     return Draft(
         rule=rule,
         words=describe_filter(rule.filter),
         notes=tuple(rule_notes(rule)),
+        effect=effect_lookup.effect(rule, leave_mirror=leave_mirror),
         preview=replace(found, warnings=warnings),
-        tried=evaluate_key(rule, key, tags) if key else None,
-        calls=api_calls_for(rule),
+        tried=evaluate_key(rule, key, tags, leave_mirror=leave_mirror) if key else None,
+        calls=api_calls_for(rule, leave_mirror=leave_mirror),
     )
 
 

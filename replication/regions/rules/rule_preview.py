@@ -24,6 +24,7 @@ from replication.regions.rules.core.preview_counts import (
     time_left_seconds,
     winning_rule,
 )
+from replication.regions.rules.effect_lookup import siblings
 from replication.regions.sending import region_routes
 from replication.regions.transforms import copy_policies
 from replication.regions.transforms.core.event_rewriting import (
@@ -98,7 +99,9 @@ class Trial:
     is_there: bool
 
 
-def evaluate_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
+def evaluate_key(
+    rule: Rule, key: str, tags: Mapping[str, str], *, leave_mirror: bool = False
+) -> Trial:
     """Test a rule with a key, which need not exist; `tags`, if any, replace the object's."""
     bucket = selectors.find_bucket(rule.bucket)
     entry = None if bucket is None else selectors.find_entry(bucket, key)
@@ -106,25 +109,22 @@ def evaluate_key(rule: Rule, key: str, tags: Mapping[str, str]) -> Trial:
     if tags:
         facts = replace(facts, tags=tags)
     reason = rule.filter.mismatch(facts) if rule.is_enabled else "the rule is off"
-    if not reason:
-        winner = winning_rule(rule, _competing_rules(rule), facts)
-        if winner is not rule:
-            reason = f"the rule {winner.name} has a higher priority and applies instead"
+    others = siblings(rule, leave_mirror=leave_mirror)
+    if reason:
+        senders = (one for one in others if one.is_enabled and one.filter.accepts(facts))
+        if sender := next(senders, None):
+            reason += f", but the rule {sender.name} copies it"
+    elif (winner := winning_rule(rule, others, facts)) is not rule:
+        reason = f"the rule {winner.name} has a higher priority and applies instead"
     return Trial(key=key, is_sent=not reason, reason=reason, is_there=entry is not None)
 
 
-def _competing_rules(rule: Rule) -> list[Rule]:
-    """Return the other saved rules from the same bucket to the same region."""
-    others = BucketReplicationConfig.in_effect.filter(bucket=rule.bucket, region__name=rule.region)
-    return [row.to_rule() for row in others.exclude(name=rule.name).select_related("region")]
-
-
-def preview(rule: Rule, *, seconds_max: float | None = None) -> Preview:
+def preview(rule: Rule, *, seconds_max: float | None = None, leave_mirror: bool = False) -> Preview:
     """Preview a rule against its bucket's objects; raise `ControlError` without a bucket."""
     bucket = selectors.find_bucket(rule.bucket)
     if bucket is None:
         raise ControlError(f"There is no bucket {rule.bucket!r}.")
-    tally = Tally(rule, _competing_rules(rule))
+    tally = Tally(rule, siblings(rule, leave_mirror=leave_mirror))
     samples: list[Entry] = []
     limit_seconds = SECONDS_MAX if seconds_max is None else seconds_max
     deadline, is_complete = clock.monotonic() + limit_seconds, True
@@ -170,7 +170,7 @@ def copies_no_longer_selected(edited: Rule, *, seconds_max: float | None = None)
     bucket = selectors.find_bucket(former.bucket)
     if bucket is None or not may_orphan_copies(former, edited):
         return result
-    rules = _competing_rules(former)
+    rules = siblings(former)
     if (edited.bucket, edited.region) == (former.bucket, former.region):
         rules.append(edited)
     ranked, sent_by = sort_by_priority(rules), [replace(former, is_enabled=True)]
@@ -263,7 +263,8 @@ def _warnings(tally: Tally, free_bytes: int | None, *, has_all_matches: bool) ->
     if has_all_matches and not tally.objects and not tally.overlaps:
         warnings.append("No object matches now. New ones may.")
     for name, count in tally.overlaps.items():
-        warnings.append(f"{count} objects match, but the rule {name} has a higher priority.")
+        many = "1 object matches" if count == 1 else f"{count:,} objects match"
+        warnings.append(f"{many}, but the rule {name} has a higher priority.")
     if free_bytes is not None and tally.size_bytes > free_bytes:
         warnings.append("The destination has less free space than these objects need.")
     return warnings

@@ -46,14 +46,15 @@ def by_bucket(buckets: Sequence[Bucket]) -> dict[str, list[BucketArrival]]:
             if rule.owner in ("", bucket.owner) and bucket.writes_held_for != region
         }
         if targets:
-            copies, lags = remote_copies.summary(region), _longest_lags(region)
+            copies, lags = remote_copies.summary(region), longest_lags(region)
             for name, target in targets.items():
                 lag = lags.get(target)
                 found[name].append(BucketArrival(region, _state(name, copies, lag), lag))
     return dict(found)
 
 
-def _longest_lags(region: str) -> dict[str, float | None]:
+def longest_lags(region: str) -> dict[str, float | None]:
+    """Return the longest wait on any node, by destination bucket; None where it is unknown."""
     longest: dict[str, float | None] = {}
     for target, lag, _ in freshness.lags_of_all_nodes(region):
         known = longest.get(target, 0.0)

@@ -7,11 +7,11 @@ from urllib.parse import quote
 import click
 
 from rs3gw.common import typed_fields
-from rs3gw.common.json_text import read_json
 from rs3gw.remote import for_people, invocation, printing, shared_reports
 from rs3gw.remote.client import RemoteError
 from rs3gw.remote.declaring import Procedure, flag, option, procedure
 from rs3gw.remote.invocation import Reader
+from rs3gw.remote.operation_commands import read_filter
 from rs3gw.remote.terminal_views import VIEWS
 
 CONFLICTS_SHOWN = 100
@@ -118,16 +118,18 @@ def _import_step(step: str, text: str) -> Procedure:
     click.Argument(["region"]),
     option("--filter", 'Such as {"prefix": "logs/"}.', default="{}", metavar="JSON"),
     option("--limit", "Such as 10MB/s.", default="0", metavar="RATE"),
+    option("--prefix", "Only keys that start with this.", default=""),
+    flag("--leave-mirror", "As if the bucket were taken out of its mirror; shows what that costs."),
 )
-def preview_rule(limit: str, **rule: Any) -> None:
+def preview_rule(*, limit: str, prefix: str, leave_mirror: bool, **rule: Any) -> None:
     """Count what a rule would send. Nothing is saved or sent."""
-    try:
-        rule["filter"] = read_json(rule["filter"])
-    except ValueError as error:
-        raise invocation.wrong_line(f"--filter is not JSON: {error}") from None
+    rule["filter"] = read_filter(rule["filter"], prefix)
+    if leave_mirror:
+        rule["leave_mirror"] = True
     body = {**rule, "bandwidth_bytes_per_second": limit}
     preview = invocation.api().send("POST", "/api/rules/preview", body=body)
-    invocation.show(preview, shared_reports.rule_preview)
+    lines = shared_reports.rule_preview
+    invocation.show(preview, lines, lambda found: lines(found, is_for_people=True))
 
 
 def _parse_count(text: str) -> int:

@@ -9,10 +9,11 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
 
 from replication.core.filters import ReplicationFilter
+from replication.core.rules import Rule
 from replication.log.errors import WriteIndeterminate
 from replication.models import BucketReplicationConfig
 from replication.regions.grants.services import usable_regions
-from replication.regions.rules import rules_of_teams
+from replication.regions.rules import effect_lookup, mirror_exit, rules_of_teams
 from replication.regions.rules.destination_checks import key_warnings
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.web.form_fields import PrefixField
@@ -94,12 +95,28 @@ class TeamRuleForm(forms.Form):
                 del self.fields["start"]
         choices = [(name, name) for name in sorted(regions)] or [("", "None is granted yet")]
         self.fields["region"].choices = choices  # type: ignore[attr-defined]
+        if mirrored := [one for one in sorted(regions) if mirror_exit.find_offer(bucket.name, one)]:
+            self.fields["region"].help_text = (
+                f"A mirror copies all of {bucket.name} to {' and '.join(mirrored)}, so a rule to "
+                f"there has no effect. {mirror_exit.ADMINS_ONLY}"
+            )
 
     def rule_fields(self) -> dict[str, Any]:
         fields = dict(self.cleaned_data)
         if "start" in fields:
             fields["filter"] = ReplicationFilter.prefix(fields.pop("start"))
         return fields
+
+
+def _report_saved(request: HttpRequest, rule: Rule) -> None:
+    effect = effect_lookup.effect(rule)
+    if effect.is_none and rule.is_enabled:
+        messages.warning(request, "Saved the rule, but it has no effect.")
+    else:
+        messages.success(request, "Saved the rule.")
+    reasons = [one.reason for one in effect.shortfalls if rule.is_enabled]
+    for warning in (*reasons, *key_warnings(rule)):
+        messages.warning(request, warning)
 
 
 @page("buckets/rule/", "team-rule", members=member_access.OWNER_PAGE)
@@ -119,9 +136,8 @@ def change_rule(request: HttpRequest) -> HttpResponse:
         if form.is_valid():
             fields = {**form.rule_fields(), "bucket": bucket.name}
             saved = rules.filter(name=owner_changes.save(request.user, fields, stored))
-            messages.success(request, "Saved the rule.")
-            for warning in (text for row in saved for text in key_warnings(row.to_rule())):
-                messages.warning(request, warning)
+            for row in saved:
+                _report_saved(request, row.to_rule())
             return HttpResponseRedirect(back_url)
     context = {
         "title": name or "Copy to another region",

@@ -13,6 +13,7 @@ from replication.log.errors import WriteIndeterminate
 from replication.models import BucketReplicationConfig
 from replication.regions.conflicts import resolving
 from replication.regions.openings.admin import incoming_context
+from replication.regions.rules import rule_summaries
 from replication.regions.sync_status import bucket_arrival
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import parse_count
@@ -79,7 +80,9 @@ def show_settings(request: HttpRequest) -> HttpResponse:
         "rollout": resolving.fetch_strategy_rollout(bucket)
         if is_staff and "rollout" in request.GET
         else None,
-        "rules": BucketReplicationConfig.in_effect.filter(bucket=bucket.name),
+        "rules": rule_summaries.summarize(
+            BucketReplicationConfig.in_effect.filter(bucket=bucket.name).select_related("region")
+        ),
         "incoming": is_staff and incoming_context(bucket=bucket.name),
         "arrivals": () if is_staff else bucket_arrival.by_bucket([bucket]).get(bucket.name),
     }

@@ -23,7 +23,7 @@ FIELDS = (
     *("replica_changes", "storage_class", "rpo_seconds"),
 )
 # What PutBucketReplication always does.
-_FIXED = {"copies_existing": True, "left": "keep"}
+_FIXED = {"copies_existing": True, "left": "keep", "leave_mirror": False}
 
 
 def save(user: Any, fields: Mapping[str, Any], stored: BucketReplicationConfig | None) -> str:

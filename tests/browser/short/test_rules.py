@@ -7,6 +7,8 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OnDeselect
 from replication.log.writes import object_writes
 from replication.models import BucketReplicationConfig
+from replication.regions.agreed import mirror_terms
+from replication.regions.mirrors import mirror_rules
 from replication.regions.region_endpoints import SPACE
 from replication.regions.rules import rule_writes
 from rs3gw.storage import blobs
@@ -16,6 +18,7 @@ from rs3gw.storage.selectors import get_bucket
 from tests.answers import peers_answer
 from tests.browser.axe import violations_in_both_schemes
 from tests.browser.page_checks import overflow, shoot
+from tests.mirrors import activate_mirror
 
 pytestmark = pytest.mark.timeout(1200)
 
@@ -112,6 +115,43 @@ def test_new_rule_needs_only_a_bucket_and_a_destination(busy_node, open_page, mo
     stored = BucketReplicationConfig.objects.get(name="backups-to-eu-west-1")
     assert stored.encryption
     assert stored.transforms == [{"kind": "tags", "set": {"copy": "yes"}}]
+
+
+def test_rule_for_a_mirrored_bucket_takes_it_out_in_one_step(busy_node, open_page, monkeypatch):
+    peers_answer(monkeypatch, SPACE.path, lambda _: 5 * 2**40)
+    ClockShard.objects.update(seq=1000, position=1000)
+    activate_mirror("eu-west-1", origin="us-east-1")
+    mirror_rules.run_batch()
+    page = open_page("/admin/replication/bucketreplicationconfig/add/", is_judged=True)
+    page.select_option("#id_bucket", "backups")
+    for group in ("Which objects", "How fast"):
+        page.locator("summary", has_text=group).click()
+    page.locator(".lines input").first.fill("logs/")
+    page.get_by_label("Bandwidth limit").fill("200 KB/s")
+    expect(page.locator("#rule-preview")).to_contain_text("This rule would have no effect")
+    expect(page.locator("#mirror-offer")).to_contain_text("After a fail-over, eu-west-1 lacks")
+    assert violations_in_both_schemes(page) == []
+
+    page.get_by_label("Take backups out of the mirror").check()
+    expect(page.locator("#rule-preview")).not_to_contain_text("no effect")
+    page.click("input[name=_save]")
+
+    row = page.locator("#result_list tr", has_text="backups")
+    expect(row).to_contain_text("At most 200 KiB/s")
+    expect(row).not_to_contain_text("No effect")
+    expect(page.locator(".filter summary").first).to_have_text("Enabled: All")
+    assert mirror_terms.active_mirror_with("eu-west-1").exclude == ("backups",)
+
+
+def test_save_button_never_covers_the_focused_field(rule, open_page):
+    page = open_page(form_of(rule), height=600)
+    covered = page.evaluate("""() => [...document.querySelectorAll(".field :is(input, select)")]
+        .filter((field) => {
+            field.focus();
+            const buttons = document.querySelector(".submit-row").getBoundingClientRect();
+            return field.matches(":focus") && field.getBoundingClientRect().bottom > buttons.top;
+        }).map((field) => field.name)""")
+    assert covered == []
 
 
 def test_concurrent_rule_edit_shows_both_versions(rule, open_page):

@@ -12,9 +12,11 @@ from django.views.decorators.http import require_POST
 from replication.core.rules import OnDeselect, Rule
 from replication.log.errors import ControlError
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions.rules import rule_writes
+from replication.regions.rules import effect_lookup, mirror_exit
+from replication.regions.rules.admin import mirror_offer
 from replication.regions.rules.admin.filter_field import FilterWidget, editors_context
 from replication.regions.rules.core.filter_conditions import Conditions
+from replication.regions.rules.core.rule_effects import Cause
 from replication.regions.rules.core.rule_wording import SINCE
 from replication.regions.rules.rule_draft import parse_tags, preview_draft
 from replication.regions.sync_status.rule_states import states_by_rule_id
@@ -41,6 +43,10 @@ class RulePreviewMixin(AdminMixin):
         stored = self.get_object(request, request.GET.get("rule") or "0")
         if not self.has_view_permission(request, stored):
             raise PermissionDenied
+        if "offer" in request.GET:
+            chosen = request.POST.get("bucket"), request.POST.get("region")
+            offer = mirror_offer.offer_context(request, *chosen)
+            return HttpResponse(render_to_string("replication/_mirror_offer.html", offer))
         context: dict[str, Any] = {"title": "What the rule would do"}
         try:
             context |= self._preview(request, stored)
@@ -58,10 +64,19 @@ class RulePreviewMixin(AdminMixin):
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any
     ) -> HttpResponse:
-        """Add why the destination refuses the saved rule's changes, if it does."""
+        """Add what keeps the saved rule from working, and the offer to leave a mirror."""
         saved = self.get_object(request, context.get("object_id") or "0")
         if saved is not None:
             context["refusal"] = states_by_rule_id([saved])[saved.pk].refusal
+            effect = effect_lookup.effect(saved.to_rule())
+            # The offer explains a mirror.
+            context["shortfalls"] = [] if effect.has(Cause.MIRROR) else effect.warnings()
+        form = context["adminform"].form
+        values = form.data if form.is_bound else form.initial
+        chosen = values.get("bucket"), values.get("region")
+        if saved is not None and not form.is_bound:
+            chosen = saved.bucket, saved.region_id
+        context.update(mirror_offer.offer_context(request, *chosen))
         return super().render_change_form(request, context, *args, **kwargs)
 
     def get_changeform_initial_data(self, request: HttpRequest) -> dict[str, Any]:
@@ -76,7 +91,7 @@ class RulePreviewMixin(AdminMixin):
         """Return the preview of the posted rule, or the errors of its form."""
         if stored is not None and not self.has_change_permission(request, stored):
             # A read-only user has no form.
-            rule = stored.to_rule()
+            rule, leave_mirror = stored.to_rule(), False
         else:
             data = request.POST.copy()
             if not data.get("bucket") or not data.get("region"):
@@ -89,12 +104,14 @@ class RulePreviewMixin(AdminMixin):
                 return {
                     "missing": [(_field_label(form, name), form.errors[name]) for name in invalid]
                 }
-            rule = _rule_from_form(form)
+            leave_mirror = mirror_offer.is_accepted(request, form.instance)
+            rule = _rule_from_form(form, leave_mirror=leave_mirror)
         draft = preview_draft(
             rule,
             key=request.POST.get("try-key", "").replace("\0", "")[:KEY_CHARS_MAX],
             tags=parse_tags(request.POST.get("try-tags", "")),
             seconds_max=SECONDS_MAX,
+            leave_mirror=leave_mirror,
         )
         not_in_s3 = draft.calls.s3.unsaid
         return {
@@ -117,11 +134,15 @@ def option_label(name: str) -> str:
     return str(field.verbose_name)
 
 
-def _rule_from_form(form: Any) -> Rule:
+def _rule_from_form(form: Any, *, leave_mirror: bool) -> Rule:
     """Return the rule that a form describes, or raise `ControlError`."""
     row = form.instance
-    rule, _ = rule_writes.validate_rule(
-        name=row.name or NEW_NAME, bucket=row.bucket, region=row.region, **row.to_rule().options()
+    rule = mirror_exit.validate_rule(
+        leave_mirror=leave_mirror,
+        name=row.name or NEW_NAME,
+        bucket=row.bucket,
+        region=row.region,
+        **row.to_rule().options(),
     )
     if form.cleaned_data.get("copies_existing"):
         return rule

@@ -79,7 +79,8 @@ class RuleForm(forms.ModelForm):  # type: ignore[type-arg]
     transforms = TransformsField(required=False)
     filter = FilterField(required=False)
     bandwidth_bytes_per_second = RateField(
-        label="Bandwidth limit", help_text="Such as 10 MB/s or 100 Mbit/s."
+        label="Bandwidth limit",
+        help_text="Such as 10 MB/s or 100 Mbit/s. Counts what each node sends, compressed.",
     )
     schedule = ScheduleField()
     rpo_seconds = DurationField(

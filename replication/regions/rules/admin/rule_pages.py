@@ -7,12 +7,12 @@ from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
 from django.urls import URLPattern, path, reverse
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from django.views.decorators.http import require_POST
 
-from replication.core.filters import ReplicationFilter
 from replication.core.job_state import JobSpec
 from replication.core.rules import OnDeselect
 from replication.jobs import controls
@@ -21,12 +21,18 @@ from replication.log.errors import ControlError
 from replication.log.writes import bandwidth_limits
 from replication.models import BucketReplicationConfig, CopyKind
 from replication.regions.core.mirror_rule_checks import exclusion_hint
-from replication.regions.rules import mirror_guard, rule_writes
+from replication.regions.rules import (
+    effect_lookup,
+    mirror_exit,
+    mirror_guard,
+    rule_summaries,
+    rule_writes,
+)
+from replication.regions.rules.admin import mirror_offer
 from replication.regions.rules.admin.preview_panel import RulePreviewMixin
 from replication.regions.rules.admin.revision_pages import RuleHistoryMixin
 from replication.regions.rules.admin.rule_form import FIELDSETS, RuleForm
-from replication.regions.rules.core.rule_wording import describe_filter
-from replication.regions.sync_status.rule_states import states_by_rule_id
+from replication.regions.rules.core.rule_effects import Cause
 from rs3gw.common.errors import Rs3gwError
 from rs3gw.common.units import format_duration
 from rs3gw.common.web.admin import AdminMixin, ServiceModelAdmin, badge, truncated_cell
@@ -36,17 +42,14 @@ from rs3gw.common.web.undo import Undo, show_success
 
 _NAME = "replication_bucketreplicationconfig"
 COLUMNS = ["name", "route", "status", "lag", "pause_button"]
-BUCKET_BADGES = {
-    BucketStatus.NOT_CREATED: "No bucket yet",
-    BucketStatus.DELETED: "Bucket deleted",
-    BucketStatus.OTHER_OWNER: "Bucket has another owner",
-}
-BUCKET_ADVICE = {
-    BucketStatus.NOT_CREATED: "The rule applies to the first bucket that gets this name.",
-    BucketStatus.DELETED: "The rule applies again if the same team creates the bucket again.",
-    BucketStatus.OTHER_OWNER: "The rule does not copy the new bucket. To copy it, add a new rule.",
-}
+LINE_CHARS_MAX = 240
 Rules = QuerySet[BucketReplicationConfig]
+
+
+def _small_lines(*texts: str) -> SafeString:
+    return format_html_join(
+        "", "{}", ([truncated_cell(one, LINE_CHARS_MAX)] for one in texts if one)
+    )
 
 
 class RuleListMixin(AdminMixin):
@@ -65,9 +68,9 @@ class RuleListMixin(AdminMixin):
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         """Load the states of all rules on the page at once."""
         page = super().get_changelist_instance(request)
-        by_id = states_by_rule_id(page.result_list)
-        for rule in page.result_list:
-            rule.state = by_id[rule.pk]
+        summaries = rule_summaries.summarize(page.result_list)
+        for rule, summary in zip(page.result_list, summaries, strict=True):
+            rule.summary = summary
         return page
 
     def get_list_display(self, request: HttpRequest) -> Any:
@@ -76,40 +79,22 @@ class RuleListMixin(AdminMixin):
         return [name for name in COLUMNS if name != "pause_button" or may_change]
 
     @admin.display(description="Copies", ordering="bucket")
-    def route(self, rule: BucketReplicationConfig) -> SafeString:
+    def route(self, rule: Any) -> SafeString:
         is_renamed = rule.destination_bucket not in ("", rule.bucket)
         there = rule.region.name + (f"/{rule.destination_bucket}" if is_renamed else "")
-        which = describe_filter(ReplicationFilter.from_json(rule.filter)) or "all objects"
-        objects = truncated_cell(which[:1].upper() + which[1:])
+        objects = _small_lines(rule.summary.objects, rule.summary.limit)
         return format_html("<bdi>{}</bdi> <bdi>→ {}</bdi>{}", rule.bucket, there, objects)
 
     @admin.display(description="State", ordering="is_enabled")
     def status(self, rule: Any) -> SafeString:
         origin = "mirror" if rule.is_mirror else rule.home and f"shared by {rule.home}"
-        problem = truncated_cell(rule.state.problem) if rule.state.problem else ""
-        return format_html("{} {}{}", self._badge(rule), origin, problem)
-
-    def _badge(self, rule: Any) -> SafeString:
-        if label := BUCKET_BADGES.get(rule.state.bucket_status):
-            return badge(label, "off")
-        if not rule.is_enabled:
-            return badge("Off", "off")
-        if not rule.region.is_enabled:
-            return badge("Region is paused", "warn")
-        if rule.is_paused:
-            return badge(f"Paused, {rule.state.waiting:,} waiting", "warn")
-        if rule.state.parked:
-            changes = "change needs" if rule.state.parked == 1 else "changes need"
-            return badge(f"{rule.state.parked:,} {changes} you", "bad")
-        if rule.state.problem:
-            return badge("Failing", "bad")
-        if rule.state.waiting:
-            return badge(f"Copying, {rule.state.waiting:,} waiting", "ok")
-        return badge("Up to date", "ok")
+        summary = rule.summary
+        why = _small_lines(*summary.reasons, summary.problem)
+        return format_html("{} {}{}", badge(summary.label, summary.tone), origin, why)
 
     @admin.display(description="Lag")
     def lag(self, rule: Any) -> str:
-        return format_duration(rule.state.lag_seconds) if rule.state.lag_seconds else "–"
+        return format_duration(rule.summary.lag_seconds) if rule.summary.lag_seconds else "–"
 
     @admin.display(description="Action")
     def pause_button(self, rule: BucketReplicationConfig) -> SafeString | str:
@@ -150,6 +135,19 @@ def _start_comparison(rule: BucketReplicationConfig, *, is_dry_run: bool, author
     controls.start(order, "asked for", author=author)
 
 
+def _warn_of_shortfalls(request: HttpRequest, rule: BucketReplicationConfig) -> HttpResponse | None:
+    """Say what a saved rule does not do; if it does nothing, return to its form, which says why."""
+    effect = effect_lookup.effect(rule.to_rule())
+    if effect.has(Cause.OFF):
+        return None
+    if effect.is_none:
+        messages.warning(request, f"Saved the rule {rule}, but it has no effect.")
+        return redirect(f"admin:{_NAME}_change", rule.pk)
+    for warning in effect.warnings():
+        messages.warning(request, warning)
+    return None
+
+
 @admin.register(BucketReplicationConfig)
 class BucketReplicationConfigAdmin(
     RulePreviewMixin, RuleHistoryMixin, RuleListMixin, ServiceModelAdmin
@@ -178,7 +176,7 @@ class BucketReplicationConfigAdmin(
         messages.success(request, f"Rules whose limit is lifted for an hour: {len(queryset)}.")
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> list[str]:
-        return ["name", "home", "missing_bucket", "of_mirror"] if obj else []
+        return ["name", "home", "of_mirror"] if obj else []
 
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         is_kept = obj is not None and obj.is_mirror and mirror_guard.is_protected(obj.to_rule())
@@ -189,13 +187,8 @@ class BucketReplicationConfigAdmin(
         advice = exclusion_hint(rule.bucket, rule.region.name).replace("`", "")
         return f"This rule cannot be deleted, switched off or narrowed. {advice}"
 
-    @admin.display(description="Not in effect")
-    def missing_bucket(self, rule: BucketReplicationConfig) -> str:
-        status = rule_writes.bucket_status(rule)
-        return f"{describe(status, rule.bucket, rule.owner)} {BUCKET_ADVICE.get(status, '')}"
-
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
-        """Show the home region of a shared rule, and the status of a missing bucket."""
+        """Show the home region of a shared rule, and whether a mirror keeps the rule."""
         if obj is None:
             return [
                 (title, {**group, "fields": [name for name in group["fields"] if name != "left"]})
@@ -203,13 +196,14 @@ class BucketReplicationConfigAdmin(
             ]
         first, *others = self.fieldsets
         has_bucket = rule_writes.bucket_status(obj) is BucketStatus.PRESENT
-        before, after = [] if has_bucket else ["missing_bucket"], ["home"] if obj.home else []
-        before += ["of_mirror"] if has_bucket and obj.is_mirror else []
+        after = ["home"] if obj.home else []
+        before = ["of_mirror"] if has_bucket and obj.is_mirror else []
         return [(None, {"fields": [*before, *first[1]["fields"], *after]}), *others]
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:  # noqa: FBT001
         self.refuse_stale(request, obj)
-        saved = rule_writes.save_rule(
+        saved, warnings = mirror_exit.save_rule(
+            leave_mirror=mirror_offer.is_accepted(request, obj),
             name=obj.name,
             bucket=obj.bucket,
             region=obj.region,
@@ -219,6 +213,16 @@ class BucketReplicationConfigAdmin(
             **obj.to_rule().options(),
         )
         self.adopt(obj, saved)
+        for warning in warnings:
+            messages.warning(request, warning)
+
+    def response_add(
+        self, request: HttpRequest, obj: Any, post_url_continue: str | None = None
+    ) -> HttpResponse:
+        return _warn_of_shortfalls(request, obj) or super().response_add(request, obj)
+
+    def response_change(self, request: HttpRequest, obj: Any) -> HttpResponse:
+        return _warn_of_shortfalls(request, obj) or super().response_change(request, obj)
 
     @admin.action(description="Pause", permissions=["operate"])
     def pause(self, request: HttpRequest, queryset: Rules) -> None:

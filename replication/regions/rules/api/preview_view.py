@@ -6,11 +6,11 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from replication.regions.rules import mirror_exit
 from replication.regions.rules.api.rule_views import RuleSerializer
 from replication.regions.rules.core.preview_counts import Leaving
 from replication.regions.rules.rule_draft import Calls, S3Call, preview_draft
 from replication.regions.rules.rule_preview import Preview, Trial
-from replication.regions.rules.rule_writes import validate_rule
 from rs3gw.common import clock, hlc
 from rs3gw.common.rest.api_access import Access
 from rs3gw.common.rest.api_operations import Data, operation, serializer_of
@@ -45,6 +45,10 @@ class DraftSerializer(RulePreviewSerializer):  # type: ignore[valid-type,misc]
     notes = serializers.ListField(
         child=serializers.CharField(), help_text="What else the rule does."
     )
+    effect = serializers.CharField(help_text="full, partial or none; `effect_warnings` says why.")
+    effect_warnings = serializers.ListField(
+        child=serializers.CharField(), help_text="Also in `warnings` if the effect is none."
+    )
     tried = TrialSerializer(allow_null=True)
     calls = CallsSerializer()
 
@@ -76,9 +80,15 @@ class RulePreviewView(APIView):
         key, tags = data.pop("try_key", ""), data.pop("try_tags", {})
         data.pop("left", None)
         copies_existing = data.pop("copies_existing", None)
-        rule, _ = validate_rule(**{"name": "", **data})
+        leave_mirror = bool(data.pop("leave_mirror", None))
+        rule = mirror_exit.validate_rule(leave_mirror=leave_mirror, **{"name": "", **data})
         if copies_existing is False:
             rule = replace(rule, since_hlc=hlc.pack(clock.now_ms()))
-        draft = preview_draft(rule, key=key, tags=tags)
+        draft = preview_draft(rule, key=key, tags=tags, leave_mirror=leave_mirror)
         values = {name: getattr(draft, name) for name in ("words", "notes", "tried", "calls")}
-        return {**asdict(draft.preview), **values}
+        offer = mirror_exit.find_offer(rule.bucket, rule.region) if leave_mirror else None
+        costs = offer.costs if offer else []
+        values["effect_warnings"] = draft.effect.warnings()
+        of_no_effect = values["effect_warnings"] if draft.effect.is_none else []
+        values["warnings"] = [*of_no_effect, *costs, *draft.preview.warnings]
+        return {**asdict(draft.preview), **values, "effect": draft.effect.extent}

@@ -8,6 +8,7 @@ from django.shortcuts import get_object_or_404
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import serializers, status
 from rest_framework.decorators import action
+from rest_framework.exceptions import PermissionDenied
 from rest_framework.permissions import SAFE_METHODS
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -18,7 +19,14 @@ from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnDeselect
 from replication.log.api.viewsets import NamedViewSet
 from replication.models import BucketReplicationConfig, ReplicationRegion
-from replication.regions.rules import rule_revisions, rule_writes, rules_of_teams
+from replication.regions.rules import (
+    effect_lookup,
+    mirror_exit,
+    rule_revisions,
+    rule_writes,
+    rules_of_teams,
+)
+from replication.regions.rules.core.rule_effects import Effect
 from replication.regions.rules.core.rule_wording import Change
 from replication.regions.rules.destination_checks import key_warnings
 from replication.regions.rules.rule_revisions import RuleRevision
@@ -54,6 +62,16 @@ class RuleSerializer(ModelSerializer):
         required=False,
         help_text="What happens to copies that no longer match; required if there are any.",
     )
+    leave_mirror = serializers.BooleanField(
+        write_only=True,
+        required=False,
+        allow_null=True,
+        help_text=(
+            "Take the bucket out of a mirror with that region, so that the rule applies. After a "
+            "fail-over, the region then lacks what the rules leave out. Only admins may."
+        ),
+    )
+    effect = serializers.SerializerMethodField()
     waiting = serializers.SerializerMethodField()
     refusal = serializers.SerializerMethodField()
     warnings = serializers.SerializerMethodField()
@@ -76,6 +94,7 @@ class RuleSerializer(ModelSerializer):
             *OPTION_NAMES,
             "copies_existing",
             "left",
+            "leave_mirror",
             "waiting",
             "refusal",
             "warnings",
@@ -84,6 +103,7 @@ class RuleSerializer(ModelSerializer):
             "is_mirror",
             "home",
             "revision",
+            "effect",
         ]
         read_only_fields = ["home", "revision"]
 
@@ -95,10 +115,14 @@ class RuleSerializer(ModelSerializer):
         """Return why the destination refuses its changes, and what to do; empty if it does not."""
         return self._states[rule.pk].refusal
 
+    def get_effect(self, rule: BucketReplicationConfig) -> str:
+        """Return how far it does what it says: full, partial or none. `warnings` says why."""
+        return self._effects[rule.name].extent
+
     def get_warnings(self, rule: BucketReplicationConfig) -> list[str]:
-        """Return what its filter selects against appearances, and what it does to named keys."""
-        saved = rule.to_rule()
-        return [*saved.filter.warnings(), *key_warnings(saved)]
+        """Return why it does less than it says, and what it does to a mirror and to named keys."""
+        of_mirror = self.context.get("mirror_warnings", ())
+        return [*self._effects[rule.name].warnings(), *of_mirror, *key_warnings(rule.to_rule())]
 
     def get_bucket_status(self, rule: BucketReplicationConfig) -> str:
         """Return present, not_created, deleted, or other_owner: then the rule copies nothing."""
@@ -106,8 +130,14 @@ class RuleSerializer(ModelSerializer):
 
     @cached_property
     def _states(self) -> dict[int, RuleState]:
-        shown: Any = self.parent.instance if self.parent else [self.instance]
-        return states_by_rule_id(shown)
+        return states_by_rule_id(self._shown_rules())
+
+    @cached_property
+    def _effects(self) -> dict[str, Effect]:
+        return effect_lookup.effects([row.to_rule() for row in self._shown_rules()])
+
+    def _shown_rules(self) -> Any:
+        return self.parent.instance if self.parent else [self.instance]
 
     def validate_bucket(self, name: str) -> str:
         is_unchanged = name == getattr(self.instance, "bucket", None)
@@ -270,8 +300,7 @@ class RuleViewSet(NamedViewSet):
         if isinstance(serializer, MemberRuleSerializer):
             serializer.save()
             return
-        values = serializer.validated_data
-        serializer.instance = rule_writes.save_rule(**values, author=self.author())
+        self._save(serializer, dict(serializer.validated_data))
 
     def perform_update(self, serializer: Any) -> None:
         if isinstance(serializer, MemberRuleSerializer):
@@ -281,7 +310,15 @@ class RuleViewSet(NamedViewSet):
         stored = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
         values = stored | rule.to_rule().options() | serializer.validated_data
         self.reject_rename(rule.name, values["name"])
-        serializer.instance = rule_writes.save_rule(**values, author=self.author())
+        self._save(serializer, values)
+
+    def _save(self, serializer: Any, values: dict[str, Any]) -> None:
+        leave_mirror = bool(values.pop("leave_mirror", None))
+        if leave_mirror and not self.request.user.has_perm(mirror_exit.PERMISSION):
+            raise PermissionDenied(mirror_exit.ADMINS_ONLY)
+        serializer.instance, serializer.context["mirror_warnings"] = mirror_exit.save_rule(
+            leave_mirror=leave_mirror, author=self.author(), **values
+        )
 
     @operation(answer=RuleSerializer)
     @action(detail=True, methods=["post"], access=_STAFF_ONLY)

@@ -29,7 +29,9 @@ def changed_options(rule: Rule, former: Rule | None = None) -> dict[str, Any]:
     return changed | ({"copies_existing": False} if rule.since_hlc else {})
 
 
-def curl_command(rule: Rule, *, node: str, former: Rule | None = None) -> str:
+def curl_command(
+    rule: Rule, *, node: str, former: Rule | None = None, leave_mirror: bool = False
+) -> str:
     """Return a curl command that creates a rule, or changes `former` into it.
 
     `node` is an address, or a shell variable such as `$NODE`.
@@ -37,7 +39,8 @@ def curl_command(rule: Rule, *, node: str, former: Rule | None = None) -> str:
     names = {"name": rule.name, "bucket": rule.bucket, "region": rule.region}
     path = "" if former is None else f"{quote(rule.name, safe='')}/"
     method = "POST" if former is None else "PUT"
-    text = json.dumps(names | changed_options(rule, former), ensure_ascii=False, indent=2)
+    options = changed_options(rule, former) | ({"leave_mirror": True} if leave_mirror else {})
+    text = json.dumps(names | options, ensure_ascii=False, indent=2)
     return (
         f'curl -sS -X {method} "{node}/api/rules/{path}" \\\n'
         '  -H "Authorization: Token $TOKEN" -H "Content-Type: application/json" \\\n'

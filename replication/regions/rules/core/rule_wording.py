@@ -12,7 +12,7 @@ from replication.core.bandwidth_schedule import BadLimit, parse_schedule
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import OPTION_NAMES, OnExit, Rule
 from replication.regions.rules.core.filter_conditions import Condition, Subject, leaf_conditions
-from rs3gw.common.units import format_duration, format_rate
+from rs3gw.common.units import format_duration, format_exact_rate
 
 # The wording of each condition, and of its negation.
 _PHRASES: Mapping[str, tuple[str, str]] = {
@@ -73,10 +73,21 @@ def _describe_condition(item: Condition, *, is_negated: bool) -> str:
     return pattern.format(item.text)
 
 
+def describe_limit(rule: Rule) -> str:
+    """Describe a rule's limit, such as `At most 200 KiB/s from each node`; "" if it has none."""
+    rate = rule.bandwidth_bytes_per_second
+    if not rate:
+        return "Limited at certain hours" if rule.schedule else ""
+    hours = ", except at certain hours" if rule.schedule else ""
+    return f"At most {format_exact_rate(rate)} from each node{hours}"
+
+
 def rule_notes(rule: Rule) -> list[str]:
     """Describe a rule's other effects, a sentence each; default behaviour is omitted."""
     transforms = ", ".join(str(step.get("kind", "?")) for step in rule.transforms)
+    limit = describe_limit(rule)
     notes = {
+        f"{limit}.": bool(limit),
         "Nothing is sent while the rule is off.": not rule.is_enabled,
         "The rule is paused: changes wait until it is resumed.": rule.is_enabled and rule.is_paused,
         "It copies only objects written after it was created.": bool(rule.since_hlc),
@@ -120,7 +131,7 @@ def format_option(name: str, value: Any) -> str:
     if name == "filter":
         return describe_filter(ReplicationFilter.from_json(value)) or "all objects"
     if name == "bandwidth_bytes_per_second":
-        return format_rate(value) if value else "no limit"
+        return format_exact_rate(value)
     if name == "schedule":
         with suppress(BadLimit):
             return (

@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from replication.core.filters import DEPTH_MAX, ObjectProperties, ReplicationFilter
+from replication.regions.rules.core.filter_overlap import may_match
 
 names = st.sampled_from(["tier", "replicate", "a"])
 values = st.sampled_from(["premium", "true", ""])
@@ -127,3 +128,9 @@ def nested(depth):
 def test_invalid_filter_is_rejected(value):
     with pytest.raises(ValueError, match=r"\w"):
         ReplicationFilter.from_json(value)
+
+
+@given(st.lists(filters, max_size=4), facts)
+def test_filters_that_an_object_tells_apart_are_never_called_impossible(some, known):
+    matching = [one for one in some if one.accepts(known)]
+    assert may_match(*matching, unless=[one for one in some if one not in matching])

@@ -8,6 +8,8 @@ import boto3
 import pytest
 from django.contrib.auth import get_user_model
 from django.contrib.auth.models import Permission
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from replication.core.filters import ReplicationFilter
@@ -50,18 +52,20 @@ def url_of(action, *args):
     return reverse(f"admin:{NAME}_{action}", args=args)
 
 
-def test_rule_list_shows_status_and_pauses_rules(
-    console, rule, put_object, bucket, django_assert_max_num_queries
-):
+def test_rule_list_shows_status_and_pauses_rules(console, rule, put_object, bucket):
     ensure_lanes()
     put_object(bucket, "logs/a")
-    for number in range(6):
-        rule_writes.save_rule(
-            name=f"more-{number}", bucket="photos", region=rule.region, is_paused=number > 3
-        )
-    console.get(url_of("changelist"))  # fills the cache of rules
-    with django_assert_max_num_queries(22):
-        page = console.get(url_of("changelist")).content.decode()
+    query_counts = []
+    for group in ("more", "others"):
+        for number in range(6):
+            options = {"region": rule.region, "is_paused": number > 3, "priority": 0}
+            rule_writes.save_rule(name=f"{group}-{number}", bucket="photos", **options)
+        console.get(url_of("changelist"))  # fills the cache of rules
+        with CaptureQueriesContext(connection) as queries:
+            page = console.get(url_of("changelist")).content.decode()
+        query_counts.append(len(queries))
+    # A cache may expire in between, but no rule costs a query.
+    assert query_counts[1] - query_counts[0] < 6
     assert "The key starts with “logs/”" in page
     assert "Copying, " in page
     told = console.post(url_of("steer", rule.pk, "pause"), follow=True).content.decode()

@@ -53,7 +53,7 @@ def test_reports_fit_a_terminal(mirrored):
     scrub = json.loads(run(mirrored[0], "scrub --json"))
     assert run(mirrored[0], f"jobs show scrub:{scrub['id']}").strip()
     assert f"mirror (1 bucket)  {US}" in run(mirrored[1], "failover")
-    assert "1 objects match" in run(mirrored[0], f"rules preview photos {EU}")
+    assert "1 object matches" in run(mirrored[0], f"rules preview photos {EU}")
 
 
 def test_standby_undoes_a_delete_and_audits_it(mirrored):
