@@ -41,7 +41,7 @@ def prepare(state: State, directory: Path, report: Callable[[str], None]) -> Non
     is_new = not state.get("has_samples")
     try:
         if is_new:
-            report("Creating sample buckets, a user and a mirror ...")
+            report("Creating sample buckets, a user, a mirror and a rule ...")
             samples.create(state)
             state["has_samples"] = True
         activation.write(state, directory)

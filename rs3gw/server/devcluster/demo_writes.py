@@ -12,7 +12,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from rs3gw.common import clock
 from rs3gw.server.devcluster.node_requests import s3_client
-from rs3gw.server.devcluster.samples import SENSORS
+from rs3gw.server.devcluster.samples import LOG_FOLDERS, LOGS, SENSORS
 from rs3gw.server.devcluster.state import State
 
 INTERVAL_SECONDS = 3.0
@@ -57,7 +57,8 @@ def write_one(
     """Write an object through the first node that accepts it; return that one and those after."""
     values = [rng.randrange(1000) for _ in range(rng.randrange(20, 200))]
     body = json.dumps({"at": clock.utcnow().isoformat(), "values": values})
-    key = f"latest/{number % KEYS:02}.json"
+    folder = LOG_FOLDERS[number % len(LOG_FOLDERS)] if bucket == LOGS else "latest/"
+    key = f"{folder}{number % KEYS:02}.json"
     for index, client in enumerate(clients):
         with contextlib.suppress(BotoCoreError, ClientError):
             client.put_object(Bucket=bucket, Key=key, Body=body, ContentType="application/json")

@@ -1,4 +1,4 @@
-"""Fills a development cluster with sample buckets, objects, a user and a mirror, by REST and S3."""
+"""Fills a development cluster with sample buckets, a user, a mirror and a rule, by REST and S3."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -13,6 +13,10 @@ from rs3gw.server.devcluster.state import DevClusterError, Node, State, first_no
 DOCUMENTS = "sample-documents"
 SENSORS = "sample-sensors"
 ORDERS = "sample-orders"
+LOGS = "sample-logs"
+# The rule of LOGS copies only the first of these folders.
+LOG_FOLDERS = ("logs/", "debug/")
+LOG_LIMIT = "200 KiB/s"
 USER = "sample-app"
 # Limits the continuous writes even if somebody turns on versioning for their buckets.
 QUOTA_BYTES = 2**26
@@ -29,6 +33,7 @@ def create(state: State) -> None:
         DOCUMENTS: {"history": {"days": 30}},
         SENSORS: {"quota_bytes": QUOTA_BYTES},
         ORDERS: {"quota_bytes": QUOTA_BYTES},
+        LOGS: {"quota_bytes": QUOTA_BYTES},
     }
     statement = {"Effect": "Allow", "Action": "s3:*", "Resource": "arn:aws:s3:::sample-*"}
     configuration = {
@@ -40,13 +45,29 @@ def create(state: State) -> None:
     }
     body = {"configuration": configuration, "secrets": {"SECRET": key["secret"]}}
     call(state, main, "POST", "/api/config/apply/", body)
-    state["written_buckets"] = [SENSORS, ORDERS]
+    state["written_buckets"] = [SENSORS, ORDERS, LOGS]
     s3 = s3_client(state, main, key["id"], key["secret"])
     for name, media_type, text in _documents():
         s3.put_object(Bucket=DOCUMENTS, Key=name, Body=text.encode(), ContentType=media_type)
     s3.delete_object(Bucket=DOCUMENTS, Key="notes/deleted-by-mistake.txt")
+    for folder in LOG_FOLDERS:
+        about = f"A rule copies {LOG_FOLDERS[0]} to the other region. The rest stays here.\n"
+        s3.put_object(Bucket=LOGS, Key=f"{folder}about.txt", Body=about, ContentType="text/plain")
     for standby in others[:1]:
         _mirror(state, main, standby)
+        _add_rule(state, main, standby["region"])
+
+
+def _add_rule(state: State, main: Node, region: str) -> None:
+    rule = {
+        "bucket": LOGS,
+        "region": region,
+        "filter": {"prefix": LOG_FOLDERS[0]},
+        "bandwidth_bytes_per_second": LOG_LIMIT,
+        "encryption": True,
+    }
+    body = {"configuration": {"rules": {f"{LOGS}-to-{region}": rule}}}
+    call(state, main, "POST", "/api/config/apply/", body)
 
 
 def _mirror(state: State, main: Node, standby: Node) -> None:
@@ -58,7 +79,8 @@ def _mirror(state: State, main: Node, standby: Node) -> None:
 
     def is_offered() -> bool:
         if not status(main, "/api/mirrors/")["results"]:
-            call(state, main, "POST", "/api/mirrors/", {"region": standby["region"]})
+            terms = {"region": standby["region"], "exclude": [LOGS]}
+            call(state, main, "POST", "/api/mirrors/", terms)
         return True
 
     def is_accepted() -> bool:

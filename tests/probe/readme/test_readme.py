@@ -61,6 +61,15 @@ def test_writes_keep_arriving_at_the_standby(demo):
     wait_for_a_write(demo, demo.node("eu-west-1-1"), "sample-orders")
 
 
+def test_sample_rule_copies_only_the_logs(demo):
+    east, west = demo.node("us-east-1-1"), demo.node("eu-west-1-1")
+    wait_for_a_write(demo, west, "sample-logs")
+    assert "debug/about.txt" in keys_in(demo, east, "sample-logs")
+    assert {key.split("/")[0] for key in keys_in(demo, west, "sample-logs")} == {"logs"}
+    rule = demo.api(east, "GET", "/api/rules/sample-logs-to-eu-west-1/")
+    assert (rule["effect"], rule["bandwidth_bytes_per_second"]) == ("full", 200 * 1024)
+
+
 def test_printed_activation_line_enables_management_commands(demo):
     [line] = re.findall(r"^ +(source .*)$", demo.output, re.MULTILINE)
     assert "3 of 3 nodes are healthy" in demo.shell(f"{line}\nrs3gw cluster_status")
@@ -75,20 +84,26 @@ def test_commands_of_the_readme_work_as_written(demo):
     section = README.read_text().split("## Run it")[1].split("\n## ")[0]
     start, *blocks = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
     assert start.startswith("make run")
-    # Port 9000 may be taken, for example by the reader's own demo.
-    script = re.sub(
-        r"(?<=127\.0\.0\.1:)90(\d\d)", lambda m: str(demo.base_port + int(m[1])), "".join(blocks)
-    )
+    shutil.copy(README, demo.folder)
+
+    printed = demo.shell("".join(blocks))
+
+    assert re.search(rf" {README.stat().st_size} logs/today.md$", printed, re.MULTILINE)
+    assert keys_in(demo, demo.node("eu-west-1-1"), "app") == {"logs/today.md"}
+
+
+def test_killed_node_catches_up_as_the_manual_says(demo):
+    section = (ROOT / "docs/reference/demo.md").read_text().split("## Kill a node")[1]
+    script = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[0]
     # On a busy machine, "not yet" is a right answer to this question.
     script = script.replace("rs3gw sync ", "until rs3gw sync; do sleep 1; done ")
     shutil.copy(README, demo.folder)
 
-    printed = demo.shell(script)
+    demo.shell(f"source .demo/activate\n{script}")
 
-    assert re.search(rf" {README.stat().st_size} README.md$", printed, re.MULTILINE)
     restarted = demo.node("us-east-1-3")
     wait_until(
-        lambda: keys_in(demo, restarted, "photos") == {"README.md", "meanwhile.md"},
+        lambda: keys_in(demo, restarted, "photos") == {"README.md"},
         SECONDS,
         "the restarted node catches up",
     )
