@@ -16,6 +16,7 @@ DEFAULT_PORT = 9000
 DEFAULT_REGION = "us-east-1"
 # Leaves room for an address in a name of 63 characters.
 HOST_CHARS_MAX = 40
+_OF_ADDRESSES = ("_ADDR", "_SEED_NODES", "_ENDPOINT", "_PUBLIC_URL", "_ISSUER")
 _OWN_OPTIONS = {
     "RS3GW_REGION": "--region",
     "RS3GW_CLUSTER_NODE_ID": "--name",
@@ -115,7 +116,7 @@ def parse_setting(text: str) -> tuple[str, str]:
         raise SetupError("Write a setting like --set RS3GW_LOG_LEVEL=debug.")
     if name in _OWN_OPTIONS:
         raise SetupError(f"Use {_OWN_OPTIONS[name]} instead of --set {name}.")
-    if name.endswith(("_ADDR", "_SEED_NODES")) and name.startswith("RS3GW_"):
+    if name.endswith(_OF_ADDRESSES) and name.startswith("RS3GW_"):
         for address in value.split(","):
             if problem := typed_addresses.address_problem(address.strip()):
                 raise SetupError(f"{name}: {problem}")

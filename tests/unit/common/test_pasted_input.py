@@ -106,6 +106,8 @@ def test_other_addresses_get_the_same_sentence():
         client,
         lambda url: check_webhook(url, SECRET),
         lambda url: parse_setting(f"RS3GW_BIND_ADDR={url}"),
+        lambda url: parse_setting(f"RS3GW_PUBLIC_URL={url}"),
+        lambda url: parse_setting(f"RS3GW_BODY_STORE_ENDPOINT={url}"),
     ):
         with pytest.raises(Rs3gwError, match="four numbers"):
             check("http://127.0.0.256:9001")
