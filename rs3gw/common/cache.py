@@ -10,7 +10,7 @@ import mmap
 import os
 from collections.abc import Callable
 from contextlib import suppress
-from functools import lru_cache, wraps
+from functools import lru_cache, update_wrapper
 from pathlib import Path
 from typing import Generic, TypeVar
 
@@ -30,33 +30,42 @@ ENTRIES_MAX = 10_000
 T = TypeVar("T")
 
 
-def cached(read: Callable[[str], T], seconds: float | None = None) -> Callable[[str], T]:
-    """Cache a function that reads by name. Threads share its results and must not change them."""
-    values: dict[str, tuple[bytes, float, T]] = {}
+class CachedByName(Generic[T]):
+    """The results of a function, each with the version and the time at which it was read."""
 
-    @wraps(read)
-    def lookup(name: str) -> T:
+    def __init__(self, read: Callable[[str], T], seconds: float | None) -> None:
+        update_wrapper(self, read, updated=())
+        self.read, self._seconds = read, seconds
+        self._values: dict[str, tuple[bytes, float, T]] = process_state.resettable({})
+
+    def __call__(self, name: str) -> T:
         # The version is taken first: what was read during a change is out of date afterwards.
-        seen, now, known = _version_mmap()[:], clock.monotonic(), values.get(name)
+        seen, now, known = _version_mmap()[:], clock.monotonic(), self._values.get(name)
         if (
             known is not None
             and known[0] == seen
-            and 0 <= now - known[1] < (seconds or FRESH_SECONDS)
+            and 0 <= now - known[1] < (self._seconds or FRESH_SECONDS)
         ):
             return known[2]
-        value = read(name)
+        return self.load(name, seen, now)
+
+    def load(self, name: str, seen: bytes, now: float) -> T:
+        value = self.read(name)
         # Other threads will answer from it without asking the database. Reads go on if the
         # disk fails.
         with suppress(OperationalError):
             database.wait_for_sync()
-        if len(values) >= ENTRIES_MAX:
-            values.clear()
+        if len(self._values) >= ENTRIES_MAX:
+            self._values.clear()
         # Anonymous clients can ask for any name, so long ones are not cached.
         if len(name) <= 128:
-            values[name] = (seen, now, value)
+            self._values[name] = (seen, now, value)
         return value
 
-    return lookup
+
+def cached(read: Callable[[str], T], seconds: float | None = None) -> Callable[[str], T]:
+    """Cache a function that reads by name. Threads share its results and must not change them."""
+    return CachedByName(read, seconds)
 
 
 def cached_until_changed(read: Callable[[str], T]) -> Callable[[str], T]:

@@ -11,8 +11,8 @@ import sqlite3
 import threading
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
-from functools import partial, wraps
-from typing import Any, NamedTuple, ParamSpec, TypeVar
+from functools import partial, update_wrapper
+from typing import Any, Generic, NamedTuple, ParamSpec, TypeVar
 
 from rs3gw.common import clock, database, process_state, traffic_tables
 from rs3gw.common.sqlite import lock_holds
@@ -151,32 +151,49 @@ def quiet_marks() -> Marks:
 
 
 def cached_while_quiet(
-    read: Callable[P, T], *, is_lasting: Callable[[T], bool] = lambda _: True
+    read: Callable[P, T],
+    *,
+    is_lasting: Callable[[T], bool] = lambda _: True,
+    marks: Callable[[], Marks] = quiet_marks,
 ) -> Callable[P, T]:
     """Cache a function of the database's contents until the next commit that concerns it.
 
-    Commits of traffic concern only a function that has read such a table. For `QUIET_SECONDS` after
-    a commit, the function is called each time. Callers must not change its results.
+    Commits of traffic concern only a function that has read such a table. Callers must not change
+    its results.
 
     Args:
         is_lasting: Returns False for a result that changes with time, such as an age.
+        marks: Must change with all that the function reads. With the default, the function is
+            called each time for `QUIET_SECONDS` after a commit.
     """
-    results: dict[Hashable, tuple[Marks, bool, T]] = process_state.resettable({})
+    return CachedByMarks(read, is_lasting, marks)
 
-    @wraps(read)
-    def lookup(*args: P.args, **kwargs: P.kwargs) -> T:
-        marks, key = quiet_marks(), (args, *kwargs.items())
-        known = results.get(key)
-        if known is not None and known[0].is_unchanged_at(marks):
-            if known[1]:
-                traffic_tables.record_use()
-            return known[2]
-        result, uses_traffic = traffic_tables.run_and_watch(partial(read, *args, **kwargs))
-        if len(results) >= RESULTS_MAX:
-            results.clear()
+
+class CachedByMarks(Generic[P, T]):
+    """The results of a function, each with the marks under which it was read."""
+
+    def __init__(
+        self, read: Callable[P, T], is_lasting: Callable[[T], bool], marks: Callable[[], Marks]
+    ) -> None:
+        update_wrapper(self, read, updated=())
+        self.read, self._is_lasting, self._marks = read, is_lasting, marks
+        self._results: dict[Hashable, tuple[Marks, bool, T]] = process_state.resettable({})
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> T:
+        marks, key = self._marks(), (args, *kwargs.items())
+        known = self._results.get(key)
+        if known is None or not known[0].is_unchanged_at(marks):
+            return self.load(key, marks, partial(self.read, *args, **kwargs))
+        if known[1]:
+            traffic_tables.record_use()
+        return known[2]
+
+    def load(self, key: Hashable, marks: Marks, read: Callable[[], T]) -> T:
+        result, uses_traffic = traffic_tables.run_and_watch(read)
+        if len(self._results) >= RESULTS_MAX:
+            self._results.clear()
         marks = Marks(marks.everything) if uses_traffic else marks
-        if marks != Marks() and is_lasting(result):
-            results[key] = (marks, uses_traffic, result)
+        may_roll_back = database.thread_connection().in_atomic_block
+        if marks != Marks() and not may_roll_back and self._is_lasting(result):
+            self._results[key] = (marks, uses_traffic, result)
         return result
-
-    return lookup

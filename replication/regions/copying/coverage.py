@@ -30,11 +30,12 @@ from replication.models import (
     LaneState,
 )
 from replication.regions.agreed import mirror_notices, mirror_terms, receipts
-from replication.regions.agreed.bucket_reads import cached_across_writes
+from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.agreed.mirror_notices import Kind
 from replication.regions.copying.copy_removal import former_rules
 from replication.regions.copying.receipt_tally import RECOUNT
 from replication.regions.core.receipt_values import Receipt, Statement
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
@@ -90,8 +91,7 @@ class StoredReceipts:
         return all(one.is_valid and not one.receipt.differing for one in self.by_rule.values())
 
 
-@cached_across_writes
-def stored_receipts() -> StoredReceipts:
+def _read_stored_receipts() -> StoredReceipts:
     regions = receipts.counting_regions()
     if not regions:
         return StoredReceipts({})
@@ -106,6 +106,9 @@ def stored_receipts() -> StoredReceipts:
                 is_valid = receipt.basis == receipts.basis_of(rule, incarnation, receiver)
                 by_rule[rule.name] = RuleReceipt(rule, str(incarnation), owner, receipt, is_valid)
     return StoredReceipts(by_rule, frozenset(stored.keys() - by_rule.keys()))
+
+
+stored_receipts = cached_while_quiet(_read_stored_receipts, marks=bucket_marks)
 
 
 def has_valid_receipts(region: str) -> bool:
@@ -157,11 +160,13 @@ def unsent_buckets(region: str) -> set[str]:
     return names
 
 
-@cached_across_writes
 @prepared_for_arguments
-def _buckets_without_rule(region: str) -> QuerySet[Bucket]:
+def _read_buckets_without_rule(region: str) -> QuerySet[Bucket]:
     rules = BucketReplicationConfig.objects.filter(region__name=region, is_enabled=True)
     return Bucket.objects.filter(state__in=SERVED_STATES).exclude(name__in=rules.values("bucket"))
+
+
+_buckets_without_rule = cached_while_quiet(_read_buckets_without_rule, marks=bucket_marks)
 
 
 def _coverage_by_jobs(rules: Iterable[Rule]) -> dict[str, Coverage]:

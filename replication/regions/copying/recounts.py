@@ -19,11 +19,12 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.agreed import receipts
-from replication.regions.agreed.bucket_reads import cached_across_writes
+from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import coverage, mirror_digests, receipt_tally
 from replication.regions.copying.coverage import RuleReceipt
 from replication.regions.core.drill_names import DRILL_PREFIX
 from rs3gw.common import clock
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.models import Bucket
 
 logger = logging.getLogger(__name__)
@@ -73,14 +74,16 @@ def due_by_region() -> dict[str, list[RuleReceipt]]:
     return due
 
 
-@cached_across_writes
-def _without_current_receipt(retired: frozenset[int]) -> list[RuleReceipt]:
+def _read_without_current_receipt(retired: frozenset[int]) -> list[RuleReceipt]:
     return [
         one
         for one in coverage.stored_receipts().by_rule.values()
         if not (one.is_valid and retired.issubset(one.receipt.retired))
         if not (one.rule.is_paused or one.rule.bucket.startswith(DRILL_PREFIX))
     ]
+
+
+_without_current_receipt = cached_while_quiet(_read_without_current_receipt, marks=bucket_marks)
 
 
 def _recount(region: str, due: Sequence[RuleReceipt]) -> None:

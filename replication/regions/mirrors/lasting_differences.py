@@ -10,12 +10,13 @@ from django.db.models import Count, Sum
 
 from replication.log import registers
 from replication.regions.agreed import mirror_notices, mirror_terms
-from replication.regions.agreed.bucket_reads import cached_across_writes
+from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.agreed.mirror_notices import Kind, Notice
 from replication.regions.agreed.mirror_terms import Mirror
 from replication.regions.mirrors import missed_deletions, region_catch_up
 from replication.regions.sharing import share_comparison
 from rs3gw.common import clock, process_state
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.storage.models import Bucket
 from rs3gw.storage.selectors import SERVED_STATES
 
@@ -71,9 +72,11 @@ def _bucket_fingerprint(mirror: Mirror) -> object:
     return mirror, mirror_terms.main_region(mirror), _sum_of_buckets()
 
 
-@cached_across_writes
-def _sum_of_buckets() -> object:
+def _read_sum_of_buckets() -> object:
     return Bucket.objects.filter(state__in=SERVED_STATES).aggregate(Count("pk"), Sum("pk"))
+
+
+_sum_of_buckets = cached_while_quiet(_read_sum_of_buckets, marks=bucket_marks)
 
 
 def _compare_settings(mirror: Mirror, last: _LastComparison) -> None:

@@ -17,7 +17,7 @@ from replication.log.status import rule_index
 from replication.log.status.selectors import find_region
 from replication.models import ReplicationRegion
 from replication.regions.agreed import mirror_terms, receipts
-from replication.regions.agreed.bucket_reads import cached_across_writes
+from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import coverage
 from replication.regions.core.drill_names import DRILL_PREFIX
 from replication.regions.core.receipt_values import Receipt, Statement, bounded, is_listed
@@ -103,8 +103,7 @@ def _read_question(region: str) -> _Question | None:
     return _Question(region=row, buckets=buckets, blank=blank, last=receipts.last_statement(region))
 
 
-@cached_across_writes
-def _common_buckets(region: str) -> tuple[dict[str, AskedBucket], int]:
+def _read_common_buckets(region: str) -> tuple[dict[str, AskedBucket], int]:
     """Return the buckets to ask a region about, and how many of them came from it."""
     buckets = {
         name: AskedBucket(name=name, incarnation=str(uuid), account=owner, created=(actor, seq))
@@ -123,6 +122,9 @@ def _common_buckets(region: str) -> tuple[dict[str, AskedBucket], int]:
                 created=None,
             )
     return buckets, received_count
+
+
+_common_buckets = cached_while_quiet(_read_common_buckets, marks=bucket_marks)
 
 
 def _ask(question: _Question) -> Statement:

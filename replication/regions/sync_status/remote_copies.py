@@ -27,7 +27,7 @@ from replication.models import (
     ReplicationRegion,
 )
 from replication.regions.agreed import mirror_terms, receipts
-from replication.regions.agreed.bucket_reads import cached_across_writes
+from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying.coverage import (
     Coverage,
     incomplete_rules,
@@ -35,6 +35,7 @@ from replication.regions.copying.coverage import (
 )
 from replication.regions.core.drill_names import DRILL_PREFIX
 from rs3gw.common import clock
+from rs3gw.common.commit_detection import cached_while_quiet
 from rs3gw.common.prepared_query import prepared, prepared_for_arguments
 from rs3gw.storage.models import Bucket, BucketState
 
@@ -137,9 +138,11 @@ def is_copied_in_part(bucket: Bucket, rules: Sequence[Rule]) -> bool:
     )
 
 
-@cached_across_writes
-def _home_regions() -> dict[str, str]:
+def _read_home_regions() -> dict[str, str]:
     return dict(_SERVED.values_list("name", "region"))
+
+
+_home_regions = cached_while_quiet(_read_home_regions, marks=bucket_marks)
 
 
 def _originals_in(region: str, names: Sequence[str]) -> dict[str, _Copy]:
@@ -180,9 +183,8 @@ def _copies_by_rules(region: str) -> dict[str, _Copy]:
     return copies
 
 
-@cached_across_writes
 @prepared_for_arguments
-def _rules_to(region: str) -> QuerySet[BucketReplicationConfig, tuple[Any, ...]]:
+def _read_rules_to(region: str) -> QuerySet[BucketReplicationConfig, tuple[Any, ...]]:
     rules = BucketReplicationConfig.in_effect.filter(is_enabled=True)
     rules = rules.exclude(region__sealed_pairing_key="", region__sealed_credentials="")
     if region:
@@ -190,6 +192,9 @@ def _rules_to(region: str) -> QuerySet[BucketReplicationConfig, tuple[Any, ...]]
     return rules.values_list(
         "name", "bucket", "region__name", "destination_bucket", "filter", "since_hlc", "is_mirror"
     )
+
+
+_rules_to = cached_while_quiet(_read_rules_to, marks=bucket_marks)
 
 
 def _awaiting_mirror_rule(region: str) -> list[str]:
@@ -205,8 +210,7 @@ def _awaiting_mirror_rule(region: str) -> list[str]:
     ]
 
 
-@cached_across_writes
-def _buckets_needing_no_copy() -> set[str]:
+def _read_buckets_needing_no_copy() -> set[str]:
     """Return the marked buckets, with two queries however many they are."""
     writes = registers.BUCKET_SETTINGS.current(name=SETTING)
     if not writes:
@@ -215,6 +219,9 @@ def _buckets_needing_no_copy() -> set[str]:
     names = {str(one): name for one, name in buckets.values_list("incarnation", "name")}
     newest = {names[one.part]: one.value for one in writes if one.part in names}
     return {name for name, value in newest.items() if value and _needs_no_copy(value["text"])}
+
+
+_buckets_needing_no_copy = cached_while_quiet(_read_buckets_needing_no_copy, marks=bucket_marks)
 
 
 def _needs_no_copy(text: str) -> bool:

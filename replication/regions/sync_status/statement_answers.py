@@ -13,7 +13,7 @@ from cluster.rpc import Endpoint, json_of
 from replication.log.status import member_progress, rule_index
 from replication.log.status.selectors import frontiers
 from replication.regions.agreed import lost_changes, mirror_terms, region_identity
-from replication.regions.agreed.bucket_reads import cached_across_writes
+from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying import copy_answers, coverage
 from replication.regions.core.receipt_values import bounded
 from replication.regions.gate import destination_buckets
@@ -95,10 +95,12 @@ def handle_statement(caller: Caller, query: StatementQuery) -> StatementAnswer:
     return answer
 
 
-@cached_across_writes
-def _buckets_by_state() -> object:
+def _read_buckets_by_state() -> object:
     by_state = Bucket.objects.order_by("state").values_list("state")
     return list(by_state.annotate(Count("pk"), Max("create_hlc")))
+
+
+_buckets_by_state = cached_while_quiet(_read_buckets_by_state, marks=bucket_marks)
 
 
 @cached_while_quiet

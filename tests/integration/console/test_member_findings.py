@@ -97,6 +97,7 @@ def test_expiring_certificate_is_announced_to_members(node, monkeypatch):
     assert (sent["id"], sent["detail"]) == ("certificate_ends", "It ends in 5 days.")
 
 
+@pytest.mark.django_db(transaction=True)
 def test_idle_worker_assesses_without_the_database(bucket, monkeypatch):
     monkeypatch.setattr(commit_detection, "quiet_marker", lambda: "unchanged")
     measuring.measure_all()
