@@ -10,6 +10,7 @@ import json
 import shutil
 from base64 import b64encode
 from concurrent.futures import Future
+from contextvars import Context
 from datetime import UTC, datetime
 from hashlib import md5
 from itertools import count
@@ -299,7 +300,8 @@ class _Socket:
         except Resolver404:
             return io.BytesIO(b"HTTP/1.0 404 Not Found\r\n\r\n")
         with self._site.entered():
-            response = match.func(request, **match.kwargs)
+            # The other site does not share the context of the caller's request.
+            response = Context().run(match.func, request, **match.kwargs)
             content = _content(response)
         status = f"HTTP/1.0 {response.status_code} {response.reason_phrase}\r\n".encode()
         return io.BytesIO(status + response.serialize_headers() + b"\r\n\r\n" + content)

@@ -11,12 +11,14 @@ from django.db import connection
 from cluster import connections
 from cluster.rpc import peer_threads
 from cluster.services import worker_memory
-from replication.log.visibility import promise_table
+from replication.log.visibility import promise_requests
 from replication.regions.sync_status import canaries
 from rs3gw.celery import NodeTask, app
 from rs3gw.common import commit_detection
 from rs3gw.common.background_tasks import status_socket
+from rs3gw.common.cache import Expiring
 from rs3gw.common.sqlite import lock_holds
+from tests.property.regions.mirror_life import node_memory
 from tests.property.regions.mirror_life.life import Life
 from tests.property.regions.mirror_life.scheduled_nodes import TICK_SECONDS, Line, Node
 from tests.property.regions.mirror_life.simulated_machine import Machine
@@ -80,10 +82,14 @@ def _run_on_nodes(patch, line):
     patch.setattr(
         commit_detection, "quiet_settings_marker", lambda: Node.running.quiet_settings_marker()
     )
+    patch.setattr(
+        commit_detection, "settings_marker", lambda: Node.running and Node.running.settings_marker()
+    )
     patch.setattr(lock_holds, "record", count_hold)
     # A thread closes its connection at its end, and that would delete the node's database.
     patch.setattr(connection, "close", lambda: None)
-    # All nodes would share this table. Without it, each answers from its own data.
-    patch.setattr(promise_table, "members", tuple)
+    # No thread renews promises, so the next request asks for them.
+    patch.setattr(promise_requests, "renewer", type(promise_requests.renewer)())
+    patch.setattr(Expiring, "get", node_memory.get_and_remember)
     # Nothing arrives while a request waits.
     patch.setattr(canaries, "GRACE_SECONDS", 0)

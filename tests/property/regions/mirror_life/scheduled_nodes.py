@@ -14,6 +14,7 @@ from django.db import connection
 from django.test import Client
 
 from cluster.services.worker_memory import WorkerMemory
+from replication.log.visibility.change_notes import for_clients
 from rs3gw.backup import services as backups
 from rs3gw.celery import app
 from rs3gw.common import clock, identity, process_state, traffic_tables
@@ -23,6 +24,7 @@ from rs3gw.common.commit_detection import QUIET_SECONDS, Marks
 from rs3gw.people import services as people
 from rs3gw.server import first_start, unconfirmed_start
 from rs3gw.storage import clock_shards
+from tests.property.regions.mirror_life.node_memory import Memory
 from tests.property.regions.sites import BACKUP_KEY, EU, US, Network, Site
 
 TICK_SECONDS = 10
@@ -52,7 +54,7 @@ class Node(Site):
             "SECRET_KEY": f"{secret}-{number}",
         }
         self.messages = deque()
-        self.memory = []
+        self.memory = None
         self._worker_memory = None
         self.settings_changes = 0
         self._last_changes = {}
@@ -89,7 +91,13 @@ class Node(Site):
         """Call the REST API as the admin; it may refuse."""
         headers, body = {"Authorization": f"Token {self.token}"}, json.dumps(value or {})
         with self.entered():
-            return _rest.generic(method, f"/api/{path}", body, "application/json", headers=headers)
+            return for_clients(_rest.generic)(
+                method, f"/api/{path}", body, "application/json", headers=headers
+            )
+
+    def s3(self, *arguments, **named):
+        with self.entered():
+            return for_clients(super().s3)(*arguments, **named)
 
     def tick(self):
         """Run each scheduled task that is due and not idle, and those that messages start."""
@@ -128,8 +136,11 @@ class Node(Site):
         self._worker_memory = self._worker_memory or WorkerMemory()
         return self._worker_memory
 
+    def settings_marker(self):
+        """This and the next two replace those of `commit_detection`, which watch a file."""
+        return None if connection.in_atomic_block else (self, self.settings_changes)
+
     def quiet_marker(self):
-        """Replace `commit_detection.quiet_marker`, which watches a file."""
         return self._if_quiet("everything", self.changes)
 
     def quiet_settings_marker(self):
@@ -143,19 +154,18 @@ class Node(Site):
 
 
 def _switch(node, database, values):
-    """Put the running node's dicts and sets aside. Its other state is lost, as by a restart."""
+    """Put the running node's memory aside, and bring that of the next one back."""
     if node is Node.running:
         return
     assert not connection.in_atomic_block, "A request to another node holds a transaction."
     if Node.running:
-        kept = (one for one in process_state.registered if hasattr(one, "copy") and one)
-        Node.running.memory = [(one, one.copy()) for one in kept if hasattr(one, "update")]
+        Node.running.memory = Memory()
     Node.running, connection.connection = node, database
     for name, value in values.items():
         setattr(settings, name, value)
     process_state.reset()
-    for container, contents in node.memory if node else ():
-        container.update(contents)
+    if node and node.memory:
+        node.memory.restore()
 
 
 class Line(Network):

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from rs3gw.common import cache, clock
+from rs3gw.common import clock
 from rs3gw.storage import usage
 from tests.property.regions.mirror_life.readings import OWNERS, as_owner
 from tests.property.regions.mirror_life.scheduled_nodes import TICK_SECONDS, Node
@@ -16,10 +16,7 @@ UNUSED = [f"unused-{number}" for number in range(3)]
 
 @pytest.fixture
 def lasting_memory(monkeypatch):
-    """Keep what a switch between nodes otherwise resets: cache version and counted rows."""
-    versions, forget = Counter(), cache.forget
-    monkeypatch.setattr(cache, "version", lambda: versions[Node.running])
-    monkeypatch.setattr(cache, "forget", lambda: (versions.update([Node.running]), forget()))
+    """Keep what a switch between nodes otherwise resets: the counted rows."""
     newest, measure = {}, usage.measure
 
     def measure_on_node():
