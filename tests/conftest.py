@@ -8,6 +8,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests import background_calls
+from tests.cache_checks import checked_caches  # noqa: F401  (a fixture)
 from tests.environment import DATA_DIR
 from tests.guard.sitecustomize import QUICK_PASSWORDS
 

@@ -12,6 +12,7 @@ from rs3gw.storage import clock_shards, key_heads, rows
 from rs3gw.storage.core.objects import Entry
 from rs3gw.storage.core.siblings import causal_context
 from rs3gw.storage.models import Bucket
+from tests import cache_checks
 
 EMPTY_SHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
@@ -29,7 +30,8 @@ def sqlite_steps():
     connection.ensure_connection()
     connection.connection.set_progress_handler(step, 1)
     try:
-        yield steps
+        with cache_checks.unchecked():
+            yield steps
     finally:
         connection.connection.set_progress_handler(None, 1)
 

@@ -36,8 +36,11 @@ _any_pending = cached_while_quiet(
 
 
 def origin_fields(now: float) -> dict[str, str]:
+    return {"at": alert_message.iso_time(now), **node_fields()}
+
+
+def node_fields() -> dict[str, str]:
     return {
-        "at": alert_message.iso_time(now),
         "node": identity.load().node_id,
         "region": settings.RS3GW_REGION,
         "page": f"{mail.admin_url()}alerts/",

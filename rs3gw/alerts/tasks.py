@@ -35,7 +35,7 @@ from rs3gw.common.errors import Rs3gwError
 logger = logging.getLogger(__name__)
 WATCH_HANGS_AFTER_SECONDS = 60.0
 _share_mail_server = cached_while_quiet(mail.share_local_smtp_server)
-_origin = cached_while_quiet(lambda: alert_delivery.origin_fields(clock.now()))
+_origin = cached_while_quiet(alert_delivery.node_fields)
 
 
 @cached_while_quiet

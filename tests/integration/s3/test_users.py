@@ -23,6 +23,7 @@ from rs3gw.s3.core.errors import S3Error
 from rs3gw.s3.models import AccessKey, S3User
 from rs3gw.storage import clock_shards
 from rs3gw.storage.core.siblings import Stamp
+from tests import cache_checks
 
 POLICY = '{ "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}] }\n'
 ELSEWHERE = 256
@@ -342,7 +343,8 @@ def test_user_is_cached_for_one_second_and_loaded_in_one_query(alice, monkeypatc
     S3User.objects.filter(user_id="alice").update(display_name="By the worker")
 
     assert len(captured) == 1
-    assert cached_users.display_name("alice") == "Alice A."
+    with cache_checks.unchecked():
+        assert cached_users.display_name("alice") == "Alice A."
     now += FRESH_SECONDS
     assert cached_users.display_name("alice") == "By the worker"
 
