@@ -5,12 +5,26 @@ CLIENTS := .venv-clients
 PYTHON ?= python3
 BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest
+NEWEST_PYTEST := .venv-3.14/bin/python -m pytest -q --durations 10
 DEMO := .demo
 S3_ENDPOINT_TESTS := $(addprefix tests/integration/,replication/regions/s3_endpoints replication/regions/importing storage/s3_bodies)
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --no-emit-index-url --custom-compile-command "make lock"
 BENCH_OUTPUT := $(if $(BEFORE),--before $(BEFORE),--write-docs)
 # Static checks import the settings; they need a key that nobody uses and no database of a node.
 LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
+
+# The tiers of tests. The first is `testpaths` in pyproject.toml; tests/slow_suites.py lists the slow suites.
+IN_PROCESS := $(addprefix tests/,simulation stories mutants project fuzz integration) --ignore tests/integration/s3
+CI_SUITES := $(addprefix tests/,probe/one_node probe/shared_cluster probe/two_sites browser/short clients/from_pypi clients/from_elsewhere)
+# CI repeats these on PostgreSQL.
+WITH_OWN_SQL := $(addprefix tests/integration/,replication/clocks replication/jobs replication/log replication/repair storage \
+	backup/test_backup.py console/test_overview.py monitoring/test_metrics.py replication/regions/copying/test_copy_jobs.py \
+	replication/regions/test_concurrent_definitions.py s3/lifecycle/test_lifecycle_walk.py s3/test_versions.py) \
+	$(addprefix --ignore tests/integration/storage/,disks s3_bodies test_storage_classes.py)
+# `make test-all` repeats these with the lowest versions of packages.
+BUILT_ON_PACKAGES := tests/probe/async_mode/test_celery.py $(addprefix tests/integration/,api/test_api.py api/test_released_api.py \
+	console/test_admin_pages.py people/test_people.py people/test_single_sign_on.py s3/test_objects_api.py s3/test_versions.py \
+	replication/regions/s3_endpoints/test_failures.py replication/regions/s3_endpoints/test_sending.py)
 
 # Without compiled modules, each process compiles the project again: a second of every start.
 unexport PYTHONDONTWRITEBYTECODE
@@ -26,11 +40,8 @@ run: setup ## start the demo: two regions with sample data; WORDS=--no-writes ke
 stop: ## stop the demo
 	@$(BIN)/python manage.py devcluster down --dir $(DEMO)
 
-test-fast: setup ## style and unit tests, in 2 minutes; PACKAGE=s3 adds its integration tests
-	@$(BIN)/python -m tests.run $@ $(addprefix --package ,$(PACKAGE))
-
-test: setup ## static checks, tests on SQLite, real nodes, clients from PyPI
-	@$(BIN)/python -m tests.run $@
+test: setup ## plain pytest: units, properties, simulations, S3 on one node
+	$(PYTEST) -q
 
 fmt: setup ## format the code
 	$(BIN)/ruff format .
@@ -38,11 +49,9 @@ fmt: setup ## format the code
 
 ##@ Static checks, and more tests
 
-test-all: setup all-clients .venv-3.14/.installed .venv-lowest/.installed ## what `make test` leaves out; needs root and micromamba
-	@$(BIN)/python -m tests.run $@
-
-test-ci: setup all-clients .venv-3.14/.installed ## the part of that which CI has time for
-	@$(BIN)/python -m tests.run $@
+test-all: test-tools ## everything, in hours; needs root and micromamba
+	$(MAKE) --keep-going test lint in-process integration-postgres lowest audit-offline ci-suites foreign crash chaos \
+		SUITES="$$($(BIN)/python -m tests.slow_suites --all)"
 
 lint: style ## format, style, types, layers, migrations
 	$(LINT_ENV) $(BIN)/mypy rs3gw cluster replication
@@ -57,48 +66,47 @@ style: setup ## format and style only
 audit: setup .venv-schema/.installed ## check the dependencies for known vulnerabilities
 	$(BIN)/python -m tests.audit
 
+# Status 77: the advisories cannot be fetched, which breaks no build.
+audit-offline: setup
+	$(BIN)/python -m tests.audit --offline || test $$? -eq 77
+
 ##@ One kind of test
 
-unit: setup ## unit tests, without a database
-	$(PYTEST) tests/unit tests/test_*.py
+in-process: test-tools ## all that `make test` leaves out and that needs no cluster, with all seeds
+	ALL_SEEDS=1 $(NEWEST_PYTEST) $(IN_PROCESS)
+
+# Two runs of pytest that end together would both clean up its usual folder, so each suite gets its own.
+suites: test-tools $(if $(filter tests/machines,$(SUITES)),debian) ## suites with real nodes, one by one: SUITES="tests/probe/tls tests/browser/pages"
+	@failed=; for suite in $(SUITES); do \
+		echo "== $$suite"; folder=$$(mktemp -d); \
+		if $(NEWEST_PYTEST) --basetemp $$folder $$suite; then rm -rf $$folder; else failed+=" $$suite"; fi; \
+	done; test -z "$$failed" || { echo "Failed:$$failed"; exit 1; }
+
+ci-suites: ## the suites of every CI run, and SUITES
+	@$(MAKE) --no-print-directory suites SUITES="$(CI_SUITES) $(SUITES)"
 
 property: setup ## property tests by Hypothesis, with new examples each time
 	$(PYTEST) tests/property --hypothesis-profile new
 
 simulate: setup ## the seeded simulator; SEED=n replays one, SCHEDULES=n runs as many
-	RS3GW_SIM_SCHEDULES=$(or $(SCHEDULES),2000) $(PYTEST) tests/simulation \
-		$(if $(SEED),-s -k "deletes_stay_deleted_and")
-
-integration: setup apt programs ## integration tests on SQLite
-	$(PYTEST) tests/integration
+	ALL_SEEDS=1 RS3GW_SIM_SCHEDULES=$(or $(SCHEDULES),2000) $(PYTEST) tests/simulation \
+		$(if $(SEED),-n0 -s -k "deletes_stay_deleted_and")
 
 integration-postgres: setup apt programs ## integration tests on a temporary PostgreSQL server
 	$(PYTEST) tests/integration --database postgres
 
-probe: setup apt programs ## end-to-end tests with real node processes
-	$(PYTEST) tests/probe
+postgres-short: test-tools ## of those, the tests of code with SQL of its own
+	$(NEWEST_PYTEST) --database postgres $(WITH_OWN_SQL)
 
-machines: setup debian ## the guide, the images and compose files on Debian with systemd and Podman, as root
-	$(PYTEST) tests/machines $(WORDS)
-
-browser: setup apt ## the admin in a real browser
-	$(PYTEST) tests/browser
-
-clients: all-clients ## all S3 clients against real nodes
-	$(PYTEST) tests/clients --ignore tests/clients/terraform
-
-terraform: setup programs ## OpenTofu and the AWS provider against real nodes
-	$(PYTEST) tests/clients/terraform
+lowest: apt programs .venv-lowest/.installed ## some tests with the lowest versions that pyproject.toml allows
+	.venv-lowest/bin/python -m pytest -q $(BUILT_ON_PACKAGES)
 
 coverage: setup apt programs ## write a coverage report to .coverage-html
-	$(BIN)/coverage run -m pytest -q tests/unit tests/property tests/integration
+	$(BIN)/coverage run -m pytest -q -n0 tests/unit tests/property tests/simulation tests/stories tests/integration
 	$(BIN)/coverage html
 	$(BIN)/coverage report --skip-covered --sort=cover
 
 ##@ Longer tests, not in CI
-
-test-repeats: all-clients .venv-3.14/.installed ## on real nodes, what CI tests in one process or in fewer ways
-	@$(BIN)/python -m tests.run $@
 
 foreign: setup apt .venv-foreign/.installed ## replication to other S3 servers: moto, SeaweedFS
 	@echo "moto takes any credentials and checksums, so tests of wrong ones are left out"
@@ -179,13 +187,13 @@ lock: setup ## pin the dependencies of pyproject.toml and the clients from PyPI
 	$(COMPILE) pyproject.toml --generate-hashes --constraint requirements.txt --extra dev --output-file requirements-dev.txt
 	$(COMPILE) tests/clients/requirements.in --no-annotate --output-file tests/clients/requirements.txt
 
-debian: .machines/.installed ## make the file systems of Debian that `make machines` boots, as root
+debian: .machines/.installed ## make the file systems of Debian that tests/machines boots, as root
 
 release: setup programs ## wheel, chart, archives for machines without a network, images and checksums, into dist/
 	bash docker/release.sh
 
 clean: ## remove environments, caches and build output
-	rm -rf $(VENV) .venv-3.14 .venv-lowest .test-logs .machines dist .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
+	rm -rf $(VENV) .venv-3.14 .venv-lowest .machines dist .venv-foreign .venv-schema $(CLIENTS) .clients .programs .programs-bench $(DEMO) .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage .coverage-html
 
 # Lists the targets of the groups whose titles match.
 list = awk -F ':.*\#\# ' '/^\#\#@ / { shown = /$(1)/; if (shown) printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
@@ -227,6 +235,8 @@ $(CLIENTS)/.installed: tests/clients/requirements.txt | $(VENV)/.installed
 .venv-schema/.installed: tests/fuzz/requirements.txt
 	@bash .ci/install.sh .venv-schema $<
 	@touch $@
+
+test-tools: all-clients .venv-3.14/.installed
 
 all-clients: setup apt programs $(CLIENTS)/.installed .clients/.installed
 

@@ -1,7 +1,7 @@
 """Connects the packages: every call from a lower layer to a higher one is set up here.
 
 The last app calls `connect` when Django starts. No other module fills a slot or a table of
-callbacks; `tests/test_wiring.py` checks that.
+callbacks; `tests/project/test_wiring.py` checks that.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -12,10 +12,19 @@ import shutil
 import signal
 import sys
 import tempfile
+from pathlib import Path
 
+import pytest
+
+from tests.programs import FORBIDDEN
 from tests.servers import SCRATCH, PostgresServer, scratch_directory
 
 MEMORY, MEMORY_BYTES_MIN = "/dev/shm", 6 * 2**30
+WORKERS_MAX = 8
+WITH_REAL_NODES = [
+    Path(__file__).resolve().with_name(name)
+    for name in ("browser", "chaos", "clients", "machines", "probe")
+]
 
 
 def _can_use_memory():
@@ -43,11 +52,6 @@ AWS = {
 _servers: list[PostgresServer] = []
 
 
-def _wants_postgres(arguments):
-    joined = " ".join(arguments)
-    return "--database postgres" in joined or "--database=postgres" in joined
-
-
 def prepare():
     """Set the environment of this run."""
     for name in list(os.environ):
@@ -63,7 +67,11 @@ def prepare():
     os.environ["RS3GW_CLUSTER_SECRET"] = secrets.token_hex(32)
     os.environ["RS3GW_CLUSTER_NODE_ID"] = "node-1"
     os.environ["RS3GW_BROKER_URL"] = "memory://"
-    if _wants_postgres(sys.argv):
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config):
+    if early_config.known_args_namespace.database == "postgres":
         server = PostgresServer()
         server.start()
         _servers.append(server)
@@ -77,6 +85,18 @@ def _interrupt(number, frame):
 def pytest_configure(config):
     # A run that is asked to end stops its servers and nodes, as with Ctrl-C.
     signal.signal(signal.SIGTERM, _interrupt)
+    # A shell ignores SIGINT for its background jobs, and nodes would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
+        os.environ[FORBIDDEN] = "1"
+
+
+def pytest_xdist_auto_num_workers(config):
+    """Use each core, but one process for a single file and for suites that share real nodes."""
+    paths = [Path(word.partition("::")[0]).resolve() for word in config.args]
+    is_one_file = len(set(paths)) == 1 and paths[0].is_file()
+    has_nodes = any(path.is_relative_to(folder) for path in paths for folder in WITH_REAL_NODES)
+    return 0 if is_one_file or has_nodes else min(len(os.sched_getaffinity(0)), WORKERS_MAX)
 
 
 def pytest_addoption(parser):

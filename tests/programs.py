@@ -5,13 +5,13 @@ import shutil
 from pathlib import Path
 
 INSTALLED = Path(__file__).parent.parent / ".programs" / "bin"
-# Set by `make test`, which must not pass only because this machine happens to have a program.
+# Set for plain `pytest`, which must not pass only because this machine happens to have a program.
 FORBIDDEN = "TESTS_WITHOUT_PROGRAMS"
 
 
 def program(name: str, *folders: Path) -> str:
     """Return the path of a program such as `helm`, from these folders, .programs or the PATH."""
-    assert FORBIDDEN not in os.environ, f'mark this test with pytest.mark.needs("{name}")'
+    assert FORBIDDEN not in os.environ, f"this test needs {name}: move it out of `testpaths`"
     path = os.pathsep.join(map(str, [*folders, INSTALLED, os.environ.get("PATH", "")]))
     found = shutil.which(name, path=path)
     assert found, f"{name} is missing here: run `make apt programs`"

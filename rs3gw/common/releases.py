@@ -2,7 +2,7 @@
 
 A feature that other nodes must know asks for its level: `nodes_below(Level.V0_4_0)`. Code that
 only an older neighbour needs names the level that it serves, by `fallback_for`. When a new level
-moves `OLDEST_NEIGHBOUR`, `tests/test_release_window.py` lists what has to go.
+moves `OLDEST_NEIGHBOUR`, `tests/project/test_release_window.py` lists what has to go.
 
 Stored data knows no such window: what any release has written must open.
 """

@@ -3,7 +3,6 @@
 import json
 import re
 
-import pytest
 from django.test import Client
 from drf_spectacular.generators import SchemaGenerator
 from hypothesis import given
@@ -14,8 +13,6 @@ from replication.regions.connections import region_writes
 from replication.regions.rules import rule_writes
 from rs3gw.people import services as people
 from tests.fuzz.mutation import FUZZED, bounded
-
-pytestmark = pytest.mark.long
 
 # They end what the run stands on: the node itself, its session, its admin.
 # A backup schedule would create any folder that is named.

@@ -5,7 +5,8 @@ import pytest
 from rs3gw.storage.core.conflict_winner import first_write
 from tests.simulation import checkers, workloads
 from tests.simulation.replica import Rules
-from tests.simulation.world import World, seeds
+from tests.simulation.seeds import seeds
+from tests.simulation.world import World
 
 
 @pytest.mark.parametrize("seed", seeds(120))

@@ -3,7 +3,8 @@
 import pytest
 
 from tests.simulation import checkers, workloads
-from tests.simulation.world import CALM, Weather, World, seeds
+from tests.simulation.seeds import seeds
+from tests.simulation.world import CALM, Weather, World
 
 
 def calm_world(seed=0, **options):

@@ -5,7 +5,8 @@ import pytest
 from cluster.core.config import ReplicationMode
 from tests.simulation import checkers, workloads
 from tests.simulation.replica import Rules
-from tests.simulation.world import CALM, Weather, World, seeds
+from tests.simulation.seeds import seeds
+from tests.simulation.world import CALM, Weather, World
 
 
 def quorum_world(seed, *, node_count=5, rules=None, weather=None):

@@ -19,12 +19,6 @@ SETTLE_SECONDS_MAX = 4000.0
 EPOCH_SECONDS = 1_700_000_000.0
 
 
-def seeds(count: int) -> list[int]:
-    """Return the seeds to run: `count` of them, or the one that the environment names."""
-    named = os.environ.get("SEED")
-    return [int(named)] if named else list(range(count))
-
-
 @dataclass(frozen=True, kw_only=True)
 class Weather:
     """How bad it is.

@@ -119,7 +119,6 @@ def test_lost_body_outlasts_retention_and_comes_back(folder, settings):
     heal("cat")
 
 
-@pytest.mark.long
 def test_incomplete_backup_names_what_it_lacks_and_the_complete_one_stays(folder):
     schedule(folder, keep=1)
     whole = work().last_file
@@ -134,7 +133,6 @@ def test_incomplete_backup_names_what_it_lacks_and_the_complete_one_stays(folder
     assert back_up().problem == "" and not Path(whole).exists()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("damage", [flip, Path.unlink, lambda path: flip(path, 9)])
 def test_next_backup_replaces_a_damaged_pack(folder, damage):
     put_some(cat=LARGE)
@@ -165,7 +163,6 @@ def test_missing_packs_stop_a_restore_or_cost_only_their_objects(folder):
     assert read("small") == objects["small"]
 
 
-@pytest.mark.long
 def test_restore_chooses_by_time_and_names_what_is_wrong(folder, monkeypatch):
     old = put("cat", b"old")
     schedule(folder)
@@ -216,7 +213,6 @@ def test_restore_that_breaks_off_at_any_read_changes_nothing(folder, monkeypatch
     assert last > 5 and read("cat") == b"old"
 
 
-@pytest.mark.long
 def test_login_cannot_erase_backups_with_another_key(folder, client):
     client.force_login(get_user_model().objects.create_superuser("ann"))
     schedule(folder)
@@ -231,7 +227,6 @@ def test_login_cannot_erase_backups_with_another_key(folder, client):
     assert len(SOURCES.read_all()) == 1
 
 
-@pytest.mark.long
 def test_stop_ends_a_backup_that_waits_for_its_bandwidth(folder, monkeypatch):
     put_some(cat=8 * LARGE)
     schedule(folder, limit_bytes_per_second=100_000)
@@ -248,7 +243,6 @@ def test_stop_ends_a_backup_that_waits_for_its_bandwidth(folder, monkeypatch):
     assert {path.suffix for path in folder.rglob("*.*")} <= {".pack"}
 
 
-@pytest.mark.long
 def test_full_destination_is_named_and_a_lower_keep_makes_room(folder, monkeypatch):
     put_some(cat=LARGE), schedule(folder), work()
     expiring, usage = packs(folder)[-1], shutil.disk_usage
@@ -274,7 +268,6 @@ def test_node_takes_over_from_one_whose_worker_is_down(folder, monkeypatch, is_d
         assert (backup_turns.next_look_at(of_other, now) <= now) is begins
 
 
-@pytest.mark.long
 def test_damaged_head_is_a_condition(folder):
     schedule(folder)
     flip(head := Path(work().last_file))
@@ -308,7 +301,6 @@ def test_schedule_of_an_earlier_release_writes_files_until_it_is_switched(folder
     assert readiness.backup() is None
 
 
-@pytest.mark.long
 def test_backup_at_a_provider_passes_its_trial_and_restores(
     folder, server, settings, monkeypatch, real_trial, admin_client
 ):
@@ -376,7 +368,6 @@ def test_bucket_that_was_made_again_gets_its_objects_only_for_its_owner(
     assert exists("cat") is (owner == "root")
 
 
-@pytest.mark.long
 def test_files_of_nodes_are_put_together_and_a_key_gets_the_newest_bytes_there_are(folder):
     objects = put_some(elsewhere=LARGE, overwritten=LARGE, grown=SMALL)
     folder.mkdir()

@@ -59,7 +59,6 @@ from tests.servers import python_path
 schedule = partial(schedules.schedule, scope="node")
 
 
-@pytest.mark.long
 def test_retention_deletes_only_own_older_backups(folder):
     schedule(folder, keep=1)
     assert not node_backups.is_region_backed_up()
@@ -79,7 +78,6 @@ def test_retention_deletes_only_own_older_backups(folder):
     assert metrics["rs3gw_backup_size_bytes"] == second.stat().st_size
 
 
-@pytest.mark.long
 def test_backup_that_reads_back_wrong_fails_and_replaces_nothing(folder, monkeypatch):
     schedule(folder, keep=1)
     good, write = work().last_file, FolderDestination.write
@@ -118,7 +116,6 @@ def test_commands_print_the_key_and_say_why_a_backup_fails(folder):
     assert not run("backup unschedule")[0] and "No backups" in run("backup status")[1]
 
 
-@pytest.mark.long
 def test_last_complete_backup_stays_when_the_node_has_lost_a_file(folder):
     put("cat")
     schedule(folder, keep=1)
@@ -127,7 +124,6 @@ def test_last_complete_backup_stays_when_the_node_has_lost_a_file(folder):
     assert "left out: 1" in back_up().problem and Path(whole).exists()
 
 
-@pytest.mark.long
 def test_last_backup_of_each_lost_file_stays_and_incomplete_ones_restore(folder):
     put("cat")
     schedule(folder, keep=1)
@@ -147,7 +143,6 @@ def test_last_backup_of_each_lost_file_stays_and_incomplete_ones_restore(folder)
     assert read_all(["dog"]) == {"dog": dog}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("keep", "path", "fields"), [(7, "schedule", {"keep": 1, "key": "x" * 64}), (1, "now", {})]
 )
@@ -170,7 +165,6 @@ def test_only_a_command_on_a_node_shortens_the_past(folder, client, keep, path, 
     assert [Path(back_up().last_file)] == list(folder.iterdir())
 
 
-@pytest.mark.long
 def test_folder_below_the_backup_disk_is_refused_until_it_is_accepted(folder, monkeypatch):
     mounts = {Path("/"), folder.resolve()}
     monkeypatch.setattr(os.path, "ismount", lambda path: Path(path) in mounts)
@@ -243,7 +237,6 @@ def test_restore_brings_back_the_settings_of_the_region(folder, settings, monkey
     )
 
 
-@pytest.mark.long
 def test_stop_leaves_no_file_and_no_lock(folder, monkeypatch):
     put("cat")
 
@@ -260,7 +253,6 @@ def test_stop_leaves_no_file_and_no_lock(folder, monkeypatch):
         assert has_lock
 
 
-@pytest.mark.long
 def test_interrupted_backup_is_cleaned_up_and_made_again(folder):
     schedule(folder)
     first = Path(work().last_file)
@@ -270,7 +262,6 @@ def test_interrupted_backup_is_cleaned_up_and_made_again(folder):
     assert [Path(work().last_file)] == list(folder.iterdir())
 
 
-@pytest.mark.long
 def test_index_backup_restores_objects_that_were_changed_after_it(folder):
     before = put_many(3) | {"small": put("small", b"x"), "big": put("big", os.urandom(2**20))}
     schedule(folder, contents="index")
@@ -300,7 +291,6 @@ def test_held_files_are_released(folder, monkeypatch, cause):
     assert not path.exists()
 
 
-@pytest.mark.long
 def test_index_restore_needs_the_disks_and_names_what_they_lack(folder, settings):
     before = put_many(2)
     command(folder, "create", folder, "--with-index")
@@ -346,7 +336,6 @@ def test_restore_brings_back_the_generated_key_and_the_grant(folder, settings):
             (data_dir / name).unlink(missing_ok=True)
 
 
-@pytest.mark.long
 def test_backup_goes_to_s3_and_is_restored_from_there(folder, server, settings, monkeypatch):
     client, bucket = client_of(server.url), f"vault-{os.urandom(4).hex()}"
     place = f"s3://{bucket}/site a"

@@ -230,7 +230,6 @@ def plain_authority(tmp_path_factory):
     return folder
 
 
-@pytest.mark.needs("openssl")
 @pytest.mark.parametrize("name", sorted(CLIENTS.keys() - {"nats"}))
 def test_authority_without_key_usage_is_trusted_or_its_lack_is_named(
     name, plain_authority, monkeypatch

@@ -239,7 +239,6 @@ def set_up_identities(minio):
     minio.s3.put_bucket_policy(Bucket="data", Policy=(minio.directory / public).read_text())
 
 
-@pytest.mark.long
 def test_access_decisions_match_minio_or_dry_run_reports_difference(move, minio):
     move.bucket, move.path = "data", "old/data"
     move.mc("mb --with-versioning old/data")

@@ -14,8 +14,6 @@ from rs3gw.server.devcluster import dev_authority
 from tests.servers import NatsServer, RabbitServer, RedisServer, free_port
 from tests.webhooks import rule, subscribe
 
-pytestmark = pytest.mark.needs("nats-server", "rabbitmq", "redis-server")
-
 
 @pytest.fixture
 def tls(tmp_path):

@@ -59,7 +59,6 @@ def routes(patterns, prefix=""):
             yield "/" + route.replace("/?$", "/").removesuffix("$")
 
 
-@pytest.mark.long
 def test_no_response_reveals_secret_to_viewer(operator, region, bucket, settings):
     settings.RS3GW_CLUSTER_ENABLED = True
     settings.RS3GW_METRICS_TOKEN = "the-token-of-the-scraper"

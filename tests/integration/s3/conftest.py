@@ -12,7 +12,7 @@ collect_ignore = [] if connection.vendor == "sqlite" else ["test_flat_costs.py"]
 
 @pytest.fixture(scope="session")
 def node():
-    node = Node(uses_lane_database=True)
+    node = Node(uses_run_database=True)
     node.start()
     yield node
     node.stop()

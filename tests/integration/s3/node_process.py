@@ -25,17 +25,17 @@ MANAGE = ROOT / "manage.py"
 class Node:
     """A node's web process; with a certificate, on HTTPS.
 
-    One node of the run may use the database of the run's lane; any other has one of its own.
+    One node of the run may use the run's database; any other has one of its own.
     """
 
-    def __init__(self, certificate=None, *, uses_lane_database=False):
+    def __init__(self, certificate=None, *, uses_run_database=False):
         self.directory = scratch_directory("rs3gw-s3-")
         self.port = free_port()
         self.certificate = certificate
         self.url = f"{'https' if certificate else 'http'}://127.0.0.1:{self.port}"
         own = f"sqlite:///{self.directory}/rs3gw.sqlite3"
-        self.database = {} if uses_lane_database else {"RS3GW_DATABASE_URL": own}
-        if not (uses_lane_database and "RS3GW_DATABASE_URL" in os.environ):
+        self.database = {} if uses_run_database else {"RS3GW_DATABASE_URL": own}
+        if not (uses_run_database and "RS3GW_DATABASE_URL" in os.environ):
             write_empty_database(self.directory / "rs3gw.sqlite3")
         self._trust = certificate and ssl.create_default_context(cafile=certificate.ca)
         self.process = None

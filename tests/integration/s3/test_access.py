@@ -14,8 +14,6 @@ from botocore.exceptions import ClientError
 
 from tests.integration.s3.node_process import ROOT
 
-pytestmark = pytest.mark.long
-
 
 def code_of(call, **arguments):
     with pytest.raises(ClientError) as caught:

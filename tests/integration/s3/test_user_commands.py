@@ -22,8 +22,6 @@ from tests import command_lines
 from tests.integration.s3.node_process import ROOT
 from tests.servers import wait_until
 
-pytestmark = pytest.mark.long
-
 ALICE = {
     "id": "alice",
     "display_name": "Alice",

@@ -10,8 +10,6 @@ from rs3gw.common.environment.broker_url import redis_program, socket_path
 from rs3gw.server.broker import EmbeddedBroker
 from tests.servers import wait_until
 
-pytestmark = pytest.mark.needs("redis-server")
-
 
 @pytest.fixture
 def broker(tmp_path, monkeypatch):

@@ -10,8 +10,6 @@ import pytest
 from rs3gw.remote import help_page
 from tests.servers import python_path, write_empty_database
 
-pytestmark = pytest.mark.long
-
 AS_NAMELESS_USER = """
 import pwd
 from rs3gw.__main__ import main

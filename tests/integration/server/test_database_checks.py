@@ -18,8 +18,6 @@ from tests.crash.client import Client
 from tests.crash.node import CrashNode
 from tests.servers import PostgresServer, python_path
 
-needs_postgres = pytest.mark.needs("postgres")
-
 
 def test_old_sqlite_is_refused_with_advice(monkeypatch):
     monkeypatch.setattr(connection, "vendor", "sqlite")
@@ -55,7 +53,6 @@ def refusal(url, tmp_path, command="init_node"):
     return done.stderr
 
 
-@needs_postgres
 @pytest.mark.parametrize(
     ("encoding", "command"), [("LATIN1", "init_node"), ("SQL_ASCII", "migrate")]
 )
@@ -64,7 +61,6 @@ def test_new_database_must_be_in_utf8(server, tmp_path, encoding, command):
     assert f"encoding {encoding}, and rs3gw needs UTF8" in refusal(url, tmp_path, command)
 
 
-@needs_postgres
 def test_read_only_database_is_refused(server, tmp_path):
     url = database(server, "frozen", "", "default_transaction_read_only = on")
     assert "The database is read-only" in refusal(url, tmp_path)
@@ -73,12 +69,10 @@ def test_read_only_database_is_refused(server, tmp_path):
     assert "GRANT CREATE" in refusal(server.url.replace("rs3gw@", "guest@"), tmp_path)
 
 
-@needs_postgres
 def test_failed_connection_is_explained(server, tmp_path):
     assert 'database "postgres2" does not exist' in refusal(f"{server.url}2", tmp_path)
 
 
-@needs_postgres
 def test_node_works_with_unusual_postgres_defaults_and_legacy_encoding(server, tmp_path):
     url = database(
         server,
@@ -119,7 +113,6 @@ def test_node_works_with_unusual_postgres_defaults_and_legacy_encoding(server, t
         node.stop()
 
 
-@needs_postgres
 def test_session_of_a_pooler_keeps_no_cursor_and_stays_writable(server, db):
     found = database_settings(server.url, connections_max=2, is_read_only=True)
     del found["OPTIONS"]["pool"]

@@ -51,7 +51,6 @@ def describe(url):
     return found
 
 
-@pytest.mark.long
 def test_new_database_equals_one_that_went_through_all_migrations(tmp_path):
     new, old = f"sqlite://{tmp_path}/new", f"sqlite://{tmp_path}/old"
 
@@ -64,7 +63,6 @@ def test_new_database_equals_one_that_went_through_all_migrations(tmp_path):
     assert describe(new) == describe(old)
 
 
-@pytest.mark.long
 def test_migrate_plan_creates_no_tables(tmp_path):
     url = f"sqlite://{tmp_path}/planned"
 
@@ -72,6 +70,5 @@ def test_migrate_plan_creates_no_tables(tmp_path):
     assert "Created the tables" in migrate(url)
 
 
-@pytest.mark.long
 def test_one_app_can_be_migrated_before_the_others(tmp_path):
     assert "Applying cluster.0001_initial" in migrate(f"sqlite://{tmp_path}/part", "cluster")

@@ -38,8 +38,6 @@ from rs3gw.server import secret_key_change
 from rs3gw.storage import clock_shards
 from tests.integration.s3.in_process import client_of_views
 
-pytestmark = pytest.mark.long
-
 ROOT = Path(__file__).resolve().parents[3]
 SEALED = re.compile(r"\bv1\.[\w-]{38,}=*|(?<=\")[\w+/]{80}(?=\")")
 # Sealed for minutes only, or in the data directory; the rest belongs to the cluster secret.

@@ -25,8 +25,6 @@ from rs3gw.server.tls import Certificate
 from tests.integration.s3.node_process import ACCESS_KEY, ROOT, SECRET_KEY, Node
 from tests.integration.server.raw import PATIENCE_SECONDS, Client, Recorder, wait_until
 
-pytestmark = pytest.mark.long
-
 GET = b"GET /a HTTP/1.1\r\nHost: a\r\n\r\n"
 BIG_BYTES = 64 * 2**20
 

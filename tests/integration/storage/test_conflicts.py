@@ -129,7 +129,6 @@ def state_after(writes):
 
 
 @pytest.mark.parametrize("rule", ["", FIRST, MERGE, LARGEST])
-@pytest.mark.long
 def test_conflict_records_are_independent_of_arrival_order(bucket, rule):
     Bucket.objects.update(resolution=rule, resolution_in_force=rule)
     seen = set()

@@ -45,8 +45,6 @@ from tests.integration.s3.in_process import client_of_views
 from tests.minio_server import ROOT_USER, MinioServer
 from tests.servers import free_port
 
-pytestmark = pytest.mark.needs("minio")
-
 DATA = secrets.token_bytes(200_000)
 KEY = BackupKey("k" * 64, is_passphrase=False)
 

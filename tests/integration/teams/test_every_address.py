@@ -16,7 +16,6 @@ from tests.integration.rest_requests import send
 from tests.integration.teams.team_files import versioned_bucket
 from tests.team_members import logged_in, make_member
 
-pytestmark = pytest.mark.long
 METHODS = ("get", "post", "put", "patch", "delete")
 PARAMETER = re.compile(r"\(\?P<(\w+)>[^)]*\)|<(?:\w+:)?(\w+)>")
 JOB, KEY_ID = "delete:photos", "BLUEKEY0000000000001"

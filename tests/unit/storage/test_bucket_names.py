@@ -27,7 +27,7 @@ def test_valid_bucket_name_is_accepted(name):
         "10.0.0.1",
         "ä-bucket",
         "new\nline",
-        *RESERVED_NAMES,
+        *sorted(RESERVED_NAMES),
     ],
 )
 def test_invalid_bucket_name_returns_reason(name):

@@ -8,8 +8,6 @@ from django.db.migrations.executor import MigrationExecutor
 from replication.models import Comparison, CopyJob, HealingJob
 from rs3gw.common import clock
 
-pytestmark = pytest.mark.long
-
 BEFORE = ("replication", "0014_parts_with_sha256")
 
 

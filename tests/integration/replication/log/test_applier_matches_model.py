@@ -18,9 +18,8 @@ from rs3gw.common import identity
 from rs3gw.storage import clock_shards
 from rs3gw.storage.models import Bucket, BucketState, ObjectVersion
 from tests.simulation import workloads
-from tests.simulation.world import Weather, World, seeds
-
-pytestmark = pytest.mark.long
+from tests.simulation.seeds import seeds
+from tests.simulation.world import Weather, World
 
 
 class Rolled(Exception):

@@ -138,7 +138,6 @@ def test_processes_without_redis_share_a_limit_through_a_file(db, settings, tmp_
     assert 0 < other.wait_seconds(bounds, Traffic.NORMAL, tickets) <= 30
 
 
-@pytest.mark.needs("redis-server")
 def test_processes_share_a_limit_through_redis_and_survive_its_loss(db, settings, tmp_path):
     identity.ensure()
     path = tmp_path / "redis.sock"

@@ -17,8 +17,6 @@ from rs3gw.storage.core.siblings import Stamp
 from rs3gw.storage.models import Bucket, ObjectVersion
 from rs3gw.storage.selectors import SERVED_STATES
 
-pytestmark = pytest.mark.long
-
 LOW = "00000000-0000-4000-8000-000000000001"
 HIGH = "ffffffff-0000-4000-8000-000000000002"
 A, B = 256, 512

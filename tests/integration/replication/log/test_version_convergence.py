@@ -129,7 +129,6 @@ def state_after(events, records, at_once=1):
         return found
 
 
-@pytest.mark.long
 def test_replica_matches_source_in_any_arrival_order(node):
     history()
     expected = state()

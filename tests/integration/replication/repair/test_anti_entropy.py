@@ -47,8 +47,6 @@ from tests.answers import own_response
 from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.replication.index_rows import LOST_WRITER, add_rows, put
 
-pytestmark = pytest.mark.long
-
 TABLES = (Bucket, Register, RegisterRevision, ObjectVersion, VersionAttribute, AppliedActor)
 SUMS = (IndexChange, IndexSum, IndexSumState)
 

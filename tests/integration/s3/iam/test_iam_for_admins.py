@@ -42,7 +42,6 @@ def test_configuration_file_leaves_it_alone(exported, iam):
     assert len(iam.list_attached_user_policies(UserName="shop")["AttachedPolicies"]) == 2
 
 
-@pytest.mark.long
 def test_admin_and_rest_show_its_names(exported, iam, api, console):
     user, group = S3User.objects.get(display_name="ci"), S3Group.objects.get()
     managed = S3Policy.objects.exclude(name="global").get()

@@ -47,7 +47,6 @@ def fast_node(monkeypatch):
     node.stop()
 
 
-@pytest.mark.long
 def test_worker_expires_objects_and_aborts_uploads(fast_node):
     s3 = boto3.client(
         "s3",

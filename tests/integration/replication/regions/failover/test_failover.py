@@ -41,8 +41,6 @@ from rs3gw.storage import selectors
 from tests.command_lines import CommandFailed, call_rs3gw
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
 
-pytestmark = pytest.mark.long
-
 OTHER = {EAST: WEST, WEST: EAST}
 NAMES = {EAST: "photos", WEST: "copies"}
 JSON = "application/json"

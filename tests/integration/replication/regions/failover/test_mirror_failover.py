@@ -30,8 +30,6 @@ from tests.integration.alerts.due_alerts import due_alerts
 from tests.integration.replication.regions.region_pair import EAST, WEST, deliver, put, texts
 from tests.mirrors import activate_mirror, fail_over
 
-pytestmark = pytest.mark.long
-
 OTHER = {EAST: WEST, WEST: EAST}
 THIRD = "ap-south-1"
 

@@ -9,7 +9,7 @@ from django.db import connection
 from cluster import certificates, connections
 from tests.fixtures.one_thread import *  # noqa: F403
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, Region, pair
-from tests.property.regions.sites import Network
+from tests.simulation.regions.sites import Network
 
 
 def pytest_ignore_collect(config):

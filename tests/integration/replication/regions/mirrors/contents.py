@@ -3,7 +3,7 @@
 import re
 
 from tests.integration.replication.regions.mirrors.mirrored_regions import VERSIONING
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 
 ALICE = key_of("alice")
 TAGS = "<Tagging><TagSet><Tag><Key>by</Key><Value>{}</Value></Tag></TagSet></Tagging>"

@@ -14,7 +14,7 @@ from rs3gw.common import identity
 from rs3gw.people import services as people
 from rs3gw.s3.accounts import access_keys, users
 from rs3gw.storage import clock_shards
-from tests.property.regions.sites import SECRET, Site, key_of
+from tests.simulation.regions.sites import SECRET, Site, key_of
 
 US, EU, AP = "us-east-1", "eu-west-1", "ap-south-1"
 ROUNDS_MAX = 6

@@ -24,7 +24,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 
-pytestmark = pytest.mark.long
 SECRET = "a secret that both know"
 BORROWED = f"webhook@{US}"
 

@@ -16,8 +16,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 
-pytestmark = pytest.mark.long
-
 
 def run(region, line, status=0, **how):
     with region.entered():

@@ -16,7 +16,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
-from tests.property.regions.sites import etag_of, key_of
+from tests.simulation.regions.sites import etag_of, key_of
 
 ALICE, IS_NEW = key_of("alice"), {"if-none-match": "*"}
 

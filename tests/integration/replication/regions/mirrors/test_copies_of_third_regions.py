@@ -22,8 +22,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def three(regions, new_region):

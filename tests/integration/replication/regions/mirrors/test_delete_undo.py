@@ -41,7 +41,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 from tests.integration.s3 import signing
 from tests.mirrors import fail_over
 
-pytestmark = pytest.mark.long
 KEYS = "abcd"
 READ = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}
 PUBLIC = json.dumps({"Statement": [{**READ, "Resource": "arn:aws:s3:::files/*"}]})

@@ -51,10 +51,9 @@ from tests.integration.replication.regions.mirrors.standby_requests import (
 )
 from tests.integration.s3.in_process import client_with
 from tests.mirrors import fail_over
-from tests.property.regions.sites import SECRET, key_of
+from tests.simulation.regions.sites import SECRET, key_of
 from tests.team_members import make_member
 
-pytestmark = pytest.mark.long
 REFUSAL = re.compile(f"(main region is|standby of) ({US}|{EU})|cannot remove the copy")
 PARAMETER = re.compile(r"\(\?P<\w+>[^)]*\)|<(?:\w+:)?\w+>")
 FIELDS = {"bucket": "files", "key": "a", "prefix": "x/", "confirmed": "yes"}

@@ -13,9 +13,7 @@ from replication.repair.anti_entropy import index_comparison, index_queries
 from rs3gw.people import services as people
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
 from tests.mirrors import fail_over
-from tests.property.regions.sites import key_of
-
-pytestmark = pytest.mark.long
+from tests.simulation.regions.sites import key_of
 
 HISTORY = "buckets/photos/history/"
 

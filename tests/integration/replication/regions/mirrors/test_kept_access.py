@@ -21,7 +21,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     pair,
     work,
 )
-from tests.property.regions.sites import SECRET, key_of
+from tests.simulation.regions.sites import SECRET, key_of
 
 ALICE, BOB, ANYBODY = key_of("alice"), key_of("bob"), ""
 SECRETS = ["a", "hidden/b", "hidden/c"]

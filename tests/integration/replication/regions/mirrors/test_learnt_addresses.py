@@ -17,7 +17,6 @@ from replication.regions.core.node_addresses import MEMBERS_MAX
 from replication.regions.sending import region_routes
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
 
-pytestmark = pytest.mark.long
 HOME, FIRST, SECOND, BALANCER = (f"127.0.2.{number}:9" for number in range(1, 5))
 
 

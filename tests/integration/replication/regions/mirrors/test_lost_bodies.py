@@ -31,9 +31,8 @@ from tests.integration.replication.regions.mirrors.regions_with_disks import (
     replicate,
 )
 from tests.integration.storage.disks.disk_helpers import run_jobs, unmount
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 
-pytestmark = pytest.mark.long
 ALICE = key_of("alice")
 TEXT = "".join(map(str, range(8000)))
 SSE = "x-amz-server-side-encryption"

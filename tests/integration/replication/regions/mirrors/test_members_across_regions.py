@@ -20,7 +20,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 from tests.mirrors import fail_over
 from tests.team_members import logged_in, make_member
 
-pytestmark = pytest.mark.long
 RULE = {"name": "copy", "bucket": "files", "region": EU}
 
 

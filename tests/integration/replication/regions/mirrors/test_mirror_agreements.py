@@ -1,6 +1,5 @@
 """Offering, accepting, changing and ending a mirror."""
 
-import pytest
 from django.contrib.auth import get_user_model
 
 from replication.regions.core.shares import MIRROR_SHARES
@@ -15,8 +14,8 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     synchronize,
     work,
 )
-from tests.property.regions.sites import SECRET, key_of
-from tests.property.regions.world import policy_document
+from tests.simulation.regions.sites import SECRET, key_of
+from tests.simulation.regions.world import policy_document
 
 
 def test_accepting_mirror_offer_replicates_buckets_and_accounts(regions):
@@ -51,7 +50,6 @@ def test_accepting_mirror_offer_replicates_buckets_and_accounts(regions):
     assert us.rest("PATCH", f"regions/{EU}", {"has_same_accounts": False}).status_code == 400
 
 
-@pytest.mark.long
 def test_invite_token_pairs_regions_and_starts_mirror_in_one_step(new_region):
     us, eu = new_region(US), new_region(EU)
     us.put("photos")
@@ -146,7 +144,6 @@ def test_mirror_offer_is_dropped_when_origin_disables_shared_accounts(regions):
     assert us.api("GET", "mirrors/")["count"] == eu.api("GET", "mirrors/")["count"] == 0
 
 
-@pytest.mark.long
 def test_mirror_allows_two_standbys_but_refuses_chaining(regions, new_region):
     (us, eu), ap = regions, new_region(AP)
     pair(us, ap)
@@ -163,7 +160,6 @@ def test_mirror_allows_two_standbys_but_refuses_chaining(regions, new_region):
     assert ap.get("photos/a") == "from eu"
 
 
-@pytest.mark.long
 def test_standby_of_lost_origin_can_mirror_its_buckets_to_a_third_region(
     regions, new_region, network
 ):

@@ -29,7 +29,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.mirrors import fail_over
-from tests.property.regions.sites import BACKUP_KEY, key_of
+from tests.simulation.regions.sites import BACKUP_KEY, key_of
 
 
 @pytest.fixture

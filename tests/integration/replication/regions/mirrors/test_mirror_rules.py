@@ -1,7 +1,5 @@
 """The rules of a mirror, and the buckets that they cannot copy."""
 
-import pytest
-
 from replication.regions.mirrors import mirror_rules
 from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
@@ -11,8 +9,8 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.mirrors import fail_over
-from tests.property.regions.sites import key_of
-from tests.property.regions.world import policy_document
+from tests.simulation.regions.sites import key_of
+from tests.simulation.regions.world import policy_document
 
 REPLICATION = (
     "<ReplicationConfiguration><Role>arn:aws:iam::1:role/copy</Role><Rule><ID>copy</ID>"
@@ -112,7 +110,6 @@ def test_mirror_reports_bucket_name_clash_and_keeps_standbys_bucket(regions):
     assert eu.get("unrelated/a") == "from us"
 
 
-@pytest.mark.long
 def test_active_active_mirror_excludes_standbys_preexisting_buckets(regions):
     us, eu = regions
     us.put("photos")
@@ -129,7 +126,6 @@ def test_active_active_mirror_excludes_standbys_preexisting_buckets(regions):
     assert eu.get("later/b") == ""
 
 
-@pytest.mark.long
 def test_new_main_region_mirrors_its_buckets_back(regions):
     us, eu = regions
     us.put("photos")
@@ -162,7 +158,6 @@ def test_mirror_rules_are_created_in_batches_and_idle_check_is_cheap(
     assert list(us.rules()) == [f"photos@{EU}"]
 
 
-@pytest.mark.long
 def test_mirror_does_not_adopt_rule_into_another_accounts_bucket(regions):
     us, eu = regions
     eu.put("shared", account="bob")

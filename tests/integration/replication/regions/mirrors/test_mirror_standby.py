@@ -8,7 +8,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     pair,
     work,
 )
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 
 LOCK = (
     "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>"

@@ -14,9 +14,8 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 from tests.integration.s3.sample_policies import READ
-from tests.property.regions.sites import SECRET, key_of
+from tests.simulation.regions.sites import SECRET, key_of
 
-pytestmark = pytest.mark.long
 ALICE = key_of("alice"), SECRET
 
 

@@ -304,7 +304,6 @@ def test_team_is_managed_at_the_standby_after_a_fail_over(mirrored):
         assert differences(EU) == {}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("way", ["restored", "rebuilt"])
 def test_lost_region_gets_its_team_back_without_those_who_left(mirrored, network, tmp_path, way):
     us, eu = mirrored

@@ -18,7 +18,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 )
 from tests.site_visits import visit
 
-pytestmark = pytest.mark.long
 SITE, OWN = "docs.web.test", "www.example.org"
 
 

@@ -20,8 +20,8 @@ from tests.integration.replication.regions.mirrors.regions_with_disks import (
     replicate,
 )
 from tests.integration.storage.disks.disk_helpers import remount, run_jobs, unmount
-from tests.property.regions.sites import key_of
 from tests.servers import wait_until
+from tests.simulation.regions.sites import key_of
 
 LOCK = (
     "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>"
@@ -117,7 +117,6 @@ def test_old_versions_are_listed_as_lost_until_their_disk_returns(mirrored, earl
     assert list(map(read_versions, mirrored)) == [RESTORED] * 2 and not lost_keys(us)
 
 
-@pytest.mark.long
 def test_standby_takes_over_from_region_that_lost_a_disk(mirrored, earlier):
     us, eu = mirrored
     unmount(us.directory / "a")
@@ -132,7 +131,6 @@ def test_standby_takes_over_from_region_that_lost_a_disk(mirrored, earlier):
     assert (read_versions(us), lost_keys(us)) == (RESTORED, [])
 
 
-@pytest.mark.long
 def test_standby_that_lost_a_disk_gets_bytes_back_when_they_are_written_again(mirrored, network):
     us, eu = mirrored
     network.is_cut = True
@@ -146,7 +144,6 @@ def test_standby_that_lost_a_disk_gets_bytes_back_when_they_are_written_again(mi
     assert read_versions(eu) == [503, 503, 503, "photos/locked", "photos/locked"]
 
 
-@pytest.mark.long
 def test_main_region_and_failover_plan_warn_while_the_standby_lacks_a_disk(mirrored, monkeypatch):
     us, eu = mirrored
     monkeypatch.setattr(status_socket, "is_role_running", lambda *_: True)

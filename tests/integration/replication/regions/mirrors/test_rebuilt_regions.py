@@ -32,8 +32,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def rebuild(network, tmp_path):

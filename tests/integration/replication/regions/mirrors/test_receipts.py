@@ -27,9 +27,8 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     repair,
     work,
 )
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 
-pytestmark = pytest.mark.long
 ALL = {"copied", "in sync", "has a copy", "COMPLETED"}
 
 

@@ -29,8 +29,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 from tests.integration.storage.disks.disk_helpers import unmount
 from tests.released_output import WAYS, Story
 
-pytestmark = pytest.mark.long
-
 
 def answer_in_this_process(_, request):
     headers = dict(request.header_items())

@@ -21,8 +21,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     work,
 )
 
-pytestmark = pytest.mark.long
-
 
 @pytest.mark.parametrize("has_bodies", [True, False])
 def test_restored_main_region_gets_its_later_changes_back(regions, network, has_bodies):

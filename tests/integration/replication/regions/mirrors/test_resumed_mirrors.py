@@ -9,7 +9,7 @@ from rs3gw.people import services as people
 from rs3gw.shared_people.people_registers import publish_changes
 from tests.integration.replication.regions.mirrors.mirrored_regions import EU, US, mirror, work
 from tests.mirrors import fail_over
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 
 
 def make_standby_main(us, eu):

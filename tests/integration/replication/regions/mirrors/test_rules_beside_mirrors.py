@@ -20,7 +20,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     repair,
     work,
 )
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 from tests.team_members import make_member
 
 FIELDS = {"bucket": "app", "region": EU, "filter": {"prefix": "logs/"}}

@@ -123,7 +123,6 @@ def test_protection_outlasts_many_changes_of_a_later_mirror(mirrored, monkeypatc
     assert as_shared(mirrored, "PUT", HISTORY, {"days": 0}).status_code == 403
 
 
-@pytest.mark.long
 def test_new_person_and_other_accounts_copy_are_protected_after_failover_and_end(
     mirrored, monkeypatch
 ):

@@ -56,7 +56,6 @@ def test_small_buckets_are_copied_and_compared_with_few_requests(mirrored, netwo
     assert 0 < network.requests - before <= 3
 
 
-@pytest.mark.long
 def test_buckets_wait_for_jobs_if_the_standby_is_down(mirrored, network):
     us, eu = mirrored
     network.is_cut = True
@@ -67,7 +66,6 @@ def test_buckets_wait_for_jobs_if_the_standby_is_down(mirrored, network):
     assert (us.buckets_of(EU)["copied"], eu.get(f"{NAMES[0]}/a")) == (NAMES, "small")
 
 
-@pytest.mark.long
 def test_bucket_that_changes_before_its_rule_exists_gets_a_job(mirrored, monkeypatch):
     us, eu = mirrored
     copy = small_buckets.copy_before_rules
@@ -83,7 +81,6 @@ def test_bucket_that_changes_before_its_rule_exists_gets_a_job(mirrored, monkeyp
     assert eu.get(f"{NAMES[2]}/late") == "late"
 
 
-@pytest.mark.long
 def test_new_main_region_starts_jobs_only_for_buckets_that_it_wrote(mirrored, network):
     us, eu = mirrored
     work(us, eu)

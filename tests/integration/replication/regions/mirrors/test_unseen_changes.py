@@ -13,7 +13,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 
 ALICE = key_of("alice")
 DRAFTS = (

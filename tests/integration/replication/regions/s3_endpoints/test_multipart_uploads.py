@@ -35,7 +35,6 @@ def test_multipart_replica_keeps_part_boundaries_and_etag(far):
     assert far.head("short")["ETag"].strip('"') == single.etag
 
 
-@pytest.mark.needs("rclone")
 def test_rclone_reads_identical_bytes_from_destination(far, server):
     small, large = os.urandom(1000), os.urandom(6 * MIB)
     far.put("dir/small", small)

@@ -8,7 +8,7 @@ from django.conf import settings as current
 
 from rs3gw.common import clock
 from rs3gw.kms import key_trials
-from tests.property.regions.sites import Site
+from tests.simulation.regions.sites import Site
 
 
 @pytest.fixture

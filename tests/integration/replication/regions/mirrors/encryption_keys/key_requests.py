@@ -5,7 +5,7 @@ from datetime import timedelta
 from unittest.mock import patch
 
 from rs3gw.common import clock
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 
 SSE = "x-amz-server-side-encryption"
 KEY_ID, CONTEXT = f"{SSE}-aws-kms-key-id", f"{SSE}-context"

@@ -29,9 +29,8 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     mirror,
     work,
 )
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 
-pytestmark = pytest.mark.long
 RULE = {"name": "copy", "bucket": "files", "region": EU}
 
 

@@ -26,10 +26,9 @@ from tests.integration.replication.regions.mirrors.encryption_keys.key_requests 
     put,
     set_default,
 )
-from tests.property.regions.sites import key_of
+from tests.simulation.regions.sites import key_of
 from tests.team_members import logged_in, make_member
 
-pytestmark = pytest.mark.long
 A_CONTEXT, ANOTHER_CONTEXT = (b64encode(one).decode() for one in (b'{"a":"1"}', b'{"a":"2"}'))
 
 

@@ -24,8 +24,6 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
 )
 from tests.vault_server import VaultServer
 
-pytestmark = pytest.mark.needs("vault")
-
 
 @pytest.fixture(scope="module")
 def server():

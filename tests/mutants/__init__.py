@@ -1,0 +1,1 @@
+"""The simulations can fail: each finds rules that are broken on purpose."""

@@ -1,0 +1,1 @@
+"""Rules that the source files, the manual and the deployment files must keep."""

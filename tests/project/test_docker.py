@@ -1,0 +1,82 @@
+"""Files, settings, secrets, databases and nodes referenced in docker/ exist."""
+
+import re
+import shutil
+import subprocess
+import tomllib
+
+import yaml
+
+from rs3gw.common.environment import env_file
+from tests.setting_names import read_settings
+from tests.source_files import ROOT
+
+DOCKER = ROOT / "docker"
+COMPOSE = yaml.safe_load((DOCKER / "compose.yaml").read_text(encoding="utf-8"))
+NODES = {name: s for name, s in COMPOSE["services"].items() if s["image"] == "rs3gw"}
+
+
+def test_docker_files_set_only_known_settings():
+    services = COMPOSE["services"].values()
+    named = {name for service in services for name in service.get("environment", {})}
+    for path in ("env.example", "Dockerfile", "health.py"):
+        named |= set(re.findall(r"\bRS3GW_[A-Z0-9_]+", (DOCKER / path).read_text(encoding="utf-8")))
+
+    known = read_settings()
+    ours = {name.removesuffix("_FILE") for name in named if name.startswith("RS3GW_")}
+    assert ours - known == set()
+
+
+def test_env_example_parses_when_uncommented():
+    text = (DOCKER / "env.example").read_text(encoding="utf-8")
+    assert "RS3GW_CLUSTER_SECRET_FILE" in env_file.parse(text.replace("#RS3GW_", "RS3GW_"))
+
+
+def test_every_compose_secret_is_generated_without_default(tmp_path):
+    shutil.copy(DOCKER / "secrets.sh", tmp_path)
+    made = []
+    for _ in range(2):
+        subprocess.run(["sh", str(tmp_path / "secrets.sh")], check=True, capture_output=True)
+        made.append({path.name: path.read_text() for path in (tmp_path / "secrets").iterdir()})
+
+    assert made[0] == made[1]
+    assert set(made[0]) == set(COMPOSE["secrets"])
+    assert all(secret["file"] == f"./secrets/{name}" for name, secret in COMPOSE["secrets"].items())
+    assert all(len(secret) >= 20 for secret in made[0].values())
+    assert len(set(made[0].values())) == len(made[0])
+    for service in COMPOSE["services"].values():
+        secrets = {s if isinstance(s, str) else s["target"] for s in service.get("secrets", [])}
+        files = {v for k, v in service.get("environment", {}).items() if k.endswith("_FILE")}
+        assert {path.removeprefix("/run/secrets/") for path in files} <= secrets
+
+
+def test_every_node_has_database_and_prometheus_target():
+    databases = re.findall(
+        r"CREATE DATABASE (\w+);", (DOCKER / "postgres/databases.sql").read_text()
+    )
+    scraped = yaml.safe_load((DOCKER / "prometheus/prometheus.yml").read_text())["scrape_configs"]
+    targets = [t for part in scraped[0]["static_configs"] for t in part["targets"]]
+
+    assert [name.replace("_", "-") for name in databases] == list(NODES)
+    assert targets == [f"{name}:9000" for name in NODES]
+
+
+def test_build_context_and_mount_paths_exist():
+    sent = (DOCKER / "Dockerfile.dockerignore").read_text().splitlines()
+    sources = [DOCKER.parent / line[1:] for line in sent if line.startswith("!")]
+    mounts = [v for s in COMPOSE["services"].values() for v in s.get("volumes", []) if v[0] == "."]
+    sources += [DOCKER / mount.split(":")[0] for mount in mounts]
+
+    assert [path for path in sources if not path.exists()] == []
+
+
+def test_build_context_includes_all_package_sources():
+    project = tomllib.loads((DOCKER.parent / "pyproject.toml").read_text())
+    wheel = project["tool"]["hatch"]["build"]["targets"]["wheel"]
+    needed = {
+        name.strip("/").split("/")[0] for name in [*wheel["include"], *wheel["force-include"]]
+    }
+    needed |= {project["project"]["readme"], "requirements.txt", "pyproject.toml"}
+    sent = (DOCKER / "Dockerfile.dockerignore").read_text().splitlines()
+
+    assert {f"!{name}" for name in needed} <= set(sent)

@@ -1,0 +1,44 @@
+"""Every test belongs to a tier, and CI chooses the slow suite that fits a change."""
+
+import subprocess
+
+import pytest
+
+from tests import programs
+from tests.slow_suites import GUARDED, changed_suites, suite_of_day
+from tests.source_files import ROOT, name_of
+
+
+def paths_in(*variables):
+    """Return the paths in some variables of the Makefile."""
+    rule = "show: ; @echo " + " ".join(f"$({name})" for name in variables)
+    words = subprocess.check_output(["make", "-s", "--eval", rule, "show"], cwd=ROOT, text=True)
+    return [word for word in words.split() if word.startswith("tests/")]
+
+
+def test_every_test_file_lies_in_the_folder_of_a_tier(pytestconfig):
+    in_ci = [*pytestconfig.getini("testpaths"), *paths_in("IN_PROCESS", "CI_SUITES")]
+    folders = tuple(f"{folder}/" for folder in (*in_ci, *GUARDED, "tests/chaos"))
+    files = map(name_of, (ROOT / "tests").rglob("test_*.py"))
+    assert [file for file in files if not file.startswith(folders)] == []
+
+
+def test_tiers_name_only_paths_that_exist():
+    paths = paths_in("IN_PROCESS", "CI_SUITES", "WITH_OWN_SQL", "BUILT_ON_PACKAGES")
+    paths += [path for suite, code in GUARDED.items() for path in (suite, *code)]
+    assert [path for path in paths if not any(ROOT.glob(path))] == []
+
+
+def test_suite_with_the_most_changed_lines_comes_first():
+    changes = {"rs3gw/backup/retention.py": 5, "tests/probe/tls/test_tls.py": 9, "LICENSE": 99}
+    assert changed_suites(changes) == ["tests/probe/tls", "tests/probe/backups"]
+
+
+def test_each_slow_suite_gets_its_turn():
+    assert {suite_of_day(20_000 + day) for day in range(len(GUARDED))} == set(GUARDED)
+
+
+def test_first_tier_cannot_use_a_program_that_this_machine_happens_to_have(monkeypatch):
+    monkeypatch.setenv(programs.FORBIDDEN, "1")
+    with pytest.raises(AssertionError, match="testpaths"):
+        programs.program("sh")

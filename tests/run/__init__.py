@@ -1,1 +1,0 @@
-"""What `make test-fast`, `make test` and `make test-all` run, and how."""

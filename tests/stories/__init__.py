@@ -1,0 +1,1 @@
+"""Fixed sequences of steps on the simulated regions of `tests/simulation/regions`."""
