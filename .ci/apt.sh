@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Install the Debian packages that `make test-all` needs and that are missing. Of some only the program, into
+# Install the Debian packages that CI and `make test-all` need and that are missing. Of some only the program, into
 # .programs/bin: installed, they would start a server.
 set -euo pipefail
 cd "$(dirname "$0")/.."

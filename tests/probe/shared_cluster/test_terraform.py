@@ -1,6 +1,6 @@
 """What the Terraform provider for AWS asks of a bucket, and compares with what it had set.
 
-`make terraform` runs the provider itself.
+`tests/clients/terraform` runs the provider itself.
 """
 
 import pytest
