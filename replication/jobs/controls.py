@@ -7,7 +7,6 @@ from django.db.models import QuerySet
 
 from replication.core.job_state import DesiredState, JobSpec
 from replication.jobs.job_registers import publish_job
-from replication.jobs.member_jobs import OBJECT_KINDS
 from replication.jobs.turns import kinds
 from replication.log import bucket_owners, write_holds
 from replication.log.errors import ControlError
@@ -22,6 +21,7 @@ from replication.models import (
     JobState,
     ReplicationRegion,
 )
+from replication.models.jobs import OBJECT_KINDS
 from rs3gw.common import clock
 from rs3gw.storage.selectors import find_bucket
 

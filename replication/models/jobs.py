@@ -82,9 +82,9 @@ class Job(models.Model):
 
         Then complete, incomplete, nothing_done, differences_left or damage_found.
         """
-        return self._outcome().value if self.state == JobState.DONE else ""
+        return self.final_outcome().value if self.state == JobState.DONE else ""
 
-    def _outcome(self) -> JobOutcome:
+    def final_outcome(self) -> JobOutcome:
         return JobOutcome.INCOMPLETE if self.last_error else JobOutcome.COMPLETE
 
     @property
@@ -192,9 +192,9 @@ class HealingJob(Job):
     def __str__(self) -> str:
         return f"{self.get_kind_display()}, {self.started_at:%Y-%m-%d %H:%M}"
 
-    def _outcome(self) -> JobOutcome:
+    def final_outcome(self) -> JobOutcome:
         is_damaged = self.damaged_bodies and not self.last_error
-        return JobOutcome.DAMAGE_FOUND if is_damaged else super()._outcome()
+        return JobOutcome.DAMAGE_FOUND if is_damaged else super().final_outcome()
 
     @property
     def rate_bytes_per_second(self) -> float:
@@ -238,8 +238,8 @@ class Comparison(DifferingKeys, Job):
     def __str__(self) -> str:
         return f"Compare {self.bucket or 'all buckets'} with {self.peer}"
 
-    def _outcome(self) -> JobOutcome:
-        return super()._outcome() if self.is_clean else JobOutcome.DIFFERENCES_LEFT
+    def final_outcome(self) -> JobOutcome:
+        return super().final_outcome() if self.is_clean else JobOutcome.DIFFERENCES_LEFT
 
     @property
     def is_equal(self) -> bool:
@@ -342,7 +342,7 @@ class CopyJob(DifferingKeys, Job):
         is_folder = self.kind == CopyKind.EMPTY and self.key
         return f"{'Empty a folder' if is_folder else self.get_kind_display()}: {what}"
 
-    def _outcome(self) -> JobOutcome:
+    def final_outcome(self) -> JobOutcome:
         if self.left and self.kind in _COMPARING_KINDS:
             return JobOutcome.DIFFERENCES_LEFT
         if self.left or self.last_error or (self.kind in OBJECT_KINDS and self.differing):

@@ -57,5 +57,5 @@ def forget(name: str) -> None:
 
 
 def _fingerprint(channel: Channel) -> str:
-    target = [channel.place, channel.secrets or {"server": asdict(mail.current_server())}]
+    target = [channel.place, dict(channel.secrets) or {"server": asdict(mail.current_server())}]
     return hashlib.sha256(json.dumps(target, sort_keys=True).encode()).hexdigest()
