@@ -218,7 +218,7 @@ def _lane_stall_cause(lane: Lane) -> str:
     if lane.state != LaneState.RUNNING or not lane.last_error:
         return ""
     cause = link_breakers.get(link_breakers.lane_key(lane)).cause
-    return Cause.UNREACHABLE.value if cause is Outcome.OK else cause.value
+    return Cause.UNREACHABLE.value if cause is Outcome.OK else cause.reported
 
 
 def _next_attempt_ms(lane: Lane, planned_at: datetime | None) -> int:

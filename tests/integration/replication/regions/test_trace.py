@@ -11,7 +11,8 @@ from django.test import Client
 from cluster import conf
 from cluster.core import announced_levels
 from cluster.request_signing import PeerRequest, body_sha256, sign
-from replication.log.sending import lanes
+from replication.log.core.circuit_breaker import Outcome
+from replication.log.sending import lanes, link_breakers
 from replication.log.writes import bucket_writes
 from replication.models import Lane
 from replication.regions.connections import region_writes
@@ -90,6 +91,15 @@ def test_trace_covers_members_regions_rules_and_events(api, region, photos, west
     last = found["events"][-1]
     legs = {leg["destination"]: leg["state"] for leg in last["destinations"]}
     assert legs["eu-west-1"] == "waiting"
+
+
+def test_trace_names_a_wrong_clock_by_its_released_cause(api, region, photos, west):
+    region.put(photos, "a")
+    Lane.objects.update(last_error="The clocks differ.")
+    link = link_breakers.region_key("eu-west-1")
+    link_breakers.record_outcome(link, Outcome.WRONG_CLOCK, "The clocks differ.")
+    [leg] = trace(api, key="a").json()["events"][-1]["destinations"]
+    assert leg["cause"] == "config_error"
 
 
 def test_trace_reports_fully_replicated_key_as_completed(api, region, photos, west):
