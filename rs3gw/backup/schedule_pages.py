@@ -50,11 +50,7 @@ CHIPS = {
     BackupState.FAILED: ("Failed", "bad"),
     BackupState.STOPPED: ("Stopped", "off"),
 }
-
-
-def _secret_field(label: str, help_text: str = "") -> forms.CharField:
-    widget = forms.PasswordInput({"autocomplete": "new-password"}, render_value=True)
-    return PastedKeyField(label=label, required=False, widget=widget, help_text=help_text)
+_SECRET_INPUT = forms.PasswordInput({"autocomplete": "new-password"}, render_value=True)
 
 
 class ScheduleForm(forms.Form):
@@ -65,7 +61,7 @@ class ScheduleForm(forms.Form):
     endpoint = forms.CharField(required=False, help_text="Such as https://s3.example.com")
     signing_region = forms.CharField(required=False)
     access_key = PastedKeyField(required=False)
-    secret_key = _secret_field("Secret key")
+    secret_key = PastedKeyField(required=False, widget=_SECRET_INPUT)
     contents = forms.ChoiceField(
         choices=list(CONTENTS.items()),
         widget=forms.RadioSelect,
@@ -91,7 +87,13 @@ class ScheduleForm(forms.Form):
     limit_bytes_per_second = RateField(
         label="Bandwidth limit", required=False, help_text="Such as 20 MB/s."
     )
-    key = _secret_field("Backup key", "It encrypts the backups. Leave it empty to get a new one.")
+    # `scheduling.save` needs the exact text: a stored key may have quotes of its own.
+    key = forms.CharField(
+        label="Backup key",
+        required=False,
+        widget=_SECRET_INPUT,
+        help_text="It encrypts the backups. Leave it empty to get a new one.",
+    )
 
     def __init__(self, data: Any, *, name: str) -> None:
         schedules = SCHEDULES.read_all()

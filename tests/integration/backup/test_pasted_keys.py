@@ -4,9 +4,11 @@ import os
 from pathlib import Path
 
 import pytest
+from django.urls import reverse
 
-from rs3gw.backup import services
+from rs3gw.backup import scheduling, services
 from rs3gw.backup.backup_encryption import BackupKey
+from rs3gw.backup_status.backup_registers import SCHEDULES
 from tests.integration.backup.schedules import collect, command, delete, schedule, work
 from tests.integration.storage.disks.disk_helpers import put, read_all
 
@@ -44,3 +46,16 @@ def test_backup_whose_key_has_quotes_of_its_own_opens(folder):
     )
     paste(folder, f'"{KEY}"')
     assert "is intact" in command(folder, "verify", file)
+
+
+def test_form_keeps_a_stored_key_that_has_quotes_of_its_own(folder, admin_client, monkeypatch):
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(BackupKey, "bare", lambda key: key)
+        schedule(folder, key=f'"{KEY}"')
+    url = reverse("admin:backup-change", args=["default"])
+    form = admin_client.get(url).context["form"]
+    fields = {name: form[name].value() for name in form.initial if name in form.fields}
+
+    for typed, stored in ((f'"{KEY}"', f'"{KEY}"'), (f'"{KEY}2"', f"{KEY}2")):
+        assert admin_client.post(url, fields | {"key": typed}).status_code == 302
+        assert scheduling.secrets_of(SCHEDULES.read("default")).key == stored
