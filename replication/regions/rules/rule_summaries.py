@@ -12,6 +12,8 @@ from replication.regions.rules.core.rule_wording import describe_filter, describ
 from replication.regions.sync_status import bucket_arrival
 from replication.regions.sync_status.rule_states import RuleState, states_by_rule_id
 
+# Each is compared with the other rules of its bucket, which may be a thousand.
+RULES_PER_PAGE = 50
 _BUCKET_LABELS = {
     BucketStatus.NOT_CREATED: "No bucket yet",
     BucketStatus.DELETED: "Bucket deleted",

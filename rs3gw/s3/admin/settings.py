@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from django.contrib import messages
+from django.core.paginator import Paginator
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect, QueryDict
 from django.shortcuts import render
 from django.views.decorators.http import require_POST, require_safe
@@ -56,6 +57,12 @@ def _setting_row(handler: SettingHandler, bucket: Bucket) -> dict[str, Any]:
     }
 
 
+def _rules_context(bucket: Bucket, page_number: str | None) -> dict[str, Any]:
+    rules = BucketReplicationConfig.in_effect.filter(bucket=bucket.name).select_related("region")
+    shown = Paginator(rules, rule_summaries.RULES_PER_PAGE).get_page(page_number)
+    return {"rules": rule_summaries.summarize(shown), "rules_page": shown}
+
+
 @page("buckets/settings/", "bucket-settings", members=member_access.OWNER_PAGE)
 @require_safe
 def show_settings(request: HttpRequest) -> HttpResponse:
@@ -80,9 +87,7 @@ def show_settings(request: HttpRequest) -> HttpResponse:
         "rollout": resolving.fetch_strategy_rollout(bucket)
         if is_staff and "rollout" in request.GET
         else None,
-        "rules": rule_summaries.summarize(
-            BucketReplicationConfig.in_effect.filter(bucket=bucket.name).select_related("region")
-        ),
+        **_rules_context(bucket, request.GET.get("rules")),
         "incoming": is_staff and incoming_context(bucket=bucket.name),
         "arrivals": () if is_staff else bucket_arrival.by_bucket([bucket]).get(bucket.name),
     }

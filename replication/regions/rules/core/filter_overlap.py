@@ -26,7 +26,7 @@ def may_match(*wanted: ReplicationFilter, unless: Sequence[ReplicationFilter] = 
     if any(one in (*wanted, ReplicationFilter()) for one in unless):
         return False
     combined = ReplicationFilter(parts=wanted, none_of=tuple(unless))
-    examples = _examples(list(_with_inner_filters(combined)))
+    examples = _examples(list(_with_inner_filters(combined)), wanted)
     return examples is None or any(map(combined.accepts, examples))
 
 
@@ -36,7 +36,9 @@ def _with_inner_filters(outer: ReplicationFilter) -> Iterator[ReplicationFilter]
         yield from _with_inner_filters(inner)
 
 
-def _examples(filters: Sequence[ReplicationFilter]) -> Iterator[ObjectProperties] | None:
+def _examples(
+    filters: Sequence[ReplicationFilter], wanted: Sequence[ReplicationFilter]
+) -> Iterator[ObjectProperties] | None:
     """Return an object of each kind that the filters tell apart; None if they cannot be listed."""
     above = {one.size_max_bytes + 1 for one in filters if one.size_max_bytes is not None}
     types = {"", *(pattern for one in filters for pattern in one.content_types)}
@@ -46,8 +48,10 @@ def _examples(filters: Sequence[ReplicationFilter]) -> Iterator[ObjectProperties
         types,
         {one.skips_sse_kms for one in filters},
     ]
-    tags = _choices_by_name(one.required_tags for one in filters)
-    metadata = _choices_by_name(one.required_metadata for one in filters)
+    tags = _choices_by_name((f.required_tags for f in filters), (f.required_tags for f in wanted))
+    metadata = _choices_by_name(
+        (f.required_metadata for f in filters), (f.required_metadata for f in wanted)
+    )
     count = math.prod(len(choices) for choices in (*plain, *tags, *metadata))
     if count > EXAMPLES_MAX or not all(map(_SIMPLE_PATTERN.fullmatch, types)):
         return None
@@ -66,10 +70,16 @@ def _examples(filters: Sequence[ReplicationFilter]) -> Iterator[ObjectProperties
     )
 
 
-def _choices_by_name(required: Iterable[Pairs]) -> list[set[tuple[str, str] | None]]:
+def _choices_by_name(
+    named: Iterable[Pairs], required: Iterable[Pairs]
+) -> list[set[tuple[str, str] | None]]:
     """Return for each name the pairs that filters ask for, and None for an object without it."""
     choices: dict[str, set[tuple[str, str] | None]] = defaultdict(lambda: {None})
-    for pairs in required:
+    for pairs in named:
         for name, value in pairs:
             choices[name].add((name, value))
+    # An object without a required pair cannot match, so none is tried.
+    for pairs in required:
+        for name, value in pairs:
+            choices[name] = {(name, value)}
     return list(choices.values())

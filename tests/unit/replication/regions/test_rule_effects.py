@@ -5,6 +5,7 @@ import pytest
 from replication.core.filters import ReplicationFilter
 from replication.core.rules import Rule
 from replication.log.core.owner_periods import BucketStatus
+from replication.regions.rules.core.filter_overlap import may_match
 from replication.regions.rules.core.rule_effects import Surroundings, effect_of
 
 LOGS = {"prefix": "logs/"}
@@ -87,3 +88,11 @@ def test_rule_applies_in_part(mine, around, cause):
 )
 def test_rule_does_what_it_says(mine, around):
     assert judged(mine, around) == ("full", [])
+
+
+def test_filters_with_many_tags_are_told_apart():
+    first, second = (
+        ReplicationFilter.from_json({"tags": dict.fromkeys("abcdefgh", value)}) for value in "12"
+    )
+    assert not may_match(first, second)
+    assert may_match(first, unless=[second])
