@@ -16,6 +16,8 @@ class _Handler(BaseHTTPRequestHandler):
             self.server.records += json.loads(body).get("Records", [])
         self.send_response(status)
         self.send_header("Content-Length", "0")
+        if self.server.retry_after:
+            self.send_header("Retry-After", self.server.retry_after)
         self.end_headers()
 
     def log_message(self, *_):
@@ -27,6 +29,7 @@ def webhook(address="127.0.0.1"):
     """Yield a server with `url`, `messages`, `records`, and the `status` that it answers with."""
     with ThreadingHTTPServer((address, 0), _Handler) as server:
         server.messages, server.records, server.status = [], [], 200
+        server.retry_after = ""
         server.url = f"http://{address}:{server.server_port}/events"
         threading.Thread(target=server.serve_forever, args=(0.02,)).start()
         try:

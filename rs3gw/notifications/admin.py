@@ -1,5 +1,6 @@
 """Pages to watch, add, change, test and remove notification targets."""
 
+from dataclasses import replace
 from typing import Any
 
 from django import forms
@@ -79,17 +80,21 @@ class TargetForm(forms.Form):
         return str(self.cleaned_data["accounts"]).replace(",", " ").split()
 
 
-def _label_and_tone(target: status.TargetStatus) -> tuple[str, str]:
+def _row(target: status.TargetStatus, last_error: str) -> tuple[status.TargetStatus, str, str]:
+    """Return a target with the label and tone of its state."""
+    if target.state == "ok" and last_error:
+        return replace(target, error=last_error), "Test failed", "bad"
     if target.state == "ok" and not target.delivered:
-        return "No event sent yet", "off"
-    return STATES[target.state]
+        return target, "No event sent yet", "off"
+    return target, *STATES[target.state]
 
 
 @page("notifications/", "notifications")
 @require_safe
 @permission_required("notifications.view_notificationtarget", raise_exception=True)
 def targets_page(request: HttpRequest) -> HttpResponse:
-    rows = [(one, *_label_and_tone(one)) for one in status.all_target_statuses()]
+    errors = dict(NotificationTarget.objects.values_list("name", "error"))
+    rows = [_row(one, errors.get(one.name, "")) for one in status.all_target_statuses()]
     context = {"title": "Bucket notifications", "rows": rows}
     return respond(request, "notifications/targets.html", context, live=["targets"])
 

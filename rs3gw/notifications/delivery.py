@@ -33,6 +33,7 @@ TURN_SECONDS = 30.0
 BATCH_SECONDS = 1.0
 IDLE_SLEEP_SECONDS = 0.1
 RETRY_SECONDS_MAX = 30
+RETRY_AFTER_SECONDS_MAX = 300
 _SELECT_PENDING_TARGETS = (
     "SELECT name, next_attempt_at FROM notifications_notificationtarget t "
     "WHERE EXISTS (SELECT 1 FROM notifications_notification n WHERE n.target = t.name)"
@@ -55,7 +56,7 @@ def start_due_deliveries() -> bool:
     waiting = database.fetch_all(_SELECT_PENDING_TARGETS, ())
     for name, next_attempt_at in waiting:
         # A longer wait means that the clock was set back.
-        is_due = not 0 < next_attempt_at - clock.now() <= RETRY_SECONDS_MAX
+        is_due = not 0 < next_attempt_at - clock.now() <= RETRY_AFTER_SECONDS_MAX
         if is_due:
             turn = partial(run_records.run, DELIVERY, partial(deliver_to_target, name), name)
             _start_unless_running(f"sending notifications to {name}", turn)
@@ -103,7 +104,8 @@ def deliver_to_target(name: str) -> None:
         failures = row.values_list("failures", flat=True).first() or 0
         if not failures:
             logger.warning("the target %s does not accept events: %s", name, error.message)
-        retry_at = clock.now() + min(2 ** min(failures, 10), RETRY_SECONDS_MAX)
+        asked_seconds = min(error.retry_after_seconds, RETRY_AFTER_SECONDS_MAX)
+        retry_at = clock.now() + max(asked_seconds, min(2 ** min(failures, 10), RETRY_SECONDS_MAX))
         row.update(error=error.message, failures=failures + 1, next_attempt_at=retry_at)
     finally:
         row.update(sending_until=0.0)

@@ -5,6 +5,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from django.db.models import Exists
+
 from cluster import selectors as cluster
 from replication.core.register_sharing import Comparison, Secrets, Sharing
 from replication.log import registers
@@ -191,13 +193,26 @@ def send_test(target: NotificationTarget, bucket: str = "") -> None:
 
     MinIO's consumers expect no test when a `bucket` gets a rule, so they only get a connection.
     """
+    row = NotificationTarget.objects.filter(pk=target.pk)
+    # While events wait, their delivery says whether the target works.
+    if_idle = row.filter(is_enabled=True).exclude(Exists(queue.pending_rows(target.name)))
+    try:
+        _send_test_message(target, bucket)
+    except webhook_and_broker_clients.TargetFailed as error:
+        if_idle.update(error=error.message, failures=1)
+        raise
+    row.update(next_attempt_at=0.0)
+    if target.message_format == target_settings.S3 or not bucket:
+        if_idle.update(**queue.HEALTHY)
+
+
+def _send_test_message(target: NotificationTarget, bucket: str) -> None:
     request_id, node = secrets.token_hex(8).upper(), identity.load().node_id
     with webhook_and_broker_clients.connect(target) as send:
         if target.message_format == target_settings.S3:
             send(test_message(bucket, request_id=request_id, node=node, now_ms=clock.now_ms()))
         elif not bucket:
             send(minio_test_message(request_id))
-    NotificationTarget.objects.filter(pk=target.pk).update(next_attempt_at=0.0)
 
 
 def skip_oldest_event(target: NotificationTarget) -> None:

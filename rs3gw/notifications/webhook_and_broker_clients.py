@@ -14,6 +14,7 @@ from urllib.parse import unquote, urlsplit
 
 from replication.regions import address_checks
 from rs3gw.alerts import server_route, webhook
+from rs3gw.alerts.core import service_answers
 from rs3gw.common import clock, node_confirmation, trusted_authorities
 from rs3gw.common.connection_errors import failure_sentence
 from rs3gw.common.crypto import secretbox
@@ -39,6 +40,10 @@ class TargetFailed(Rs3gwError):
     """A target did not accept a message."""
 
     code = "TargetFailed"
+
+    def __init__(self, message: str, *, retry_after_seconds: float = 0.0) -> None:
+        super().__init__(message)
+        self.retry_after_seconds = retry_after_seconds
 
 
 class _Endpoint:
@@ -97,7 +102,8 @@ def _translate_client_errors() -> Iterator[None]:
     except Exception as error:  # noqa: BLE001  (each library has errors of its own)
         if isinstance(error, TimeoutError) or clock.monotonic() > ends_at:
             raise TargetFailed("The target did not answer in time.") from None
-        raise TargetFailed(failure_sentence(error)) from None
+        wait_seconds = error.retry_after_seconds if isinstance(error, TargetFailed) else 0.0
+        raise TargetFailed(failure_sentence(error), retry_after_seconds=wait_seconds) from None
 
 
 def _connect_webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
@@ -123,7 +129,10 @@ def _connect_webhook(endpoint: _Endpoint, stack: ExitStack) -> Send:
         path = "/" + path_with_query(endpoint.url).removeprefix("/")
         with connection.exchange("POST", path, message.body, headers) as response:
             if not 200 <= response.status < 300:
-                raise TargetFailed(f"{endpoint.host} answered with status {response.status}.")
+                header = response.getheader("Retry-After", "")
+                wait_seconds = service_answers.retry_after_seconds(header, "", clock.now())
+                refusal = f"{endpoint.host} answered with status {response.status}."
+                raise TargetFailed(refusal, retry_after_seconds=wait_seconds)
             if response.will_close or len(response.read(RESPONSE_BYTES_MAX)) == RESPONSE_BYTES_MAX:
                 connection.close()
 

@@ -5,9 +5,10 @@ from django.contrib.auth import get_user_model
 
 from replication.log.writes import register_writes
 from rs3gw.audit.models import AuditEntry
+from rs3gw.common import clock
 from rs3gw.config import services as config
 from rs3gw.config.core.document import BadConfiguration
-from rs3gw.notifications import queue, status, targets
+from rs3gw.notifications import delivery, queue, status, targets
 from rs3gw.notifications.delivery import deliver_to_target
 from rs3gw.notifications.webhook_and_broker_clients import TargetFailed
 from rs3gw.people import services as people
@@ -137,3 +138,36 @@ def test_rule_says_why_its_target_gets_nothing(hook, s3, admin_client):
     assert "paused the target" in warnings()
     targets.save("hook", {"accounts": []}, author="")
     assert "may not use" in warnings()
+
+
+def test_list_shows_a_failed_test_until_the_target_accepts_a_message(hook, s3, admin_client):
+    def page_after_test(status_code):
+        hook.status = status_code
+        admin_client.post(f"{API}hook/test/")
+        return admin_client.get("/admin/notifications/").text
+
+    subscribe(s3, rule())
+    page = page_after_test(404)
+    assert "Test failed" in page and "status 404" in page
+    hook.status = 200
+    s3.put_object(Bucket="photos", Key="a", Body=b"")
+    deliver_to_target("hook")
+    assert "Up to date" in admin_client.get("/admin/notifications/").text
+    assert "Up to date" not in page_after_test(404)
+    assert "Up to date" in page_after_test(200)
+
+
+@pytest.mark.parametrize(("header", "seconds"), [("120", 120), ("86400", 300), ("soon", 1)])
+def test_webhook_is_retried_when_it_asks_for_that(hook, s3, monkeypatch, header, seconds):
+    subscribe(s3, rule())
+    hook.status, hook.retry_after = 429, header
+    s3.put_object(Bucket="photos", Key="a", Body=b"")
+    now, started = float(int(clock.now()) + 1), []
+    monkeypatch.setattr(clock, "now", lambda: now)
+    deliver_to_target("hook")
+    monkeypatch.setattr(delivery, "_start_unless_running", lambda label, _: started.append(label))
+
+    for step, is_due in ((0, False), (seconds - 0.5, False), (1, True)):
+        now += step
+        delivery.start_due_deliveries()
+        assert any("hook" in label for label in started) is is_due
