@@ -16,6 +16,7 @@ serializer_of(
     is_done="Whether it is true now. Dismissing an item does not change this.",
     advice="What is missing; empty when it is done.",
     command="The command to run next, or the settings to give each node.",
+    note="A risk that remains although it is done; else empty.",
 )
 ChecklistSerializer = serializer_of(Checklist, is_ready="Whether each item is done or dismissed.")
 

@@ -16,7 +16,7 @@ from rs3gw.backup.destinations import Destination
 from rs3gw.backup_status.backup_registers import ORDERS, SCHEDULES, key_of
 from rs3gw.backup_status.core import backup_states, retention
 from rs3gw.backup_status.core.backup_plans import Schedule
-from rs3gw.backup_status.core.backup_states import BackupState, Checked, Report
+from rs3gw.backup_status.core.backup_states import SAME_DISK, BackupState, Checked, Report
 from rs3gw.common import clock, identity
 from rs3gw.common.errors import Rs3gwError
 
@@ -103,7 +103,6 @@ class Run(threading.Thread, ABC):
         *,
         sent_bytes: int,
     ) -> None:
-        same_disk = "It is on the same disk as the data directory. Copy it to another machine."
         last = Checked(
             destination=self.schedule.destination,
             file=self.report.file,
@@ -111,7 +110,7 @@ class Run(threading.Thread, ABC):
             ended_at=clock.now(),
             size_bytes=size_bytes,
             sent_bytes=sent_bytes,
-            notes=[same_disk, *notes] if place.shares_disk_with_index() else notes,
+            notes=[SAME_DISK, *notes] if place.shares_disk_with_index() else notes,
         )
         logger.info("the backup %s is written and checked", last.file)
         self._update(last=last)

@@ -97,13 +97,14 @@ def with_objects() -> list[tuple[Schedule, NodeBackup]]:
     return [(full[one.schedule], one) for one in statuses() if one.schedule in full]
 
 
-def is_region_backed_up() -> bool:
+def is_region_backed_up(*, on_another_disk: bool = False) -> bool:
     """Return whether every node's objects have a whole, recent backup where its schedule says."""
     recent = [
         one
         for schedule, one in with_objects()
         if one.last_file.rpartition("/")[0] == schedule.destination
         if not one.is_overdue and not one.problem
+        if not (on_another_disk and backup_states.SAME_DISK in one.notes)
     ]
     has_all = any(one.scope == Scope.REGION for one in recent)
     return has_all or {one.node_id for one in recent} == set(node_ids())

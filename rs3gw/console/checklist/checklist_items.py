@@ -26,6 +26,7 @@ class _Goal:
     applies: Callable[[], bool] = lambda: True
     # While one of these holds, the goal is set up but not met.
     undone_by: Sequence[Condition] = ()
+    note: Callable[[], str] = lambda: ""
 
 
 _GOALS = {
@@ -68,6 +69,7 @@ _GOALS = {
         "Schedule backups",
         lambda _: readiness.backup(),
         Button("Open backups", "admin:backups"),
+        note=readiness.backup_note,
         undone_by=[declared.NODE_UNCONFIRMED],
     ),
     "alerts": _Goal(
@@ -117,6 +119,7 @@ class ChecklistItem:
     dismissed_by: str
     advice: str
     command: str
+    note: str
 
     @property
     def is_open(self) -> bool:
@@ -156,6 +159,7 @@ def current(copies: RemoteCopies, findings: Sequence[Finding] = ()) -> Checklist
                 dismissed_by=dismissal["dismissed_by"] if dismissal else "",
                 advice=remedy.advice if remedy else "",
                 command=remedy.command if remedy else "",
+                note="" if remedy else goal.note(),
             )
         )
     summary = f"{sum(item.is_done for item in items)} of {len(items)} done"

@@ -136,6 +136,15 @@ def backup() -> Remedy | None:
     return Remedy(advice, "rs3gw backup schedule /var/backups/rs3gw")
 
 
+def backup_note() -> str:
+    if node_backups.is_region_backed_up(on_another_disk=True):
+        return ""
+    return (
+        "The backups are on the same disk as a node's data, and would be lost with it. Copy them "
+        "to another machine, or choose another destination."
+    )
+
+
 def alerts() -> Remedy | None:
     called = [one.name for one in channel_list.all_channels() if one.is_called]
     if not called:

@@ -463,3 +463,17 @@ def test_checklist_wants_the_objects_at_the_present_destination(folder):
     assert readiness.backup() is None
     scheduling.save("objects", {"destination": str(folder / "new")}, author="")
     assert "at its destination" in readiness.backup().advice
+
+
+@pytest.mark.parametrize("is_shared", [True, False])
+def test_checklist_warns_of_backups_on_the_disk_of_the_data(
+    folder, admin_client, monkeypatch, is_shared
+):
+    monkeypatch.setattr(FolderDestination, "shares_disk_with_index", lambda _: is_shared)
+    schedule(folder, scope="region")
+    work()
+    items = admin_client.get("/api/checklist").json()["items"]
+    [item] = (one for one in items if one["id"] == "backup")
+    assert item["is_done"] and not item["advice"]
+    for text in (item["note"], admin_client.get("/admin/").text, run("checklist")[1]):
+        assert ("on the same disk" in text) is is_shared
