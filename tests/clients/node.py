@@ -1,24 +1,20 @@
 """The server under test: one node as a process, over HTTP or TLS."""
 
-import os
 import re
 import secrets
 import shutil
-import signal
 import ssl
 import subprocess
 import sys
-import urllib.error
 import urllib.request
 from collections import Counter
 from pathlib import Path
 
 from rs3gw.server.devcluster import dev_authority
+from tests.server_process import ServerProcess, without_settings
 from tests.servers import (
-    ENDS_WITH_US,
     free_port,
     scratch_directory,
-    wait_until,
     write_empty_database,
 )
 
@@ -49,7 +45,7 @@ class Node:
         self.url = f"{'https' if self._certificate else 'http'}://localhost:{self.port}"
 
     def _environment(self):
-        env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+        env = without_settings()
         env |= {
             "RS3GW_SECRET_KEY": self._secret_key,
             "RS3GW_DATA_DIR": str(self.directory / "data"),
@@ -63,15 +59,11 @@ class Node:
 
     def __enter__(self):
         write_empty_database(self.directory / "data" / "rs3gw.sqlite3")
-        with (self.directory / "log").open("ab") as log:
-            self._process = subprocess.Popen(
-                [*ENDS_WITH_US, *MANAGE, *self._serve],
-                env=self._environment(),
-                stdout=log,
-                stderr=subprocess.STDOUT,
-            )
+        self._process = ServerProcess(
+            [*MANAGE, *self._serve], env=self._environment(), log_file=self.directory / "log"
+        )
         try:
-            wait_until(lambda: self._is_healthy("live"), seconds=60, what="the node answers")
+            self._process.wait_for_answer(f"{self.url}/healthz/live", self.ca_file)
         except BaseException:
             self.__exit__()
             raise
@@ -87,24 +79,7 @@ class Node:
 
     def is_ready(self):
         """Return whether a proxy would send it requests."""
-        return self._is_healthy("ready")
-
-    def _is_healthy(self, check):
-        assert self._process.poll() is None, self.log()
-        trust = ssl.create_default_context(cafile=self.ca_file)
-        try:
-            address = f"{self.url}/healthz/{check}"
-            with urllib.request.urlopen(address, timeout=2, context=trust) as answer:
-                return answer.status == 200
-        except urllib.error.HTTPError as error:
-            error.close()
-            return False
-        except urllib.error.URLError as error:
-            if isinstance(error.reason, ssl.SSLError):
-                raise error.reason from None
-            return False
-        except TimeoutError:
-            return False
+        return self._process.answers(f"{self.url}/healthz/ready", self.ca_file)
 
     def server_errors(self):
         """Count the answers 5xx by status; clients repeat such requests without a word."""
@@ -120,9 +95,8 @@ class Node:
 
     def log(self):
         """Return what the server has written."""
-        return (self.directory / "log").read_text(errors="replace")
+        return self._process.log()
 
     def __exit__(self, *_):
-        self._process.send_signal(signal.SIGTERM)
-        self._process.wait(timeout=60)
+        self._process.stop()
         shutil.rmtree(self.directory, ignore_errors=True)

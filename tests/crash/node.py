@@ -5,11 +5,11 @@ import os
 import signal
 import subprocess
 import sys
-import urllib.request
 from pathlib import Path
 
 from tests.crash.client import ACCESS_KEY, SECRET_KEY
-from tests.servers import ENDS_WITH_US, free_port, python_path, wait_until, write_empty_database
+from tests.server_process import ServerProcess, without_settings
+from tests.servers import free_port, python_path, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[2]
 COLLECT = (
@@ -40,9 +40,7 @@ class CrashNode:
         self.process = None
         script = Path(__file__).with_name("broken_manage.py") if mutant else ROOT / "manage.py"
         self._manage = [sys.executable, str(script), *([mutant] if mutant else [])]
-        self._env = {
-            name: value for name, value in os.environ.items() if not name.startswith("RS3GW_")
-        } | {
+        self._env = without_settings() | {
             "RS3GW_DATA_DIR": str(self.directory),
             "RS3GW_SECRET_KEY": "crash-tests-only-0123456789abcdef",
             "RS3GW_BIND_ADDR": f"127.0.0.1:{self.port}",
@@ -70,22 +68,16 @@ class CrashNode:
 
     def launch(self):
         """Start the process without waiting for it."""
-        with self._log.open("ab") as log:
-            self.process = subprocess.Popen(
-                [*ENDS_WITH_US, *self._manage, "serve", "--init"],
-                env=self._env,
-                cwd=ROOT,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-            )
+        command, log_file = [*self._manage, "serve", "--init"], self.directory / "web.log"
+        self.process = ServerProcess(command, env=self._env, log_file=log_file, cwd=ROOT)
 
     def start(self):
         """Start the process and wait until it answers."""
         self.launch()
-        wait_until(self._is_live, seconds=60, what="the node answers")
+        self.process.wait_for_answer(f"http://127.0.0.1:{self.port}/healthz/live")
 
     def kill(self):
-        """Kill all its processes at once; harmless when they are gone."""
+        """Kill all its processes, quickly enough to hit an operation, and do not wait."""
         pids = []
         with contextlib.suppress(OSError):
             children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children")
@@ -102,14 +94,8 @@ class CrashNode:
 
     def stop(self):
         """Stop the process in an orderly way, however it is."""
-        if self.process is None or self.process.poll() is not None:
-            return
-        self.process.terminate()
-        try:
-            self.process.wait(timeout=30)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
+        if self.process:
+            self.process.stop()
 
     def collector(self):
         """Start two sweeps without any grace as a process; the node must be down."""
@@ -123,17 +109,4 @@ class CrashNode:
 
     def log_tail(self):
         """Return the end of what the node wrote."""
-        return self._log.read_text(errors="replace")[-4000:]
-
-    @property
-    def _log(self):
-        return self.directory / "web.log"
-
-    def _is_live(self):
-        assert self.process.poll() is None, self.log_tail()
-        try:
-            url = f"http://127.0.0.1:{self.port}/healthz/live"
-            with urllib.request.urlopen(url, timeout=1) as answer:
-                return answer.status == 200
-        except OSError:
-            return False
+        return self.process.log()[-4000:]

@@ -2,21 +2,19 @@
 
 import os
 import shutil
-import subprocess
 import sys
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 
-import psutil
-import requests
 from botocore.exceptions import ClientError
 
 from rs3gw.server.devcluster import dev_authority
 from rs3gw.server.devcluster.node_requests import call
 from tests.line.lines import FAR, NEAR
 from tests.minio_server import Mc
-from tests.probe.cluster import KEEP, MANAGE, DevCluster, free_base_port, is_running, wait_until
+from tests.probe.cluster import KEEP, MANAGE, DevCluster, free_base_port, wait_until
 from tests.programs import program
-from tests.servers import ENDS_WITH_US, scratch_directory, write_empty_database
+from tests.server_process import ServerProcess, without_settings
+from tests.servers import scratch_directory, write_empty_database
 
 REGIONS = ("us-east-1", "eu-west-1")
 ACCESS_KEY, SECRET_KEY = "KEYOFTHELONGLINE0001", "secret-of-the-long-line-" + "0" * 16
@@ -43,7 +41,7 @@ class Site:
         self.s3 = DevCluster.client_with(
             self.node, ACCESS_KEY, SECRET_KEY, signature_version="s3v4"
         )
-        self.command, self.env = [*line.command_prefix(side), *ENDS_WITH_US], {}
+        self.command, self.env = [*line.command_prefix(side)], {}
         self._process = None
 
     def __enter__(self):
@@ -57,44 +55,20 @@ class Site:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def start(self):
-        with (self.directory / "log").open("ab") as log:
-            self._process = subprocess.Popen(
-                self.command, env=self.env, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+        self._process = ServerProcess(self.command, env=self.env, log_file=self.directory / "log")
 
     def wait_until_ready(self):
-        def is_ready():
-            assert self._process.poll() is None, (self.directory / "log").read_text()
-            return requests.get(self.node["s3_url"] + self.ready_path, timeout=5).ok
-
-        wait_until(is_ready, START_SECONDS, f"{self.local_address} is ready")
+        self._process.wait_for_answer(self.node["s3_url"] + self.ready_path)
 
     def stop(self):
-        self._process.terminate()
-        wait_until(lambda: self._process.poll() is not None, START_SECONDS, "the site stops")
+        self._process.stop()
 
     def kill(self):
         """End all its processes at once."""
-        if self._process.poll() is not None:
-            return
-        first = psutil.Process(self._process.pid)
-        # It must not start another process meanwhile.
-        first.suspend()
-        processes = [*first.children(recursive=True), first]
-        for process in processes:
-            with suppress(psutil.NoSuchProcess):
-                process.kill()
-        self._process.wait()
-        wait_until(lambda: not any(is_running(one.pid) for one in processes), 20, "the site ends")
+        self._process.kill_all()
 
-    @contextmanager
     def frozen(self):
-        first = psutil.Process(self._process.pid)
-        with ExitStack() as thaw:
-            for process in [first, *first.children(recursive=True)]:
-                process.suspend()
-                thaw.callback(process.resume)
-            yield
+        return self._process.frozen()
 
     def has_bucket(self, bucket):
         try:
@@ -115,7 +89,7 @@ class Rs3gwSite(Site):
             write_empty_database(self.data_dir / "rs3gw.sqlite3")
         self._login = {"admin_user": f"admin-{side}", "admin_password": PASSWORD}
         self.command += [sys.executable, str(manage), "serve", "--init", "--worker"]
-        self.env = {name: text for name, text in os.environ.items() if name[:6] != "RS3GW_"} | {
+        self.env = without_settings() | {
             "RS3GW_DATA_DIR": str(self.data_dir),
             "RS3GW_REGION": REGIONS[side],
             "RS3GW_SECRET_KEY": os.urandom(32).hex(),

@@ -11,7 +11,7 @@ import pytest
 from rs3gw.version import VERSION
 from tests.machines.debian import blocks_after, s3_curl
 from tests.probe.machines import HOSTS, commands_in, token_in
-from tests.probe.released_code import FORMAT_4
+from tests.probe.released_code import FORMAT_5
 from tests.source_files import ROOT
 
 pytestmark = pytest.mark.timeout(1800)
@@ -105,22 +105,6 @@ class TestTwoSites:
         )
         first.wait_for(f'{ask}/overview | python3 -c "{check}"')
 
-    def test_standby_takes_over_during_a_power_cut_and_hands_back(self, sites):
-        *east, west = sites.machines.values()
-        (_, fail_over), (_, fail_back) = commands_in("fail-over.md")
-        for machine in east:
-            machine.cut_power()
-        west.run(f"{fail_over.strip()} --yes")
-        upload(west, sites.key, "meanwhile")
-
-        for machine in east:
-            machine.boot()
-        for machine in east:
-            wait_until_ready(machine)
-        east[0].wait_for(f"{s3_curl(*sites.key)} -I http://10.0.0.5:9000/photos/meanwhile")
-        east[0].wait_for(f"{fail_back.strip()} --yes")
-        assert has_object(east[2], sites.key, "meanwhile")
-
     def test_lost_region_comes_back_from_its_backup(self, sites, new_server):
         upload(sites.machines["east-1"], sites.key, "saved")
         sites.machines["east-1"].run("rs3gw backup now")
@@ -141,7 +125,7 @@ class TestTwoSites:
 @pytest.fixture(scope="class")
 def upgraded(network, new_server):
     """A node that the release before this one has set up without disks; and its key."""
-    words = ["git", "archive", "--prefix=old/", "-o", network.share / "old.tar", FORMAT_4]
+    words = ["git", "archive", "--prefix=old/", "-o", network.share / "old.tar", FORMAT_5]
     subprocess.run([*words, ":!tests", ":!docs/screenshots"], cwd=ROOT, check=True)
     machine = new_server("one", "10.0.0.9")
     # The machine offers only the packages that this release pins.

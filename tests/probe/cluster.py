@@ -19,6 +19,7 @@ from botocore.exceptions import ClientError
 
 from rs3gw.server.devcluster import control, state
 from rs3gw.server.devcluster.node_requests import call
+from tests.server_process import is_running, without_settings
 from tests.servers import patience, scratch_directory, write_empty_database
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -93,15 +94,6 @@ def free_base_port(nodes):
     raise AssertionError("no free ports")
 
 
-def is_running(pid):
-    """Return whether a process is there and not a zombie."""
-    try:
-        text = Path(f"/proc/{pid}/stat").read_text()
-    except OSError:
-        return False
-    return text.rpartition(")")[2].split()[0] not in "ZX"
-
-
 class DevCluster:
     """`manage.py devcluster` in a directory of its own; a context manager that always cleans up."""
 
@@ -144,7 +136,7 @@ class DevCluster:
 
     def command(self, action, *words):
         """Run a devcluster action and return what it printed."""
-        env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+        env = without_settings()
         # As in production.
         env |= {"RS3GW_LOG_FORMAT": "json"} | self.settings
         # A file, not a pipe: the nodes inherit nothing that would keep this call waiting.
@@ -219,6 +211,14 @@ class DevCluster:
         """Start a node again and wait until it is a member."""
         self.command("restart", "--node", node_id)
 
+    def start_stopped_nodes(self):
+        """Start the nodes that do not run, or that lack a process."""
+        if any(node["state"] == "stopped" for node in self.status()["nodes"]):
+            self.command("up", "--detach")
+        for node in self.status()["nodes"]:
+            if node["state"] != "running":
+                self.restart(node["node_id"])
+
     def set_variables(self, node_id, **variables):
         """Change the environment of a node's next starts."""
         stored = state.load(self.directory)
@@ -231,7 +231,7 @@ class DevCluster:
 
     def manage(self, node_id, *words):
         """Run a management command as a node and return what it printed."""
-        env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+        env = without_settings()
         done = subprocess.run(
             [sys.executable, str(self.manage_file), *words],
             env=env | self.node(node_id)["env"],

@@ -4,14 +4,10 @@ import os
 import re
 import shlex
 import shutil
-import signal
 import subprocess
 import sys
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
-
-import psutil
-import requests
 
 from rs3gw.server.devcluster.node_requests import call
 from tests.probe.cluster import (
@@ -20,10 +16,10 @@ from tests.probe.cluster import (
     ROOT,
     DevCluster,
     free_base_port,
-    is_running,
     wait_until,
 )
 from tests.probe.demo import user_environment
+from tests.server_process import ServerProcess
 from tests.servers import scratch_directory
 
 HOSTS = {"east-1": "10.0.0.5", "east-2": "10.0.0.6", "east-3": "10.0.0.7"}
@@ -70,8 +66,12 @@ class Machine:
         self.folder = self.home / "node"
         self.folder.mkdir()
         self._first = first or self
-        self.node = {"region": REGIONS[name[:4]], "s3_url": f"http://127.0.0.1:{self.port}"}
-        self._server = None
+        self.node = {
+            "node_id": name,
+            "region": REGIONS[name[:4]],
+            "s3_url": f"http://127.0.0.1:{self.port}",
+        }
+        self._server, self._settings = None, {}
         programs = self.home / "bin"
         programs.mkdir()
         self.install(manage)
@@ -84,11 +84,14 @@ class Machine:
         }
 
     def install(self, manage):
+        self._manage = manage
         program = self.home / "bin" / "rs3gw"
         program.write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, str(manage)])} "$@"\n')
         program.chmod(0o700)
 
     def add_settings(self, settings):
+        """Set variables here, and on the machines that join this one from now on."""
+        self._settings |= settings
         self._env |= settings
 
     def start_region(self, flags=""):
@@ -118,7 +121,7 @@ class Machine:
 
     def _on_loopback(self, script):
         """Change a script as the guide says for a trial on one machine."""
-        script = script.replace("--systemd", f"&& {SERVE}")
+        script = script.replace("--systemd", f"&& exec {SERVE}")
         for name, port in self._ports.items():
             script = re.sub(rf"{re.escape(HOSTS[name])}(:9000)?", f"127.0.0.1:{port}", script)
         assert not re.search(r"\b10\.\d+\.\d+\.\d+", script)
@@ -130,43 +133,37 @@ class Machine:
 
     def start(self, script):
         """Run commands that end with `rs3gw serve`, and leave them running."""
-        with (self.home / "log").open("a") as log:
-            self._server = subprocess.Popen(
-                ["bash", "-e", "-c", self._on_loopback(script)],
-                cwd=self.folder,
-                env=self._env,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
+        command = ["bash", "-e", "-c", self._on_loopback(script)]
+        log_file = self.home / "log"
+        self._server = ServerProcess(command, env=self._env, log_file=log_file, cwd=self.folder)
 
-    def start_second_node(self):
+    def start_another_node(self, number=2):
         """Start a node of the same region on another machine, with a join token; return that."""
-        second = Machine(self.name.replace("1", "2"), self._ports, first=self)
+        other = Machine(f"{self.name[:-1]}{number}", self._ports, first=self, manage=self._manage)
+        other.add_settings(self._settings)
         token = self.api("POST", "/api/cluster/join-tokens", {"is_preapproved": True})["token"]
-        second.start(f"rs3gw setup {token} {second._own_flags}")
-        return second
+        other.start(f"rs3gw setup {token} {other._own_flags}")
+        return other
 
     def wait_until_ready(self):
-        ready_url = f"{self.node['s3_url']}/healthz/ready"
-
         def is_ready():
             assert self._server.poll() is None, self.log
-            return "serving on" in self.log and requests.get(ready_url, timeout=5).ok
+            # `rs3gw setup` may run the node for a moment itself.
+            return "serving on" in self.log and self._server.answers(ready_url)
 
-        wait_until(is_ready, START_SECONDS, f"{self.node['region']} starts")
+        ready_url = f"{self.node['s3_url']}/healthz/ready"
+        wait_until(is_ready, START_SECONDS, f"{self.name} starts")
+
+    def restart(self):
+        """Stop the node in an orderly way, and start the code that is installed now."""
+        self._server.stop()
+        self.start(SERVE)
+        self.wait_until_ready()
 
     def kill(self):
         """End all processes at once, as a loss of power would."""
-        if self._server is None or self._server.poll() is not None:
-            return
-        server = psutil.Process(self._server.pid)
-        processes = [server, *server.children(recursive=True)]
-        for process in processes:
-            with suppress(psutil.NoSuchProcess):
-                process.send_signal(signal.SIGKILL)
-        self._server.wait()
-        wait_until(lambda: not any(is_running(one.pid) for one in processes), 20, "the node ends")
+        if self._server:
+            self._server.kill_all()
 
     def remove(self):
         self.kill()

@@ -1,13 +1,12 @@
 """A new node that joins a running cluster."""
 
 import shutil
-import signal
-import subprocess
 import sys
 
 import requests
 
 from tests.probe.cluster import MANAGE, LightCluster, free_base_port
+from tests.server_process import ServerProcess
 
 
 class Newcomer:
@@ -43,25 +42,16 @@ class Newcomer:
     def start(self, **more):
         """Start web and worker process."""
         for name, words in (("web", ["serve", "--init"]), ("worker", ["worker"])):
-            with (self.directory / f"{name}.log").open("ab") as log:
-                self.processes[name] = subprocess.Popen(
-                    [sys.executable, str(MANAGE), *words],
-                    env=self.env | more,
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=subprocess.STDOUT,
-                )
+            self.processes[name] = ServerProcess(
+                [sys.executable, MANAGE, *words],
+                env=self.env | more,
+                log_file=self.directory / f"{name}.log",
+            )
 
     def stop(self):
         """End both processes, and wait until they are gone."""
         for process in self.processes.values():
-            process.send_signal(signal.SIGTERM)
-        for process in self.processes.values():
-            try:
-                process.wait(20)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+            process.stop()
 
     def is_ready(self):
         return requests.get(self.node["s3_url"] + "/healthz/ready", timeout=5).ok

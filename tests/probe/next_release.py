@@ -58,6 +58,7 @@ def _say_more():
     from replication.core.events import ReplicationEvent
     from replication.log import peer_views
     from replication.log.core import batch_encoding
+    from rs3gw.common.releases import Level
 
     def with_more(method, more):
         return lambda value: {**method(value), **more}
@@ -67,7 +68,8 @@ def _say_more():
     GossipReply.to_json = with_more(GossipReply.to_json, {"weather": ["rain"]})
     gossip_sections["weather"] = (lambda: {"rain": 1}, lambda sender, value: None)
     metadata, encode_results = conf.configured_labels, batch_encoding.encode_results
-    conf.configured_labels = lambda: {**metadata(), "weather": "rain", "rs3gw.level": "6"}
+    level = str(max(Level) + 1)
+    conf.configured_labels = lambda: {**metadata(), "weather": "rain", "rs3gw.level": level}
 
     def encode_more_results(results):
         rows = json.loads(encode_results(results))

@@ -18,7 +18,7 @@ FORMAT_5 = "bb614e835d302a809d439bcb00b8c411720e0113"
 def code_of(commit, place):
     """Unpack the code of a commit, and return its `manage.py`."""
     words = ["git", "-C", str(ROOT), "archive", commit, "--", "manage.py", "CHANGELOG.md"]
-    words += ["rs3gw", "cluster", "replication", "templates"]
+    words += ["rs3gw", "cluster", "replication", "templates", "docker"]
     done = subprocess.run(words, capture_output=True, check=False)
     assert not done.returncode, (
         f"This test starts the code of commit {commit[:7]}, which this clone does not have. Fetch "

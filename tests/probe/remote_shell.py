@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from tests.server_process import without_settings
 from tests.servers import python_path
 
 COMMAND_SECONDS = 60
@@ -18,7 +19,7 @@ def laptop(tmp_path):
     program.parent.mkdir()
     program.write_text(f'#!/bin/sh\nexec {sys.executable} -P -m rs3gw "$@"\n')
     program.chmod(0o755)
-    env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+    env = without_settings()
     env |= {
         "HOME": str(tmp_path),
         "PATH": f"{program.parent}{os.pathsep}{env['PATH']}",

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from itertools import takewhile
 
 import boto3
+import requests
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
@@ -81,9 +82,8 @@ class Application:
             self.requests += 1
 
 
-def client(region, url, keys=()):
+def client(url, access_key, secret_key):
     """Return a client as applications make it: boto3 tries again by itself."""
-    access_key, secret_key = keys or (region.report["access_key"], region.report["secret_key"])
     return boto3.client(
         "s3",
         endpoint_url=url,
@@ -123,7 +123,7 @@ class Upload:
         self._s3.complete_multipart_upload(**self._words, MultipartUpload={"Parts": self._parts})
 
 
-def fill(region, node, s3, *, has_rule):
+def fill(region, node, s3):
     """Make a bucket with a policy, a rule, versions and tags; return the keys of a reader."""
     region.api(node, "POST", "/api/s3-users/", {"user_id": "reader"})
     made = region.api(node, "POST", "/api/access-keys/", {"owner": "reader"})
@@ -138,8 +138,7 @@ def fill(region, node, s3, *, has_rule):
     s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
     s3.put_bucket_policy(Bucket=BUCKET, Policy=json.dumps(policy))
     rule = {"name": "to-the-west", "bucket": BUCKET, "region": "eu-west-1"}
-    if has_rule:
-        region.api(node, "POST", "/api/rules/", rule)
+    region.api(node, "POST", "/api/rules/", rule)
     for text in (b"old", b"new"):
         s3.put_object(Bucket=BUCKET, Key="before/a", Body=text, Tagging="shelf=7")
     s3.put_object(Bucket=BUCKET, Key="before/b", Body=b"deleted")
@@ -150,10 +149,10 @@ def fill(region, node, s3, *, has_rule):
 class StoredData:
     """What a former release has stored: `fill`, an open upload, the configuration and a backup."""
 
-    def __init__(self, region, node, folder, *, has_rule=True):
+    def __init__(self, region, node, folder):
         self._region, self._node, self._folder = region, node, folder
         s3 = region.s3(node)
-        self._keys_of_reader = fill(region, node, s3, has_rule=has_rule)
+        self._keys_of_reader = fill(region, node, s3)
         self.bodies = {"before/a": b"new", "large": body_of("large", 200_000)}
         s3.put_object(Bucket=BUCKET, Key="large", Body=self.bodies["large"])
         self._versions, self._upload = history(s3), Upload(s3)
@@ -181,13 +180,27 @@ class StoredData:
             )
         for node in region.in_region(self._node["region"]):
             assert history(region.s3(node)) == self._versions
-            reader = client(region, node["s3_url"], self._keys_of_reader)
+            reader = client(node["s3_url"], *self._keys_of_reader)
             assert read(reader, BUCKET, "before/a") == b"new"
             body = {"configuration": self._configuration}
             assert region.api(node, "POST", "/api/config/plan/", body)["changes"] == []
+        self._check_backup()
+
+    def _check_backup(self):
+        """It serves an object that was deleted since, changes no node, and leaves no files."""
+        region, files = self._region, set(self._folder.iterdir())
+        live = region.s3(self._node)
+        live.delete_object(Bucket=BUCKET, Key="large")
         with opened_backup(self._node, *self._backup, "--dir", self._folder) as shown:
             assert history(region.s3(shown)) == self._versions
-            assert read(region.s3(shown), BUCKET, "large") == self.bodies["large"]
+            own_key = region.client_with(shown, shown["access_key"], shown["secret_key"])
+            for s3 in (own_key, region.s3(shown)):
+                assert read(s3, BUCKET, "large") == self.bodies["large"]
+            login = shown["admin_user"], shown["admin_password"]
+            answer = requests.post(f"{shown['s3_url']}/api/confirmation", auth=login, timeout=30)
+            assert "RS3GW_STAY_UNCONFIRMED" in answer.text
+        assert set(self._folder.iterdir()) == files
+        assert read(live, BUCKET, "large") is None
 
 
 @contextmanager

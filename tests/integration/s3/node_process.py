@@ -2,17 +2,14 @@
 
 import os
 import shutil
-import ssl
-import subprocess
 import sys
-import urllib.request
 from pathlib import Path
 
+from tests.server_process import ServerProcess
 from tests.servers import (
     free_port,
     python_path,
     scratch_directory,
-    wait_until,
     write_empty_database,
 )
 
@@ -37,7 +34,6 @@ class Node:
         self.database = {} if uses_run_database else {"RS3GW_DATABASE_URL": own}
         if not (uses_run_database and "RS3GW_DATABASE_URL" in os.environ):
             write_empty_database(self.directory / "rs3gw.sqlite3")
-        self._trust = certificate and ssl.create_default_context(cafile=certificate.ca)
         self.process = None
 
     def start(self):
@@ -55,25 +51,11 @@ class Node:
         if self.certificate:
             env["RS3GW_TLS_CERT"] = str(self.certificate.cert)
             env["RS3GW_TLS_KEY"] = str(self.certificate.key)
-        with (self.directory / "web.log").open("ab") as log:
-            self.process = subprocess.Popen(
-                [sys.executable, str(MANAGE), "serve", "--init"],
-                env=env,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-            )
-        wait_until(self.is_live, seconds=60, what="the node answers")
-
-    def is_live(self):
-        assert self.process.poll() is None, (self.directory / "web.log").read_text()
-        try:
-            url = f"{self.url}/healthz/live"
-            with urllib.request.urlopen(url, timeout=1, context=self._trust) as answer:
-                return answer.status == 200
-        except OSError:
-            return False
+        command = [sys.executable, MANAGE, "serve", "--init"]
+        self.process = ServerProcess(command, env=env, log_file=self.directory / "web.log")
+        ca_file = self.certificate and str(self.certificate.ca)
+        self.process.wait_for_answer(f"{self.url}/healthz/live", ca_file)
 
     def stop(self):
-        self.process.terminate()
-        self.process.wait(timeout=20)
+        self.process.stop()
         shutil.rmtree(self.directory, ignore_errors=True)

@@ -8,8 +8,9 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from tests.probe.cluster import is_running, wait_until
+from tests.probe.cluster import wait_until
 from tests.probe.objects import list_all, put_many, read
+from tests.server_process import is_running
 
 SETTLE_SECONDS = 60
 PAUSE_SECONDS = 3.0

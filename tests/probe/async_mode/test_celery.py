@@ -7,7 +7,8 @@ import sys
 
 import pytest
 
-from tests.probe.cluster import ROOT, is_running, wait_until
+from tests.probe.cluster import ROOT, wait_until
+from tests.server_process import is_running, without_settings
 
 
 @pytest.fixture
@@ -21,7 +22,7 @@ def test_celery_worker_and_beat_can_replace_builtin_worker(region):
     worker = first["pids"]["worker"]
     os.kill(worker, signal.SIGTERM)
     wait_until(lambda: not is_running(worker), 40, "the worker ends")
-    inherited = {n: text for n, text in os.environ.items() if not n.startswith("RS3GW_")}
+    inherited = without_settings()
     env = inherited | first["env"]
     words = [["worker", "-n", "a@%h"], ["worker", "-n", "b@%h"], ["beat"]]
     commands = [[sys.executable, "-m", "celery", "-A", "rs3gw", *more] for more in words]

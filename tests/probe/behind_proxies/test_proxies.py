@@ -1,18 +1,14 @@
 """The proxies of `docker/proxies` before two nodes: they lose, refuse and change nothing."""
 
 import base64
-import contextlib
-import http.client
 import io
 import json
 import os
 import re
 import signal
-import ssl
 import threading
 import zlib
 from concurrent.futures import ThreadPoolExecutor
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import boto3
 import pytest
@@ -20,11 +16,12 @@ import requests
 from botocore.config import Config
 
 from tests.integration.s3.signing import Chunks, Signed
-from tests.probe.cluster import WITH_BALANCER, is_running, wait_until
+from tests.probe.cluster import WITH_BALANCER, wait_until
 from tests.probe.objects import body_of, list_all, put_many
 from tests.probe.proxies import DOMAIN, Proxy
+from tests.probe.proxy_requests import NAMES, connect, send
+from tests.server_process import is_running
 
-NAMES = ["nginx", "haproxy", "caddy", "traefik"]
 MIB = 2**20
 BUCKET = "proxied"
 SETTINGS = {
@@ -98,26 +95,6 @@ def sign(region, proxy, method, path, **options):
     keys = {"access_key": region.report["access_key"], "secret": region.report["secret_key"]}
     headers = {"host": f"{DOMAIN}:{proxy.https}", **options.pop("headers", {})}
     return Signed(path, method, headers, **keys, **options).sign()
-
-
-def connect(proxy, address="127.0.0.1"):
-    """Return a connection to a proxy from an address of this machine."""
-    trust = ssl.create_default_context(cafile=proxy.ca)
-    source = (address, 0)
-    return http.client.HTTPSConnection(
-        DOMAIN, proxy.https, timeout=90, context=trust, source_address=source
-    )
-
-
-def send(proxy, method, path, body=b"", headers=None, address="127.0.0.1"):
-    """Send a request as it is; return its status and the answer's body."""
-    connection = connect(proxy, address)
-    try:
-        connection.request(method, path, body, headers or {}, encode_chunked=True)
-        answer = connection.getresponse()
-        return answer.status, answer.read()
-    finally:
-        connection.close()
 
 
 def test_keys_and_metadata_arrive_as_they_were_signed(s3, bucket, proxy):
@@ -244,67 +221,6 @@ def test_policies_see_real_client_address(region, s3, bucket, proxy):
     wait_until(lambda: send(proxy, "GET", path, address="127.0.0.9") == (200, b"near"), 10, "it")
     forged = {"X-Forwarded-For": "127.0.0.9", "Forwarded": "for=127.0.0.9"}
     assert send(proxy, "GET", path, headers=forged, address="127.0.0.8")[0] == 403
-
-
-class _Node(BaseHTTPRequestHandler):
-    """As much of a node as a proxy sees; one that `is_dying` is gone before it answers."""
-
-    def do_GET(self):
-        self.send_response(200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def do_PUT(self):
-        self.rfile.read(int(self.headers["content-length"]))
-        self.server.taken.append(self.command)
-        if not self.server.is_dying:
-            self.do_GET()
-
-    do_POST = do_PUT  # noqa: N815
-
-    def log_message(self, *_):
-        pass
-
-
-@contextlib.contextmanager
-def pretended(name, *, are_dying):
-    """Run a proxy before two pretended nodes, and note what these take."""
-    taken, servers = [], []
-    for _ in range(2):
-        server = ThreadingHTTPServer(("127.0.0.1", 0), _Node)
-        server.taken, server.is_dying = taken, are_dying
-        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-        servers.append(server)
-    nodes = [{"s3_url": f"http://127.0.0.1:{server.server_port}"} for server in servers]
-    try:
-        with Proxy(name, nodes) as proxy:
-            yield proxy, servers, taken
-    finally:
-        for server in servers:
-            server.shutdown()
-            server.server_close()
-
-
-@pytest.mark.parametrize("name", NAMES)
-def test_proxy_does_not_retry_possibly_executed_request(name):
-    # nginx repeats what it could read as a whole before it sent it.
-    sizes = [MIB] if name == "nginx" else [10, MIB]
-    sent = [(method, size) for size in sizes for method in ("PUT", "POST")]
-    with pretended(name, are_dying=True) as (proxy, _, taken):
-        for method, size in sent:
-            assert send(proxy, method, "/bucket/key", bytes(size))[0] >= 500
-    assert taken == [method for method, _ in sent]
-
-
-@pytest.mark.parametrize("name", NAMES)
-def test_proxy_retries_unaccepted_request_on_another_node(name):
-    with pretended(name, are_dying=False) as (proxy, servers, taken):
-        servers[0].shutdown()
-        servers[0].server_close()
-        for number in range(2, 8):
-            address = f"127.0.0.{number}"
-            assert send(proxy, "PUT", "/bucket/key", bytes(MIB), address=address)[0] == 200
-    assert len(taken) == 6
 
 
 def test_no_request_fails_while_a_node_stops(region, proxies, bucket):

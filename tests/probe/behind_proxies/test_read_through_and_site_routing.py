@@ -4,6 +4,7 @@ import io
 import json
 import socket
 from contextlib import contextmanager
+from types import SimpleNamespace
 
 import pytest
 import requests
@@ -66,6 +67,16 @@ def cut(sites):
             yield
         finally:
             sites.api(sites.us, "PATCH", path, {"endpoints": endpoints})
+
+
+@pytest.fixture(scope="module")
+def sites(clusters):
+    """One node in us-east-1 and two in eu-west-1, whose copies turn stale soon."""
+    settings = {"RS3GW_LAG_TARGET": "8s"}
+    cluster = clusters.get(topology="us-east-1:1,eu-west-1:2", mode="async", settings=settings)
+    cluster.wait_healthy("eu-west-1")
+    us, eu, eu2 = cluster.nodes
+    return SimpleNamespace(cluster=cluster, api=cluster.api, s3=cluster.s3, us=us, eu=eu, eu2=eu2)
 
 
 @pytest.fixture(scope="module")

@@ -12,10 +12,10 @@ from tests.integration.cluster import newcomer
 from tests.probe.cluster import (
     COMMAND_SECONDS,
     MANAGE,
-    is_running,
     wait_until,
 )
 from tests.probe.newcomer import Newcomer
+from tests.server_process import is_running
 
 ROUNDS = 5
 

@@ -10,9 +10,10 @@ import requests
 from botocore.exceptions import ClientError
 
 from tests.probe.balancer import Balancer
-from tests.probe.cluster import WITH_BALANCER, LightCluster, is_running, wait_until
+from tests.probe.cluster import WITH_BALANCER, LightCluster, wait_until
 from tests.probe.objects import body_of, put_many, wait_for_bodies
 from tests.probe.writers import Writers
+from tests.server_process import is_running
 
 CLIENTS = 6
 LARGE_BYTES = 40 * 1024

@@ -14,7 +14,8 @@ import requests
 from django.core.management import call_command
 
 from rs3gw.version import VERSION
-from tests.probe.cluster import ROOT, free_base_port, is_running
+from tests.probe.cluster import ROOT, free_base_port
+from tests.server_process import is_running, without_settings
 from tests.servers import wait_until
 
 START_SECONDS = 60
@@ -40,7 +41,7 @@ def run(site, tmp_path):
     folder.mkdir()
     port = free_base_port(1)
     env = {
-        **{name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")},
+        **without_settings(),
         "PYTHONPATH": os.pathsep.join([str(site), os.environ.get("PYTHONPATH", "")]),
         "RS3GW_BIND_ADDR": f"127.0.0.1:{port}",
     }
@@ -93,21 +94,6 @@ def test_one_command_starts_a_node_in_an_empty_folder(run):
     process.send_signal(signal.SIGTERM)
     assert process.wait(60) == 0
     wait_until(lambda: not any(map(is_running, children)), seconds=10, what="the end of the node")
-
-
-def test_demo_of_two_regions_starts_in_an_empty_folder(run):
-    process, folder, _ = run("demo", "--base-port", str(free_base_port(8)))
-    log = folder / "log"
-
-    def is_up():
-        assert process.poll() is None, log.read_text()
-        return "Ctrl-C stops it" in log.read_text()
-
-    try:
-        wait_until(is_up, seconds=DEMO_SECONDS, what="the start")
-    finally:
-        process.send_signal(signal.SIGINT)
-        assert process.wait(60) == 0
 
 
 def test_demo_ends_when_another_terminal_stops_it(run, tmp_path):

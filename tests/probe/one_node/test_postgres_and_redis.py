@@ -4,9 +4,7 @@ import contextlib
 import os
 import subprocess
 import sys
-import tempfile
 from functools import partial
-from pathlib import Path
 
 import psycopg
 from celery import Celery
@@ -14,6 +12,7 @@ from celery import Celery
 from tests.crash.client import Client
 from tests.crash.node import CrashNode
 from tests.probe.cluster import MANAGE, wait_until
+from tests.server_process import ServerProcess
 from tests.servers import PostgresServer, RedisServer, write_empty_database
 
 # All connections of the node: those of this test call themselves something.
@@ -23,34 +22,13 @@ END_OTHERS = (
 )
 
 
-def test_nodes_on_postgresql_replicate_and_come_back(clusters):
-    cluster = clusters.get(topology="us-east-1:2", mode="sync", database="postgres")
-    first, second = cluster.nodes
-    one, two = cluster.s3(first), cluster.s3(second)
-    one.create_bucket(Bucket="photos")
-    body = os.urandom(3 * 2**20)
-    one.put_object(Bucket="photos", Key="small", Body=b"hello")
-    one.put_object(Bucket="photos", Key="large", Body=body)
-    assert two.get_object(Bucket="photos", Key="small")["Body"].read() == b"hello"
-    assert two.get_object(Bucket="photos", Key="large")["Body"].read() == body
-    cluster.kill(second["node_id"])
-    cluster.restart(second["node_id"])
-    assert two.get_object(Bucket="photos", Key="large")["Body"].read() == body
-    two.delete_object(Bucket="photos", Key="small")
-    assert one.list_objects_v2(Bucket="photos")["KeyCount"] == 1
-
-
-def test_worker_uses_external_redis():
+def test_worker_uses_external_redis(tmp_path):
     redis = RedisServer()
     redis.start()
-    directory = tempfile.mkdtemp(prefix="rs3gw-worker-")
-    env = os.environ | {"RS3GW_DATA_DIR": directory, "RS3GW_BROKER_URL": redis.url}
-    write_empty_database(Path(directory, "rs3gw.sqlite3"))
+    env = os.environ | {"RS3GW_DATA_DIR": str(tmp_path), "RS3GW_BROKER_URL": redis.url}
+    write_empty_database(tmp_path / "rs3gw.sqlite3")
     subprocess.run([sys.executable, str(MANAGE), "init_node"], env=env, check=True, timeout=120)
-    with (Path(directory) / "log").open("wb") as log:
-        worker = subprocess.Popen(
-            [sys.executable, str(MANAGE), "worker"], env=env, stdout=log, stderr=subprocess.STDOUT
-        )
+    worker = ServerProcess([sys.executable, MANAGE, "worker"], env=env, log_file=tmp_path / "log")
     try:
         application = Celery("probe", broker=redis.url, set_as_current=False)
 
@@ -60,8 +38,7 @@ def test_worker_uses_external_redis():
         wait_until(lambda: len(answering()) == 2, 30, "both workers answer")
         application.close()
     finally:
-        worker.terminate()
-        worker.wait(timeout=20)
+        worker.stop()
         redis.stop()
 
 

@@ -1,13 +1,12 @@
 """Web process and worker of a new node, started at once as by systemd, with settings in a file."""
 
-import os
-import subprocess
 import sys
 import time
 
 import pytest
 
 from tests.probe.cluster import ROOT, free_base_port
+from tests.server_process import ServerProcess, without_settings
 from tests.servers import wait_until
 
 START_SECONDS = 60
@@ -20,26 +19,19 @@ def run(tmp_path):
         f"RS3GW_DATA_DIR={tmp_path}/data\nRS3GW_BIND_ADDR=127.0.0.1:{port}\n"
         "RS3GW_SECRET_KEY='pa$$word #1 of at least 32 bytes'\n"
     )
-    kept = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+    kept = without_settings()
     started = []
 
     def start(*words, **variables):
         log = tmp_path / f"log-{len(started)}"
-        with log.open("wb") as file:
-            process = subprocess.Popen(
-                [sys.executable, str(ROOT / "manage.py"), *words],
-                env=kept | {"RS3GW_ENV_FILE": str(tmp_path / "rs3gw.env")} | variables,
-                stdout=file,
-                stderr=file,
-            )
+        env = kept | {"RS3GW_ENV_FILE": str(tmp_path / "rs3gw.env")} | variables
+        process = ServerProcess([sys.executable, ROOT / "manage.py", *words], env=env, log_file=log)
         started.append(process)
         return process, log
 
     yield start
     for process in started:
-        process.terminate()
-    for process in started:
-        process.wait(60)
+        process.stop()
 
 
 def test_worker_waits_for_web_process_and_changed_node_id_is_refused(run):

@@ -1,9 +1,7 @@
 """Nodes, workers and brokers that are killed lose nothing and catch up by themselves."""
 
 import contextlib
-import os
 import sqlite3
-import subprocess
 import sys
 import time
 from pathlib import Path
@@ -14,20 +12,10 @@ from botocore.exceptions import ClientError
 from tests.probe.cluster import MANAGE, wait_until
 from tests.probe.objects import body_of, put_many, read, wait_for_bodies
 from tests.probe.writers import OBJECT_BYTES, Writers
+from tests.server_process import ServerProcess, without_settings
 
 CLIENTS = 8
 DETECTION_SECONDS = 30.0
-WRITING_SECONDS = 5.0
-
-
-@pytest.fixture(autouse=True)
-def _mended(cluster):
-    """Leave a whole cluster behind, whatever the test did."""
-    yield
-    for node in cluster.status()["nodes"]:
-        if node["state"] != "running":
-            cluster.restart(node["node_id"])
-    cluster.wait_healthy()
 
 
 def sizes_on(node, keys, *, further_bytes=0):
@@ -127,8 +115,7 @@ def test_two_workers_on_one_node_do_not_duplicate_work(cluster, east, west, buck
         for other in (*east, west):
             wait_for_bodies(cluster.s3(other), bucket, bodies, 60, other["node_id"])
     finally:
-        second.terminate()
-        second.wait(60)
+        second.stop()
     for other in (*east, west):
         pages = cluster.s3(other).get_paginator("list_object_versions").paginate(Bucket=bucket)
         assert sum(len(page.get("Versions", [])) for page in pages) == len(bodies)
@@ -139,16 +126,10 @@ def test_two_workers_on_one_node_do_not_duplicate_work(cluster, east, west, buck
 
 def start_worker(cluster, node_id):
     """Start one more worker process of a node, and wait until it works."""
-    env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+    env = without_settings()
     log = cluster.directory / "second-worker.log"
-    with log.open("wb") as output:
-        process = subprocess.Popen(
-            [sys.executable, str(MANAGE), "worker"],
-            env=env | cluster.node(node_id)["env"],
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=subprocess.STDOUT,
-        )
+    env |= cluster.node(node_id)["env"]
+    process = ServerProcess([sys.executable, MANAGE, "worker"], env=env, log_file=log)
     wait_until(lambda: "working" in log.read_text(), 60, "the second worker works")
     return process
 

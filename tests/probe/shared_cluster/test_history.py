@@ -15,44 +15,44 @@ from tests.probe.objects import list_all, read
 SECONDS = 60
 
 
-def test_deleted_versions_can_be_downloaded_and_restored(sites, tmp_path):
-    us, eu, report = sites.s3(sites.us), sites.s3(sites.eu2), sites.cluster.report
-    env = {"RS3GW_URL": sites.eu["s3_url"], "RS3GW_TOKEN_FILE": str(tmp_path / "token")}
+def test_deleted_versions_can_be_downloaded_and_restored(cluster, east, west, tmp_path):
+    source, copy, report = cluster.s3(west), cluster.s3(east[1]), cluster.report
+    env = {"RS3GW_URL": east[0]["s3_url"], "RS3GW_TOKEN_FILE": str(tmp_path / "token")}
 
     def rs3gw(line, typed=None):
         done = CliRunner().invoke(remote, line, input=typed, env=env)
         assert done.exit_code == 0, done.output
         return done.stdout
 
-    us.create_bucket(Bucket="vault")
-    us.put_bucket_versioning(Bucket="vault", VersioningConfiguration={"Status": "Enabled"})
-    rule = {"name": "vault", "bucket": "vault", "region": "eu-west-1"}
-    sites.api(sites.us, "POST", "/api/rules/", rule)
+    source.create_bucket(Bucket="vault")
+    source.put_bucket_versioning(Bucket="vault", VersioningConfiguration={"Status": "Enabled"})
+    rule = {"name": "vault", "bucket": "vault", "region": "us-east-1"}
+    cluster.api(west, "POST", "/api/rules/", rule)
     # aws-cli would not download what it takes for archived.
-    good = us.put_object(Bucket="vault", Key="up/a", Body=b"good", StorageClass="GLACIER")
-    wait_until(lambda: list_all(eu, "vault"), SECONDS, "the copy arrives")
+    good = source.put_object(Bucket="vault", Key="up/a", Body=b"good", StorageClass="GLACIER")
+    wait_until(lambda: list_all(copy, "vault"), SECONDS, "the copy arrives")
     rs3gw(f"login --user {report['admin_user']}", report["admin_password"])
     rs3gw("buckets keep-history vault 30 --delete-older true")
     assert json.loads(rs3gw("buckets history vault --json"))["delete_older"] is True
     assert "vault" in rs3gw("buckets health")
     wait_until(
-        lambda: sites.api(sites.eu2, "GET", "/api/buckets/vault/history/")["days"],
+        lambda: all(cluster.api(one, "GET", "/api/buckets/vault/history/")["days"] for one in east),
         SECONDS,
-        "both nodes keep history",
+        "all nodes keep history",
     )
     moment = clock.utcnow().replace(microsecond=0) + timedelta(seconds=1)
     wait_until(lambda: clock.utcnow() > moment + timedelta(seconds=0.1), SECONDS, "time passes")
 
-    us.put_object(Bucket="vault", Key="up/a", Body=b"encrypted")
-    us.delete_object(Bucket="vault", Key="up/a", VersionId=good["VersionId"])
-    us.put_object(Bucket="vault", Key="up/note", Body=b"pay")
-    for s3 in (eu, sites.s3(sites.eu)):
+    source.put_object(Bucket="vault", Key="up/a", Body=b"encrypted")
+    source.delete_object(Bucket="vault", Key="up/a", VersionId=good["VersionId"])
+    source.put_object(Bucket="vault", Key="up/note", Body=b"pay")
+    for s3 in (copy, cluster.s3(east[0])):
         wait_until(lambda c=s3: read(c, "vault", "up/note"), SECONDS, "the changes arrive")
 
     for kind in (AwsCli, Rclone, S3cmd):
         folder = tmp_path / kind.__name__
         folder.mkdir()
-        kind(sites.eu2, report, tmp_path).download(point_in_time_name("vault", moment), folder)
+        kind(east[1], report, tmp_path).download(point_in_time_name("vault", moment), folder)
         assert {path.name: path.read_bytes() for path in folder.iterdir()} == {"a": b"good"}
     rs3gw(f"buckets restore vault --as-of {moment:%FT%TZ} --prefix up/ --delete-newer true")
-    wait_until(lambda: list_all(eu, "vault") == {"up/a": 4}, SECONDS, "the job restores it")
+    wait_until(lambda: list_all(copy, "vault") == {"up/a": 4}, SECONDS, "the job restores it")

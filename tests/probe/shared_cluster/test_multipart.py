@@ -96,32 +96,6 @@ def test_upload_is_aborted_from_another_node(cluster, east, bucket):
         assert _code(s3.upload_part, **here, PartNumber=2, Body=b"y") == "NoSuchUpload"
 
 
-def test_completion_returns_503_while_node_with_part_is_down(cluster, east, bucket):
-    first, _, third = (cluster.s3(node) for node in east)
-    _wait_for_bucket(cluster, east, bucket)
-    here = {"Bucket": bucket, "Key": "waits"}
-    here["UploadId"] = first.create_multipart_upload(**here)["UploadId"]
-    body = body_of(bucket, 100_000)
-    tag = third.upload_part(**here, PartNumber=1, Body=body)["ETag"]
-    parts = {"Parts": [{"PartNumber": 1, "ETag": tag}]}
-    name = east[2]["node_id"]
-    cluster.command("kill", "--node", name)
-    try:
-        code = _code(first.complete_multipart_upload, **here, MultipartUpload=parts)
-        assert code == "ServiceUnavailable"
-    finally:
-        cluster.command("restart", "--node", name)
-
-    def is_completed():
-        try:
-            return first.complete_multipart_upload(**here, MultipartUpload=parts)
-        except ClientError:
-            return None
-
-    wait_until(is_completed, 60, "the part is back")
-    assert read(first, bucket, "waits") == body
-
-
 def test_upload_listing_covers_all_nodes(cluster, east, bucket):
     clients = [cluster.s3(node) for node in east]
     _wait_for_bucket(cluster, east, bucket)
@@ -171,53 +145,38 @@ def test_completing_at_all_nodes_at_once_makes_one_object(cluster, east, bucket)
         assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
 
 
-def test_upload_on_failed_node_returns_503_not_404(cluster, east, bucket):
-    first, second, _ = (cluster.s3(node) for node in east)
+def _begin(s3, bucket, key):
+    here = {"Bucket": bucket, "Key": key}
+    return here | {"UploadId": s3.create_multipart_upload(**here)["UploadId"]}
+
+
+def _with_part(s3, upload, body):
+    """Send the only part, and return the arguments that complete the upload."""
+    tag = s3.upload_part(**upload, PartNumber=1, Body=body)["ETag"]
+    return upload | {"MultipartUpload": {"Parts": [{"PartNumber": 1, "ETag": tag}]}}
+
+
+def test_uploads_that_need_a_failed_node_get_503_and_the_others_complete(cluster, east, bucket):
+    failing, other, _ = (cluster.s3(node) for node in east)
     _wait_for_bucket(cluster, east, bucket)
-    here = {"Bucket": bucket, "Key": "unheard of"}
-    here["UploadId"] = first.create_multipart_upload(**here)["UploadId"]
-    home = east[0]["node_id"]
-    cluster.kill(home)
-    try:
-        refused = _code(second.upload_part, **here, PartNumber=1, Body=b"x")
-        assert refused == "ServiceUnavailable"
-    finally:
-        cluster.restart(home)
+    body = body_of(bucket, 100_000)
+    unheard_of = _begin(failing, bucket, "unheard of") | {"PartNumber": 1, "Body": b"x"}
+    lacks_part = _with_part(failing, _begin(other, bucket, "lacks part"), body)
+    # The copy of the record that the part brings to the other node is enough.
+    has_all = _with_part(other, _begin(failing, bucket, "has all"), b"first")
+
+    cluster.kill(east[0]["node_id"])
+    assert _code(other.upload_part, **unheard_of) == "ServiceUnavailable"
+    assert _code(other.complete_multipart_upload, **lacks_part) == "ServiceUnavailable"
+    done = wait_until(lambda: other.complete_multipart_upload(**has_all), SECONDS, "it completes")
+
+    cluster.restart(east[0]["node_id"])
+    wait_until(lambda: other.upload_part(**unheard_of), SECONDS, "the part is taken")
+    wait_until(lambda: other.complete_multipart_upload(**lacks_part), SECONDS, "the part is back")
+    assert read(other, bucket, "lacks part") == body
     wait_until(
-        lambda: _try(second.upload_part, **here, PartNumber=1, Body=b"x"), 60, "the part is taken"
-    )
-
-
-def _try(call, **arguments):
-    try:
-        return call(**arguments)
-    except ClientError:
-        return None
-
-
-def test_returning_node_learns_that_upload_was_completed(cluster, east, bucket):
-    first, second, _ = (cluster.s3(node) for node in east)
-    _wait_for_bucket(cluster, east, bucket)
-    here = {"Bucket": bucket, "Key": "over"}
-    here["UploadId"] = first.create_multipart_upload(**here)["UploadId"]
-    tag = second.upload_part(**here, PartNumber=1, Body=b"first")["ETag"]
-    parts = {"Parts": [{"PartNumber": 1, "ETag": tag}]}
-    home = east[0]["node_id"]
-    cluster.kill(home)
-    try:
-        # The copy of the record that the part brought to this node is enough.
-        done = wait_until(
-            lambda: _try(second.complete_multipart_upload, **here, MultipartUpload=parts),
-            SECONDS,
-            "the upload completes",
-        )
-    finally:
-        cluster.restart(home)
-    # The other node tidies up once a minute.
-    wait_until(
-        lambda: "Uploads" not in first.list_multipart_uploads(Bucket=bucket),
-        150,
+        lambda: "Uploads" not in failing.list_multipart_uploads(Bucket=bucket, Prefix="has all"),
+        SECONDS,
         "the node that was away drops the upload",
     )
-    again = first.complete_multipart_upload(**here, MultipartUpload=parts)
-    assert again["ETag"] == done["ETag"]
+    assert failing.complete_multipart_upload(**has_all)["ETag"] == done["ETag"]

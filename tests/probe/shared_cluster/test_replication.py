@@ -1,9 +1,10 @@
 """Writes to one node are readable from the others, byte for byte."""
 
 import time
+from pathlib import Path
 
 from tests.probe.cluster import wait_until
-from tests.probe.objects import body_of, digest, put_many, read, wait_for_bodies
+from tests.probe.objects import body_of, different_keys, digest, put_many, read, wait_for_bodies
 from tests.servers import patience
 
 SMALL_OBJECTS = 1000
@@ -37,6 +38,18 @@ def test_thousand_small_objects_and_a_large_one_arrive_everywhere(cluster, east,
     s3 = cluster.s3(west)
     wait_for_bodies(s3, bucket, bodies, 120, west["node_id"])
     wait_until(lambda: read(s3, bucket, "large") == large, 60, "the large object is in eu-west-1")
+
+
+def test_node_without_a_copy_serves_the_object(cluster, east, bucket):
+    bodies = {f"k{number}": body_of((bucket, number), 200_000) for number in range(20)}
+    put_many(cluster.s3(east[0]), bucket, bodies)
+    wait_until(lambda: not cluster.waiting_events(east[0]), 60, "all is delivered")
+
+    files = [{path.name for path in Path(node["data_dir"]).glob("blobs/*/*")} for node in east]
+    copies = [sum(digest(body) in names for names in files) for body in bodies.values()]
+    assert min(copies) == 2
+    for node in east:
+        assert different_keys(cluster.s3(node), bucket, bodies) == []
 
 
 def test_another_node_soon_reads_a_write(cluster, east, bucket):

@@ -1,4 +1,4 @@
-"""Temporary credentials on two real nodes, with an OpenID Connect server, aws-cli and mc."""
+"""Temporary credentials on real nodes, with an OpenID Connect server, aws-cli and mc."""
 
 import json
 import os
@@ -13,7 +13,7 @@ from botocore.config import Config
 from tests.integration.s3.sample_policies import EVERYTHING, READ, outcome
 from tests.probe.cluster import wait_until
 from tests.programs import program
-from tests.servers import SignOnServer, python_path
+from tests.servers import python_path
 
 ROLE = {"RoleArn": "arn:aws:iam::root:role/default", "RoleSessionName": "test"}
 AWS = (sys.executable, "-m", "awscli")
@@ -40,32 +40,15 @@ def client(service, node, given, version=None):
     )
 
 
-@pytest.fixture(scope="module")
-def provider():
-    server = SignOnServer()
-    server.start()
-    yield server
-    server.stop()
-
-
-@pytest.fixture(scope="module")
-def region(clusters, provider):
-    settings = {
-        "RS3GW_OIDC_ISSUER": provider.url,
-        "RS3GW_OIDC_CLIENT_ID": "rs3gw",
-        "RS3GW_OIDC_ROLES": "staff=viewer",
-        "RS3GW_STS_ACCOUNT": "root",
-    }
-    region = clusters.get(topology="us-east-1:2", mode="async", settings=settings)
-    region.wait_healthy()
-    first, second = region.nodes
-    region.s3(second).create_bucket(Bucket="photos")
-    region.s3(second).put_object(Bucket="photos", Key="cat", Body=b"meow")
-    region.api(first, "PUT", "/api/s3-policies/all/", {"policy": EVERYTHING})
-    region.api(first, "PUT", "/api/s3-policies/read/", {"policy": READ})
-    region.api(first, "PUT", "/api/s3-groups/staff/", {"attached_policies": ["all"]})
-    wait_until(lambda: region.api(second, "GET", "/api/s3-groups/")["results"], 60, "the group")
-    return region
+@pytest.fixture(scope="module", autouse=True)
+def _photos_and_policies(cluster):
+    first, second, *_ = cluster.nodes
+    cluster.s3(second).create_bucket(Bucket="photos")
+    cluster.s3(second).put_object(Bucket="photos", Key="cat", Body=b"meow")
+    cluster.api(first, "PUT", "/api/s3-policies/all/", {"policy": EVERYTHING})
+    cluster.api(first, "PUT", "/api/s3-policies/read/", {"policy": READ})
+    cluster.api(first, "PUT", "/api/s3-groups/staff/", {"attached_policies": ["all"]})
+    wait_until(lambda: cluster.api(second, "GET", "/api/s3-groups/")["results"], 60, "the group")
 
 
 @pytest.fixture
@@ -75,9 +58,9 @@ def token_file(provider, tmp_path):
     return path
 
 
-def test_sts_credentials_work_on_other_node_without_replication_until_revoked(region, token_file):
-    first, second = region.nodes
-    region.steer_lanes(first, "pause")
+def test_sts_credentials_work_on_other_node_without_replication_until_revoked(cluster, token_file):
+    first, second, *_ = cluster.nodes
+    cluster.steer_lanes(first, "pause")
     exchange = client("sts", first, {}).assume_role_with_web_identity
     given = exchange(**ROLE, WebIdentityToken=token_file.read_text())["Credentials"]
     for version in ("s3", "s3v4"):
@@ -88,9 +71,9 @@ def test_sts_credentials_work_on_other_node_without_replication_until_revoked(re
         url = s3.generate_presigned_url("get_object", {"Bucket": "photos", "Key": version})
         assert requests.get(url, timeout=90).text == "purr"
     assert outcome(s3.list_buckets) == "ok"
-    region.steer_lanes(first, "resume")
+    cluster.steer_lanes(first, "resume")
 
-    token = region.api(second, "POST", "/api/tokens/", {"name": "test"})["token"]
+    token = cluster.api(second, "POST", "/api/tokens/", {"name": "test"})["token"]
     command = (sys.executable, "-m", "rs3gw", "--url", second["s3_url"], "sessions")
     assert given["AccessKeyId"] in run(*command, "--find", "oidc:7", RS3GW_TOKEN=token)
     run(*command, "end", "--user", "oidc:7", RS3GW_TOKEN=token)
@@ -99,11 +82,11 @@ def test_sts_credentials_work_on_other_node_without_replication_until_revoked(re
     wait_until(lambda: outcome(s3.list_buckets) == "AccessDenied", 60, "the session ends")
 
 
-def test_aws_cli_uses_a_token_file_and_profiles(region, token_file, tmp_path):
-    first, second = region.nodes
+def test_aws_cli_uses_a_token_file_and_profiles(cluster, token_file, tmp_path):
+    first, second, *_ = cluster.nodes
     (tmp_path / "config").write_text(
-        f"[profile key]\naws_access_key_id = {region.report['access_key']}\n"
-        f"aws_secret_access_key = {region.report['secret_key']}\n"
+        f"[profile key]\naws_access_key_id = {cluster.report['access_key']}\n"
+        f"aws_secret_access_key = {cluster.report['secret_key']}\n"
         "[profile reader]\nsource_profile = key\nrole_arn = arn:aws:iam::root:role/read\n"
     )
     env = {
@@ -122,8 +105,8 @@ def test_aws_cli_uses_a_token_file_and_profiles(region, token_file, tmp_path):
     assert ":assumed-role/read/" in run(*AWS, "sts", "get-caller-identity", **reader)
 
 
-def test_mc_uploads_in_signed_chunks(region, token_file, tmp_path):
-    first, second = region.nodes
+def test_mc_uploads_in_signed_chunks(cluster, token_file, tmp_path):
+    first, second, *_ = cluster.nodes
     # Without this file, mc adds aliases of public servers.
     (tmp_path / "config.json").write_text(json.dumps({"version": "10", "aliases": {}}))
     (tmp_path / "large").write_bytes(body := os.urandom(200_000))
@@ -136,10 +119,10 @@ def test_mc_uploads_in_signed_chunks(region, token_file, tmp_path):
         MC_WEB_IDENTITY_TOKEN_FILE_store=str(token_file),
     )
 
-    assert region.s3(second).get_object(Bucket="photos", Key="large")["Body"].read() == body
+    assert cluster.s3(second).get_object(Bucket="photos", Key="large")["Body"].read() == body
 
 
-def test_oidc_access_token_adds_claims_only_if_subject_matches_id_token(region, provider):
+def test_oidc_access_token_adds_claims_only_if_subject_matches_id_token(cluster, provider):
     asked = {
         "Action": "AssumeRoleWithWebIdentity",
         "WebIdentityToken": provider.tokens("8")["id_token"],
@@ -148,5 +131,5 @@ def test_oidc_access_token_adds_claims_only_if_subject_matches_id_token(region, 
 
     for access_token, status in [(None, 403), (other, 400), ("unknown", 400), (own, 200)]:
         query = {**asked, "WebIdentityAccessToken": access_token}
-        answer = requests.post(region.nodes[0]["s3_url"], params=query, timeout=90)
+        answer = requests.post(cluster.nodes[0]["s3_url"], params=query, timeout=90)
         assert answer.status_code == status, answer.text

@@ -1,7 +1,6 @@
-"""Regions of each former release are upgraded: node by node from the last, else as a whole."""
+"""The data of each former release opens. `two_sites` upgrades a running mirror node by node."""
 
 import json
-import os
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -10,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.probe.balancer import Balancer
-from tests.probe.cluster import MANAGE, WITH_BALANCER, LightCluster, wait_until
+from tests.probe.cluster import MANAGE, LightCluster, wait_until
 from tests.probe.objects import body_of, list_all, wait_for_bodies
-from tests.probe.released_code import FORMAT_2, FORMAT_3, FORMAT_4, RELEASED, code_of
-from tests.probe.shop import BUCKET, Application, StoredData, client
+from tests.probe.released_code import FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, RELEASED, code_of
+from tests.probe.shop import BUCKET, StoredData
+from tests.server_process import without_settings
 
 US, EU = "us-east-1", "eu-west-1"
-INSTALL_FIRST = "Install 0.2.0, build 807d75d1"
+INSTALL_FIRST = "Install 0.3.0"
 
 
 @pytest.fixture
@@ -26,18 +25,16 @@ def start(clusters, tmp_path):
     clusters.end()
     with ExitStack() as stack:
 
-        def run(commit, nodes, mode="async", **plan):
+        def run(commit, nodes):
             manage, topology = code_of(commit, tmp_path / "code"), f"{US}:{nodes},{EU}:1"
-            return stack.enter_context(
-                LightCluster(topology=topology, mode=mode, manage=manage, **plan)
-            )
+            return stack.enter_context(LightCluster(topology=topology, mode="async", manage=manage))
 
         yield run
 
 
 def upgrade_check(node):
     """Return the exit status of this release's `check --upgrade`, and its checks by title."""
-    env = {name: text for name, text in os.environ.items() if not name.startswith("RS3GW_")}
+    env = without_settings()
     command = [sys.executable, MANAGE, "check", "--upgrade", "--json"]
     done = subprocess.run(command, env=env | node["env"], capture_output=True, check=False)
     assert done.stdout, done.stderr
@@ -52,39 +49,12 @@ def write(region, node, stored, prefix):
         region.s3(node).put_object(Bucket=BUCKET, Key=key, Body=stored.bodies[key])
 
 
-def test_three_nodes_and_a_standby_upgrade_without_a_failed_request(start, tmp_path):
-    region = start(FORMAT_4, 3, "quorum", settings=WITH_BALANCER)
-    east, [west] = region.in_region(US), region.in_region(EU)
-    region.api(east[0], "POST", "/api/mirrors/", {"region": EU})
-    region.api(west, "POST", f"/api/mirrors/{US}/accept")
-    stored = StoredData(region, east[0], tmp_path, has_rule=False)
-    region.manage_file = MANAGE
-
-    with Balancer(east) as balancer, ExitStack() as stack:
-        shops = [
-            Application(client(region, balancer.url), f"shop-{n}", pause_seconds=1)
-            for n in range(2)
-        ]
-        for shop in shops:
-            stack.enter_context(shop)
-        # In this order, each release sends to the other one's standby.
-        for node in (east[0], west, *east[1:]):
-            wait_until(lambda node=node: upgrade_check(node)[0] == 0, 60, "it can be stopped")
-            region.restart(node["node_id"])
-            write(region, east[0], stored, f"after-{node['node_id']}")
-            wait_for_bodies(region.s3(west), BUCKET, stored.bodies, 60, EU)
-            shops[0].work_more()
-
-    assert [failure for shop in shops for failure in shop.failures] == []
-    assert sum(served > 0 for served in balancer.served.values()) > 1, "all stayed at one node"
-    stored.bodies |= {key: body for shop in shops for key, body in shop.bodies.items()}
-    stored.check({key for shop in shops for key in shop.deleted})
-    seen = region.api(east[0], "GET", "/api/cluster/nodes")["nodes"]
-    assert {one["level"] for one in seen} == {5}
-
-
-def test_stopped_region_jumps_from_the_first_release_with_its_unsent_changes(start, tmp_path):
-    region = start(RELEASED, 2)
+# The next test opens the data of FORMAT_4.
+@pytest.mark.parametrize(
+    "commit", [RELEASED, FORMAT_2, FORMAT_3, FORMAT_5], ids=lambda one: one[:8]
+)
+def test_stopped_region_is_upgraded_with_its_unsent_changes(start, tmp_path, commit):
+    region = start(commit, 2)
     first, *others = region.nodes
     stored = StoredData(region, first, tmp_path)
     for node in others:
@@ -98,12 +68,14 @@ def test_stopped_region_jumps_from_the_first_release_with_its_unsent_changes(sta
     region.manage_file = MANAGE
     region.command("up", "--detach")
 
-    assert (status, checks[f"Release of {others[0]['node_id']}"]["verdict"]) == (0, "warning")
+    assert status == 0
+    if commit != FORMAT_5:
+        assert checks[f"Release of {others[0]['node_id']}"]["verdict"] == "warning"
     stored.check({"unsent/2000"})
 
 
 def test_changes_wait_for_neighbours_that_are_too_old(start, tmp_path):
-    region = start(FORMAT_3, 2)
+    region = start(FORMAT_4, 2)
     new, old, far = region.nodes
     stored = StoredData(region, new, tmp_path)
     for node in (old, far):

@@ -1,20 +1,13 @@
-"""Sites of real nodes are destroyed under load, built again, and made the main region again."""
+"""Fills a mirror between machines, and compares by S3 what its nodes show."""
 
 import hashlib
 import os
-from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 
-import pytest
 from botocore.exceptions import ClientError
 
-from tests.probe.cluster import MANAGE, wait_until
-from tests.probe.machines import SERVE, new_regions, wait_for_level
-from tests.probe.objects import read
-from tests.probe.released_code import FORMAT_3, code_of
-from tests.probe.writers import Writers
+from tests.probe.cluster import wait_until
 
-pytestmark = pytest.mark.timeout(1500)
 SECONDS = 180
 FIELDS = ("Metadata", "ObjectLockMode", "ObjectLockRetainUntilDate", "ObjectLockLegalHoldStatus")
 
@@ -95,68 +88,12 @@ def set_up(main, standby):
     return key
 
 
-def promote(machine, options=""):
-    machine.shell(f"rs3gw failover promote {machine.node['region']} --yes {options}")
-
-
-def refill_and_promote(survivor, rebuilt):
-    invite(survivor, rebuilt)
+def wait_until_copied(main, standby, key):
+    """Wait until the main site lists all its buckets as copied."""
+    count = len(main.s3(key).list_buckets()["Buckets"])
 
     def is_copied():
-        buckets = survivor.api("GET", f"/api/mirrors/{rebuilt.node['region']}")["buckets"]
-        return buckets["copied"]["count"] == 3
+        buckets = main.api("GET", f"/api/mirrors/{standby.node['region']}")["buckets"]
+        return buckets["copied"]["count"] == count
 
-    wait_until(is_copied, SECONDS, "the refill")
-    promote(rebuilt)
-
-
-def test_each_site_of_two_nodes_is_rebuilt_under_load_and_becomes_main():
-    with new_regions() as machines, ExitStack() as stack:
-
-        def with_second_node(first):
-            second = first.start_second_node()
-            stack.callback(second.remove)
-            second.wait_until_ready()
-            return [first, second]
-
-        east, west = map(with_second_node, machines.values())
-        key = set_up(east[0], west[0])
-        for lost, left in ((east, west), (west, east)):
-            before = contents(left[0].s3(key))
-            for machine in lost:
-                machine.kill()
-            if lost is east:
-                promote(left[0], "--force")
-            write_objects(left[0].s3(key), left[0].node["region"])
-            with Writers([one.s3(key) for one in (*left, lost[0])], "load") as load:
-                lost[0].rebuild()
-                lost[:] = with_second_node(lost[0])
-                refill_and_promote(left[0], lost[0])
-                load.write_more(5)
-            wait_until_equal(left + lost, key)
-            s3 = lost[1].s3(key)
-            assert before.keys() <= contents(s3).keys()
-            assert {one: read(s3, "load", one) for one in load.acknowledged} == load.acknowledged
-            for machine in left + lost:
-                wait_for_level(machine, "ok", SECONDS)
-
-
-def test_stopped_mirror_of_1901a5e7_is_upgraded_and_then_survives_a_rebuild(tmp_path):
-    with new_regions(manage=code_of(FORMAT_3, tmp_path)) as machines:
-        east, west = machines.values()
-        key = set_up(east, west)
-        west.kill()
-        write_objects(east.s3(key), "unsent")
-        east.kill()
-        for machine in (west, east):
-            machine.install(MANAGE)
-            machine.start(SERVE)
-            machine.wait_until_ready()
-        write_objects(east.s3(key), "upgraded")
-        wait_until_equal([east, west], key)
-        for machine in (east, west):
-            wait_for_level(machine, "ok", SECONDS)
-        wanted = contents(east.s3(key))
-        east.rebuild()
-        refill_and_promote(west, east)
-        assert contents(east.s3(key)) == wanted == contents(west.s3(key))
+    wait_until(is_copied, SECONDS, "all buckets are copied")

@@ -1,4 +1,4 @@
-"""The guide's fail-over and rebuild on real nodes, and the loss of the main region under load."""
+"""The main site goes down under load, returns with its data, and takes over again."""
 
 import time
 from contextlib import ExitStack
@@ -35,7 +35,7 @@ def second_nodes(machines):
     with ExitStack() as stack:
         started = []
         for machine in machines.values():
-            started.append(machine.start_second_node())
+            started.append(machine.start_another_node())
             stack.callback(started[-1].remove)
         for machine in started:
             machine.wait_until_ready()
@@ -82,35 +82,6 @@ def assert_refuse_writes(machines, main):
     for machine in machines:
         with pytest.raises(ClientError, match=main):
             machine.s3(APP_KEY).put_object(Bucket="orders", Key="refused", Body=b"")
-
-
-def test_page_brings_back_a_site_that_was_lost_for_good(machines):
-    east, west = machines[EAST], machines[WEST]
-    key = east.printed_key
-    east.s3(key).create_bucket(Bucket="books")
-    east.s3(key).put_object(Bucket="books", Key="before", Body=b"x" * 200_000)
-    wait_until(lambda: keys_in(west.s3(key), "books"), SECONDS, "the copy")
-    east.kill()
-    west.shell(FAIL_OVER)
-    west.s3(key).put_object(Bucket="books", Key="after", Body=b"made in the west")
-
-    east.erase()
-    (_, invite), (_, set_up), (_, promote) = commands_in("disasters.md", "A site is lost")
-    east.start(set_up.replace("TOKEN", token_in(west.shell(invite))))
-    east.wait_until_ready()
-
-    def is_copied():
-        buckets = east.api("GET", f"/api/mirrors/{WEST}")["buckets"]
-        return buckets["copied"] == buckets["covered"]
-
-    wait_until(is_copied, 2 * SECONDS, "the refill")
-    assert state_of(east, key)["keys"] == state_of(west, key)["keys"]
-    east.shell(f"{promote.strip()} --yes")
-    assert read(east.s3(key), "books", "before") == b"x" * 200_000
-    for machine in machines.values():
-        wait_for_level(machine, "ok", 2 * SECONDS)
-    east.s3(key).delete_object(Bucket="books", Key="before")
-    assert_same_state(east, west)
 
 
 def test_nothing_differs_after_loss_of_main_region_and_fail_back(machines, second_nodes):

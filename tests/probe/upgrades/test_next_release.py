@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from botocore.exceptions import ClientError
 
+from rs3gw.common.releases import Level
 from tests.probe.cluster import LightCluster, wait_until
 
 NEXT_RELEASE = Path(__file__).parents[1] / "next_release.py"
@@ -66,8 +67,8 @@ def test_new_event_kinds_wait_until_peer_is_upgraded(region):
     for node in region.nodes:
         seen = region.api(node, "GET", "/api/cluster/nodes")["nodes"]
         assert {n["node_id"]: n["level"] for n in seen} == {
-            new["node_id"]: 6,
-            old["node_id"]: 5,
+            new["node_id"]: max(Level) + 1,
+            old["node_id"]: max(Level),
         }
 
     upgrade(region, old)
