@@ -38,6 +38,8 @@ def configure(state: State) -> None:
 
 def prepare(state: State, directory: Path, report: Callable[[str], None]) -> None:
     """Create the samples once, write the scripts for shells, and wait until all nodes agree."""
+    # If the demo is killed meanwhile, its next start must know that the regions are paired.
+    save(directory, state)
     is_new = not state.get("has_samples")
     try:
         if is_new:
