@@ -138,6 +138,7 @@ def test_one_step_makes_the_rule_work_and_the_fail_over_says_what_it_costs(mirro
     exchange_reports((us, EU), (eu, US))
     for region in (us, eu):
         assert f"app is copied in part: {EU} lacks" in page(region, "failover/")
+    assert f"Make {US} main for all buckets" in page(us, "failover/")
     eu.api("POST", "failover/promote", {"region": EU, "force": True})
     keys = ("logs/new", "private/old", "private/new")
     assert [eu.get(f"app/{key}") for key in keys] == ["new", "old", 404]
