@@ -14,7 +14,8 @@ BENCH_OUTPUT := $(if $(BEFORE),--before $(BEFORE),--write-docs)
 LINT_ENV := env RS3GW_SECRET_KEY=for-static-checks-only-0123456789abcdef RS3GW_DATABASE_URL=sqlite:///$(CURDIR)/.mypy_cache/lint.sqlite3
 
 # The tiers of tests. The first is `testpaths` in pyproject.toml; tests/slow_suites.py lists the slow suites.
-IN_PROCESS := $(addprefix tests/,simulation stories mutants project fuzz integration) --ignore-glob="tests/integration/s3/test_*.py"
+IN_PROCESS := $(addprefix tests/,simulation stories mutants project fuzz integration property/cluster property/replication) \
+	--ignore-glob="tests/integration/s3/test_*.py"
 CI_SUITES := $(addprefix tests/,probe/one_node probe/shared_cluster probe/two_sites browser/short clients/from_pypi clients/from_elsewhere)
 # CI repeats these on PostgreSQL.
 WITH_OWN_SQL := $(addprefix tests/integration/,replication/clocks replication/jobs replication/log replication/repair storage \

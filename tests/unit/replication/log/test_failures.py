@@ -32,7 +32,7 @@ def test_each_failure_cause_has_title_fix_and_page(cause):
 
 
 def test_every_link_failure_outcome_has_a_cause():
-    assert {outcome.value for outcome in Outcome} - {"ok"} <= {cause.value for cause in Cause}
+    assert {outcome.reported for outcome in Outcome} - {"ok"} <= {cause.value for cause in Cause}
 
 
 def test_every_parked_or_retry_result_in_source_code_gives_a_reason():
