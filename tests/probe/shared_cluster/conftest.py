@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 
+from tests.bench.processes import taken_mib
 from tests.probe.cluster import LightCluster
 from tests.servers import SignOnServer
 
@@ -35,6 +36,12 @@ def cluster(provider):
     words = ["--replication-factor", "2"]
     with LightCluster(words=words, separate_workers=True, settings=settings) as running:
         yield running
+
+
+@pytest.fixture(scope="package", autouse=True)
+def idle_mib(cluster):
+    """The memory of each node before any test has used it."""
+    return {node["node_id"]: taken_mib(node["pids"].values()) for node in cluster.nodes}
 
 
 @pytest.fixture(autouse=True)
