@@ -91,6 +91,7 @@ def pytest_configure(config):
         os.environ[FORBIDDEN] = "1"
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_xdist_auto_num_workers(config):
     """Use each core, but one process for a single file and for suites that share real nodes."""
     paths = [Path(word.partition("::")[0]).resolve() for word in config.args]

@@ -103,7 +103,8 @@ def test_changes_wait_for_neighbours_that_are_too_old(start, tmp_path):
         return {one["destination"] for one in failures if one["cause"] == "needs_upgrade"}
 
     wait_until(lambda: EU in waiting(), 60, "changes wait")
-    assert not any(list_all(region.s3(node), BUCKET, "new/") for node in (old, far))
+    # Only an answer tells another region's release, so `far` may have taken one batch.
+    assert not list_all(region.s3(old), BUCKET, "new/")
     assert not list_all(region.s3(new), BUCKET, "old/")
 
     for node in (old, far):
