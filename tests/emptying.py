@@ -6,6 +6,8 @@ Django empties all tables, and makes permissions and roles anew. That took longe
 from django.db import connection, transaction
 from django.test import TransactionTestCase
 
+from rs3gw.server.management.commands.migrate import create_root_account
+
 # Made by migrations and their signals, and the same for all tests.
 KEPT = (
     "django_migrations",
@@ -50,4 +52,9 @@ class Emptying:
 def install():
     """Let all tests of this run be emptied in this way."""
     emptying = Emptying()
-    TransactionTestCase._fixture_teardown = lambda test_case: emptying(test_case)
+
+    def leave_as_migrated(test_case):
+        emptying(test_case)
+        create_root_account()
+
+    TransactionTestCase._fixture_teardown = leave_as_migrated

@@ -50,7 +50,11 @@ def _create_tables() -> None:
             if model._meta.can_migrate(connection):
                 editor.create_model(model)
         applied.objects.bulk_create(applied(app=app, name=name) for app, name in names)
-        S3User.objects.create(
-            user_id=ROOT, account_id=ROOT, display_name=ROOT, created_at=clock.utcnow(), revision=1
-        )
+        create_root_account()
         emit_post_migrate_signal(verbosity=0, interactive=False, db=connection.alias)
+
+
+def create_root_account() -> None:
+    S3User.objects.create(
+        user_id=ROOT, account_id=ROOT, display_name=ROOT, created_at=clock.utcnow(), revision=1
+    )
