@@ -23,12 +23,11 @@ def test_idle_members_write_nothing(clusters):
     first, second = cluster.nodes
     with webhook() as hook:
         idle_nodes.furnish(cluster, hook.url)
-
-        def changes():
-            usage = idle_nodes.measure(cluster, WINDOW_SECONDS, is_scraped=True).values()
-            return [one for one in usage if one.written_bytes or one.changed_files]
-
-        wait_until(lambda: not changes(), idle_nodes.WAIT_SECONDS, "a window without a write")
+        wait_until(
+            lambda: not idle_nodes.writes_anything(cluster, WINDOW_SECONDS),
+            idle_nodes.WAIT_SECONDS,
+            "a window without a write",
+        )
 
     seen = cluster.api(first, "GET", f"/api/cluster/nodes/{second['node_id']}")["last_seen"]
     assert (datetime.now(UTC) - datetime.fromisoformat(seen)).total_seconds() < WINDOW_SECONDS / 2

@@ -1,4 +1,4 @@
-"""The memory of an idle node. `make bench-idle` measures its processor time."""
+"""The memory of an idle node."""
 
 # Two web processes that have loaded the admin, and a separate worker.
 NODE_MIB_MAX = 450
