@@ -39,6 +39,16 @@ def pytest_runtest_teardown():
     background_calls.wait()
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Escape what a test has logged of invalid UTF-8, which xdist cannot pass on."""
+    report = yield
+    report.sections = [
+        (title, text.encode(errors="backslashreplace").decode()) for title, text in report.sections
+    ]
+    return report
+
+
 @pytest.fixture(autouse=True, scope="session")
 def _quick_passwords():
     """Hash passwords once, not a million times: those of tests protect nothing."""

@@ -7,6 +7,7 @@ from cluster import selectors
 from cluster.models import SeedContact
 from rs3gw.common import clock, commit_detection
 from rs3gw.storage import commit
+from tests import cache_checks
 
 
 def write(address):
@@ -41,6 +42,7 @@ def test_membership_is_reloaded_only_after_commit():
 
 
 @pytest.mark.django_db(transaction=True)
+@cache_checks.unchecked()
 def test_cached_read_is_repeated_only_after_commit(monkeypatch):
     monkeypatch.setattr(commit_detection, "QUIET_SECONDS", 0.0)
     reads = []
