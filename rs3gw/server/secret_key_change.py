@@ -15,6 +15,7 @@ from django.core.checks import CheckMessage, Warning
 from django.db import DatabaseError, connection, models, transaction
 from django.db.models.functions import Cast
 
+from rs3gw.common import cache
 from rs3gw.common.crypto import keyring, secretbox
 from rs3gw.common.environment import join_grant
 from rs3gw.common.errors import SealError
@@ -106,6 +107,7 @@ def reseal(report: Callable[[str, int], None]) -> Outcome:
             _reseal_rows(column, purposes, rows, outcome)
             rows_read += len(rows)
             report(column, rows_read)
+    cache.invalidate()
     return outcome
 
 

@@ -5,7 +5,7 @@ from django.db import transaction
 
 from cluster import selectors
 from cluster.models import SeedContact
-from rs3gw.common import clock, commit_detection
+from rs3gw.common import clock, commit_detection, identity
 from rs3gw.storage import commit
 from tests import cache_checks
 
@@ -35,6 +35,7 @@ def test_commit_marker_is_none_inside_transaction():
 
 @pytest.mark.django_db(transaction=True)
 def test_membership_is_reloaded_only_after_commit():
+    identity.ensure()
     first = selectors.read_fresh_snapshot()
     assert selectors.read_fresh_snapshot().rows is first.rows
     write("one:1")
