@@ -30,11 +30,6 @@ def pytest_sessionstart():
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_runtest_call():
-    background_calls.test_runs.set()
-
-
-@pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown():
     background_calls.wait()
 
@@ -81,6 +76,8 @@ def _fresh_node(request):
         return
     from rs3gw.common import data_location, node_confirmation, process_state
 
+    # A test's server answers requests until its fixture ends.
+    background_calls.wait()
     process_state.reset()
     for name in (node_confirmation.FILE_NAME, data_location.FILE_NAME, "disks.json"):
         (DATA_DIR / name).unlink(missing_ok=True)

@@ -39,8 +39,12 @@ class _WalIndex:
     def __init__(self, path: str) -> None:
         # While a connection is open, SQLite neither deletes nor truncates the file.
         self._connection = sqlite3.connect(path, check_same_thread=False)
-        self._connection.execute("PRAGMA data_version").fetchall()
-        file = os.open(f"{os.path.realpath(path)}-shm", os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            self._connection.execute("PRAGMA data_version").fetchall()
+            file = os.open(f"{os.path.realpath(path)}-shm", os.O_RDONLY | os.O_CLOEXEC)
+        except (OSError, sqlite3.Error):
+            self._connection.close()
+            raise
         self.header = mmap.mmap(file, _HEADER_BYTES, access=mmap.ACCESS_READ)
 
 

@@ -103,6 +103,7 @@ class _Renewer:
     def __init__(self) -> None:
         self._clients_until = 0.0
         self._running = threading.Lock()
+        self._stopping = threading.Event()
 
     def record_client(self, now: float) -> None:
         self._clients_until = now + RENEW_AFTER_CLIENT_SECONDS
@@ -114,13 +115,20 @@ class _Renewer:
 
     def start(self) -> None:
         if self._running.acquire(blocking=False):
+            self._stopping.clear()
             threading.Thread(target=self._run, name="promises", daemon=True).start()
+
+    def stop(self, wait_seconds: float) -> None:
+        """End the thread and wait for it. The next client starts it again."""
+        self._clients_until = 0.0
+        self._stopping.set()
+        if self._running.acquire(timeout=wait_seconds):
+            self._running.release()
 
     def _run(self) -> None:
         pause_seconds: float | None = RENEW_SECONDS
         try:
-            while pause_seconds is not None:
-                clock.sleep(pause_seconds)
+            while pause_seconds is not None and not self._stopping.wait(pause_seconds):
                 pause_seconds = run_records.run(RENEWALS, self._renew)
                 release_connections()
         except Exception:
