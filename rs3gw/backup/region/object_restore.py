@@ -104,11 +104,12 @@ def _restore(turn: Turn[CopyJob], bucket: Bucket, entry: Entry) -> None:
     job = turn.job
     job_askers.require_asker(job.options)
     try:
-        if _is_wanted(job, bucket, entry):
-            for body in entry.bodies():
-                _fetch(turn, *body)
+        if not _check_key(job, bucket, entry):
+            return
+        for body in entry.bodies():
+            _fetch(turn, *body)
         # Again, because fetching may take long.
-        if _is_wanted(job, bucket, entry):
+        if _check_key(job, bucket, entry):
             backed_up_versions.write_again(bucket, entry)
             job.sent_objects += 1
             job.sent_bytes += entry.size_bytes
@@ -116,14 +117,17 @@ def _restore(turn: Turn[CopyJob], bucket: Bucket, entry: Entry) -> None:
         bulk_jobs.record_result(job, entry, error)
 
 
-def _is_wanted(job: CopyJob, bucket: Bucket, then: Entry) -> bool:
+def _check_key(job: CopyJob, bucket: Bucket, then: Entry) -> bool:
+    """Return whether to restore a key. If only a later change prevents it, list it as skipped."""
     now = selectors.newest_entries(bucket, [then.key]).get(then.key)
     if now is None:
         return True
-    if now.last_modified > job.started_at:
-        return False
     is_gone = now.is_delete_marker or now.is_tombstone
-    return is_gone or (job.options["overwrite"] and not restoring.has_same_content(then, now))
+    is_wanted = is_gone or (job.options["overwrite"] and not restoring.has_same_content(then, now))
+    if is_wanted and now.last_modified > job.started_at:
+        bulk_jobs.record_newer(job, then)
+        return False
+    return is_wanted
 
 
 def _fetch(turn: Turn[CopyJob], sha256: str, size_bytes: int) -> None:

@@ -353,6 +353,18 @@ def test_admin_restores_a_folder_and_replaces_only_if_asked(folder, admin_client
     assert read_all(objects) == objects
 
 
+def test_restore_names_an_object_that_changed_after_it_started(folder, admin_client):
+    put("cat"), put("dog"), schedule(folder), work(), delete("cat"), delete("dog")
+    order = {"bucket": "photos", "overwrite": True}
+    admin_client.post("/api/backups/restore-objects", order, "application/json")
+    put("dog", b"newer")
+
+    job = finish_job()
+
+    assert exists("cat") and read("dog") == b"newer"
+    assert (job.outcome, [one["key"] for one in job.sample]) == ("incomplete", ["dog"])
+
+
 @pytest.mark.parametrize("owner", ["root", "another"])
 def test_bucket_that_was_made_again_gets_its_objects_only_for_its_owner(
     folder, admin_client, owner
