@@ -52,6 +52,7 @@ from replication.regions.agreed import (
     receipts,
     region_identity,
     rule_owners,
+    standby_rules,
     tls_links,
 )
 from replication.regions.conflicts import dismissals
@@ -435,7 +436,7 @@ def _define_registers() -> None:
         drills.DRILLS,
         drills.SCHEDULES,
         main_sites.DECISIONS,
-        main_sites.STANDBY_RULES,
+        standby_rules.STANDBY_RULES,
         undo_choice.CHOICES,
         wave_registers.WAVE_PARTS,
         mirror_terms.OFFERS,

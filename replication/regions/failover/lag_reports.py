@@ -27,7 +27,7 @@ from replication.models import (
     CopyKind,
     JobState,
 )
-from replication.regions.agreed import mirror_terms, receipts
+from replication.regions.agreed import mirror_terms, receipts, standby_rules
 from replication.regions.copying.coverage import is_relocating_copies
 from replication.regions.copying.unsendable_gaps import BODIES
 from replication.regions.failover import (
@@ -229,10 +229,11 @@ def _with_rule_details(report: BucketReport, region: str) -> BucketReport:
         unfit = f"Its main region is {bucket.writes_held_for}."
     elif bucket.name in selectors.importing_buckets():
         unfit = f"The bucket is still being imported into {local}."
+    former = standby_rules.disabled_by_failover().get(bucket.name, ())
     report = replace(
         report,
         owner=bucket.owner,
-        is_partial=is_copied_in_part(bucket, rules),
+        is_partial=is_copied_in_part(bucket, rules + [r for r in former if r.region == region]),
         unfit=unfit,
         notes=tuple(notes),
         delete_markers=all(rule.delete_markers for rule in rules),

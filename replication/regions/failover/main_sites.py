@@ -6,7 +6,7 @@ A decision and its effects are one transaction, so a restart finds both or neith
 from collections.abc import Iterable
 from dataclasses import asdict
 from itertools import filterfalse
-from typing import Any, TypedDict
+from typing import Any
 
 from django.conf import settings
 from django.db import transaction
@@ -17,6 +17,7 @@ from replication.log import bucket_owners, registers, write_holds
 from replication.log.writes.register_writes import write_register
 from replication.models import BucketReplicationConfig, ReplicationRegion
 from replication.regions.agreed import mirror_terms, pairing_keys
+from replication.regions.agreed.standby_rules import STANDBY_RULES, StandbyRule
 from replication.regions.core.mirror_agreement import MIRROR_DECISION_PREFIX
 from replication.regions.core.shares import Share
 from replication.regions.failover.core import BucketReport, Decision, Phase, is_mirror_name
@@ -25,13 +26,7 @@ from replication.regions.rules import rule_writes
 from rs3gw.common.commit_detection import cached_while_quiet
 
 SCOPE = mirror_terms.MAIN_SITES.scope
-# Rules that are off only because another region is the main region.
-STANDBY_SCOPE = "standby-rule"
 AUTHOR = "fail-over"
-
-
-class StandbyRule(TypedDict):
-    is_new: bool
 
 
 def _apply_register(name: str, _: Decision | None) -> None:
@@ -216,4 +211,3 @@ DECISIONS = registers.Kind(
     encode=_to_json,
     permanent=f"/{MIRROR_DECISION_PREFIX}",
 )
-STANDBY_RULES = registers.Kind(STANDBY_SCOPE, StandbyRule)

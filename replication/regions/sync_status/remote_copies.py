@@ -26,7 +26,7 @@ from replication.models import (
     RefusedBucket,
     ReplicationRegion,
 )
-from replication.regions.agreed import mirror_terms, receipts
+from replication.regions.agreed import mirror_terms, receipts, standby_rules
 from replication.regions.agreed.bucket_reads import bucket_marks
 from replication.regions.copying.coverage import (
     Coverage,
@@ -108,9 +108,10 @@ def summary(region: str = "", *, received: Collection[str] = ()) -> RemoteCopies
     for home in paired:
         for name, copy in _originals_in(home, [n for n in homes if homes[n] == home]).items():
             copies[name] = max(copies[name], copy)
+    partial = _handed_over_in_part() if received else set()
     for name in received:
         if homes.get(name) not in paired:
-            copies[name] = _Copy.COMPLETE
+            copies[name] = max(copies[name], _Copy.PARTIAL if name in partial else _Copy.COMPLETE)
     for name in _awaiting_mirror_rule(region):
         copies[name] = copies[name] or _Copy.UNDER_WAY
     marked = _buckets_needing_no_copy()
@@ -136,6 +137,13 @@ def is_copied_in_part(bucket: Bucket, rules: Sequence[Rule]) -> bool:
         or (rule.since_hlc and not rule.is_mirror and bucket.region != rule.region)
         for rule in rules
     )
+
+
+def _handed_over_in_part() -> set[str]:
+    """Return the buckets of which the new main region has got only a part."""
+    rules = standby_rules.disabled_by_failover()
+    buckets = _SERVED.filter(name__in=list(rules))
+    return {bucket.name for bucket in buckets if is_copied_in_part(bucket, rules[bucket.name])}
 
 
 def _read_home_regions() -> dict[str, str]:

@@ -7,7 +7,7 @@ from django.test import Client
 
 from replication.regions.connections import region_writes
 from replication.regions.delete_undo.tasks import work_on_kept_deletes
-from replication.regions.failover import report_exchange
+from replication.regions.failover import report_exchange, supervision
 from replication.regions.mirrors import tasks
 from replication.regions.tasks import fetch_statements
 from rs3gw.common import identity
@@ -128,3 +128,26 @@ def exchange_reports(*links):
     for region, other in links:
         with region.entered():
             report_exchange.exchange_reports(other)
+
+
+def promote(region, **options):
+    return region.rest("POST", "failover/promote", {"region": region.region, **options})
+
+
+def advance(region, other):
+    with region.entered():
+        report_exchange.exchange_reports(other.region)
+        supervision.advance_failovers(other.region)
+
+
+def fail_over(old, new):
+    """Run a planned fail-over to its end, and return the mirror's row of the plan."""
+    assert promote(new).status_code == 202
+    for _ in range(8):
+        advance(old, new)
+        advance(new, old)
+        work(old, new)
+        row = new.api("GET", "failover")["mirror"]
+        if row["decision"]["phase"] in ("done", "cancelled"):
+            return row
+    raise AssertionError(row)

@@ -95,6 +95,20 @@ def test_each_region_in_turn_is_rebuilt_and_gets_everything_back(regions, networ
         work(survivor)
 
 
+def test_rebuilt_standby_gets_what_a_rule_outside_the_mirror_selects(regions, rebuild):
+    us, eu = regions
+    assert us.put("app") == us.put("app/logs/a", "a") == us.put("app/private/b", "b") == 200
+    mirror(us, eu)
+    rule = {"name": "logs", "bucket": "app", "region": EU, "filter": {"prefix": "logs/"}}
+    us.api("POST", "rules/", {**rule, "leave_mirror": True})
+    work(us, eu)
+
+    eu = rebuild(EU)
+    refill(us, eu)
+
+    assert (eu.get("app/logs/a"), eu.get("app/private/b")) == ("a", 404)
+
+
 @pytest.mark.parametrize("is_ended", [False, True])
 def test_empty_region_cannot_become_the_origin_and_is_told_what_to_do(survivor, rebuild, is_ended):
     if is_ended:

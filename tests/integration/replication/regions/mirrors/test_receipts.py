@@ -12,7 +12,6 @@ from replication.log.sending import large_transfers
 from replication.models import CopyJob, Lane
 from replication.models.register import Register
 from replication.regions.copying import compare_and_copy, unsendable_gaps
-from replication.regions.failover import report_exchange, supervision
 from replication.regions.tasks import fetch_statements
 from replication.repair import writer_ids
 from replication.repair.anti_entropy import index_queries, member_gaps
@@ -22,8 +21,11 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     EU,
     US,
     Region,
+    advance,
+    fail_over,
     mirror,
     pair,
+    promote,
     repair,
     work,
 )
@@ -56,29 +58,6 @@ def claims(region, key="a"):
         "COMPLETED": header(region, key) == "COMPLETED",
     }
     return {name for name, is_claimed in found.items() if is_claimed}
-
-
-def promote(region, **options):
-    return region.rest("POST", "failover/promote", {"region": region.region, **options})
-
-
-def advance(region, other):
-    with region.entered():
-        report_exchange.exchange_reports(other.region)
-        supervision.advance_failovers(other.region)
-
-
-def fail_over(old, new):
-    """Run a planned fail-over to its end, and return the mirror's row of the plan."""
-    assert promote(new).status_code == 202
-    for _ in range(8):
-        advance(old, new)
-        advance(new, old)
-        work(old, new)
-        row = new.api("GET", "failover")["mirror"]
-        if row["decision"]["phase"] in ("done", "cancelled"):
-            return row
-    raise AssertionError(row)
 
 
 def test_write_in_a_paused_rule_is_pending_and_differs_until_it_is_resumed(mirrored):

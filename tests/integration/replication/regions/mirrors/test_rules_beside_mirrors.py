@@ -16,6 +16,7 @@ from tests.integration.replication.regions.mirrors.mirrored_regions import (
     US,
     VERSIONING,
     exchange_reports,
+    fail_over,
     mirror,
     repair,
     work,
@@ -142,6 +143,32 @@ def test_one_step_makes_the_rule_work_and_the_fail_over_says_what_it_costs(mirro
     eu.api("POST", "failover/promote", {"region": EU, "force": True})
     keys = ("logs/new", "private/old", "private/new")
     assert [eu.get(f"app/{key}") for key in keys] == ["new", "old", 404]
+
+
+def test_planned_fail_over_and_back_loses_nothing_of_a_bucket_outside_the_mirror(mirrored):
+    us, eu = mirrored
+    assert us.put("whole") == us.put("whole/a", "a") == 200
+    us.api("POST", "rules/", LEAVING)
+    assert arriving(us, eu) == ["logs/new"]
+    repair(us, eu)
+
+    assert fail_over(us, eu)["decision"]["phase"] == "done"
+    work(us, eu)
+    exchange_reports((us, EU), (eu, US))
+    for region in (us, eu):
+        assert "What rules leave out" in page(region, "failover/")
+    with us.entered():
+        assert remote_copies.summary(received=["app"]).partial == ["app"]
+    assert eu.put("app/logs/there", "there") == eu.put("app/private/there", "there") == 200
+    repair(us, eu)
+    assert fail_over(eu, us)["decision"]["phase"] == "done"
+    repair(us, eu)
+
+    keys = ("logs/new", "private/new", "logs/there", "private/there")
+    assert [us.get(f"app/{key}") for key in keys] == ["new", "new", "there", "there"]
+    assert us.put("app/logs/later", "later") == 200
+    work(us, eu)
+    assert (eu.get("app/logs/later"), eu.get("app/private/new")) == ("later", 404)
 
 
 def test_copies_keep_their_locks_outside_the_mirror(mirrored):
