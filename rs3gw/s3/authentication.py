@@ -34,7 +34,7 @@ _SIGNING_FIELDS = ("x-amz-signature", "x-amz-credential", "signature", "awsacces
 
 # Signatures of version 2 have no scope.
 URL_V2 = ANONYMOUS.claim._replace(expires_seconds=0)
-USE_V4 = "Please use AWS4-HMAC-SHA256 (signature_version='s3v4' in boto3)."
+USE_V4 = "Please use AWS4-HMAC-SHA256 (signature_version='s3v4' in boto3, --api s3v4 in mc)."
 
 
 def session_token_of(request: S3Request) -> str:

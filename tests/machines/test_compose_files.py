@@ -41,7 +41,8 @@ KINDS = {
     },
 }
 SET_UP = f"""
-    until /mc alias set s3 http://minio:9000 {USER} {PASSWORD}; do sleep 1; done
+    /mc alias set s3 http://minio:9000 {USER} {PASSWORD} --api s3v4
+    until /mc ls s3; do sleep 1; done
     /mc mb --ignore-existing s3/files
     /mc anonymous set download s3/files
     /mc admin user add s3 app app-password || true
